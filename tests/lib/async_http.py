@@ -22,13 +22,14 @@ class Loop:
         self.ready, self.current, self.ended = collections.deque(), None, False
 
     def start(self, coroutine):
-        """From any thread; it begins within 10 ms."""
+        """Starts a coroutine within 10 ms. May be called from any thread."""
         self.ready.append(coroutine)
         return coroutine
 
     @types.coroutine
     def park(self, until):
-        """Until that time, or `wake`. Each response wakes the coroutine that sent its request."""
+        """Sleeps until that time or until `wake` is called. Each response wakes the coroutine that
+        sent its request."""
         self.parked[self.current] = ticket = next(self.tickets)
         heapq.heappush(self.timers, (until, ticket, self.current))
         yield
@@ -49,8 +50,8 @@ class Loop:
                 pass
 
     def run(self):
-        """Until `ended` is set. What has arrived is read before timers fire, so that this thread's
-        delay is no server's failure."""
+        """Runs until `ended` is set. Pending input is read before timers fire, so that a delay in
+        this thread is not counted as a server's failure."""
         try:
             while not self.ended:
                 now = monotonic()

@@ -1,7 +1,7 @@
-/* cases.h — runs the parts of a test program beside each other: most of them wait most of the time.
+/* cases.h — runs the parts of a test program in parallel, because they mostly wait.
  *
- * Each in a process of its own, all at once; what they print comes as they end. Both return main's
- * exit code: EXIT_SUCCESS when none failed. */
+ * Each part runs in its own process, and its output is printed when it exits. Both functions return
+ * the exit code for main: EXIT_SUCCESS if no part failed. */
 #ifndef BROOD_TESTS_LIB_CASES_H
 #define BROOD_TESTS_LIB_CASES_H
 

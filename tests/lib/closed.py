@@ -1,5 +1,5 @@
-"""A closed cluster: TLS on every port, tokens, and agents that join with their certificates.
-`@scenario(closed=True)` gets one."""
+"""A secured cluster: TLS on every port, tokens, and agents that join with their certificates. A
+scenario gets such a cluster with `@scenario(closed=True)`."""
 
 import os
 import secrets
@@ -40,7 +40,7 @@ class Authority:
 
 
 def make_credentials(cluster):
-    """Gives `cluster` an authority, an admin's token, and what its clients need to use them."""
+    """Gives `cluster` a CA, an admin token, and the settings that its clients need to use them."""
     cluster.authority = Authority(cluster.brood, os.path.join(cluster.directory, "tls"))
     cluster.token = secrets.token_hex(32)
     cluster.token_file = os.path.join(cluster.authority.directory, "admin.token")
@@ -53,9 +53,8 @@ def make_credentials(cluster):
 
 
 class ClosedCluster(Cluster):
-    """Requests and `run` carry `token`, an admin's; `headers={"Authorization": None}` leaves it
-    out. `environment` has the variables for other commands. Nothing restarts a program that
-    ends."""
+    """Requests and `run` send `token`, an admin token; `headers={"Authorization": None}` omits it.
+    `environment` holds the variables for other commands. A program that exits is not restarted."""
 
     def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None):
         super().__init__(tools, directory, port, servers, agents)
@@ -89,7 +88,7 @@ class ClosedCluster(Cluster):
 
     def use_token(self, token):
         self.token = self.environment["BROOD_TOKEN"] = token
-        self._local.__dict__.clear()  # kept connections have the former one
+        self._local.__dict__.clear()  # # open connections use the previous one
 
     def url(self, server=1):
         return f"https://{self.address(server)}"

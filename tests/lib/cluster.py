@@ -78,9 +78,9 @@ class Cluster:
         ]
 
     def start(self, seconds=30):
-        """Starts every program that does not run, and waits until the cluster is ready. At the
-        first start that includes the choice of witnesses. A sole node becomes one only after half a
-        lease, so a scenario that depends on that calls `wait_settled` itself."""
+        """Starts every program that is not running, and waits until the cluster is ready. The first
+        start also waits until the witnesses are chosen. A single node becomes a witness only after
+        half a lease, so a scenario that depends on this must call `wait_settled` itself."""
         first = not self.programs
         self.programs = self.programs or {program.name: program for program in self.new_programs()}
         for program in self.programs.values():
@@ -91,8 +91,8 @@ class Cluster:
             self.wait_settled(seconds)
 
     def ready(self):
-        """Whether all servers serve and all nodes are ready. May raise what `wait_until` counts as
-        not yet."""
+        """Whether all servers are serving and all nodes are ready. May raise the exceptions that
+        `wait_until` ignores."""
         for number in self.numbers():
             response = fetch(self.address(number), "GET", "/readyz", timeout=2)
             expect(response.status == 200, f"server {number} is not ready: {response}")
@@ -122,7 +122,7 @@ class Cluster:
         self.wait_settled()
 
     def stop(self, signal_number=signal.SIGTERM):
-        """Ends the agents, then the servers. Fails if any process is left behind."""
+        """Stops the agents, then the servers. Fails if any process is left behind."""
         try:
             for program in reversed(self.programs.values()):
                 program.end(signal_number)
@@ -152,8 +152,8 @@ class Cluster:
         ]
 
     def pid(self, unit):
-        """From the pid file of a unit such as server-1, agent-n1 or warden-n1; None while it does
-        not run."""
+        """Reads the pid file of a unit such as server-1, agent-n1 or warden-n1. Returns None if the
+        unit is not running."""
         try:
             with open(os.path.join(self.data, unit + ".pid"), encoding="ascii") as file:
                 pid = int(file.read())
@@ -167,8 +167,8 @@ class Cluster:
         return pid
 
     def kill_node(self, node):
-        """As a power cut of its machine, as far as its children can tell. The warden is halted
-        first: either would replace the other."""
+        """Simulates a power failure of the node, as seen by its children. The warden is suspended
+        first, because the warden and the agent would otherwise replace each other."""
         warden = self.kill(f"warden-{node}", signal.SIGSTOP)
         self.kill(f"agent-{node}")
         os.kill(warden, signal.SIGKILL)
@@ -187,7 +187,7 @@ class Cluster:
         return None
 
     def wait_leader(self, *but, seconds=10):
-        """Waits for a leader that is none of `but`."""
+        """Waits for a leader that is not in `but`."""
         return wait_until(
             "there is a leader",
             lambda: (leader := self.leader()) not in but and leader,
@@ -207,8 +207,8 @@ class Cluster:
         return f"http://{self.address(server)}"
 
     def request(self, method, path, body=None, server=1, headers=None, timeout=30, again=True):
-        """One request, as in `send_request`. A 503 `no_leader` means that nothing has happened and
-        the client should repeat the request: with `again` that is done for half a second."""
+        """Sends one request, as `send_request` does. A 503 `no_leader` means that the request had
+        no effect and should be retried. With `again`, it is retried for half a second."""
         deadline = time.monotonic() + 0.5 * self.slow
         while True:
             response = self._request(method, path, body, server, headers, timeout)
@@ -241,7 +241,8 @@ class Cluster:
         return self.request("GET", path, **options)
 
     def api(self, method, path, body=None, status=(200,), **options):
-        """A request whose status must be one of these; returns the JSON."""
+        """Sends a request, checks that its status is one of those expected, and returns the
+        JSON."""
         response = self.request(method, path, body, **options)
         statuses = status if isinstance(status, tuple) else (status,)
         expect(response.status in statuses, f"{method} {path}: expected {statuses}, got {response}")
@@ -271,7 +272,7 @@ class Cluster:
                 return items
 
     def events(self, after=0, query="", server=1):
-        """All events that this server has after `after`, up to what it has now."""
+        """Returns the events that this server currently has after `after`."""
         response = fetch(
             self.address(server),
             "GET",
@@ -328,7 +329,7 @@ class Cluster:
         return wait_until(f"{name} is {' or '.join(states)}", reached, seconds * self.slow)
 
     def run(self, *arguments, timeout=30, server=1, stdin=None):
-        """The command line, against this cluster. Returns the finished process."""
+        """Runs the brood command against this cluster. Returns the finished process."""
         return subprocess.run(
             [self.brood, "--server", self.url(server), *arguments],
             capture_output=True,
@@ -360,7 +361,8 @@ class Cluster:
         }
 
     def check_witness_logs(self):
-        """No name ever had two live processes, and its fencing token grew with every start."""
+        """Checks that no name ever had two live processes, and that its fence grew with every
+        start."""
         faults = []
         for name, lines in self.witness_logs().items():
             if name in self.may_overlap:
@@ -398,10 +400,10 @@ class Cluster:
 
 
 class DevCluster(Cluster):
-    """A cluster run by `brood dev`, which restarts a server or an agent that ends, unless `restart`
-    is off.
-    `installed`: it runs copies of the programs that `install` can replace; at first those of the
-    build in $BROOD_FORMER, if set. `election_ms` is multiplied by --slow."""
+    """A cluster run by `brood dev`, which restarts a server or an agent that exits, unless
+    `restart` is off. With `installed`, it runs copies of the programs, which `install` can replace.
+    The first copies come from the build in $BROOD_FORMER, if that is set. `election_ms` is
+    multiplied by --slow."""
 
     def __init__(
         self,
@@ -454,8 +456,7 @@ class DevCluster(Cluster):
         )
 
     def leader(self):
-        """The number of the server that leads, according to the first server that names a living
-        one."""
+        """The number of the leader, according to the first server that names a running leader."""
         for server in self.numbers():
             try:
                 response = self.get("/v1/cluster?stale", server=server, timeout=1)

@@ -34,7 +34,7 @@ class Credentials:
             self.put(server, "peer-secret", self.read("peer-secret"))
 
     def new(self):
-        """A new authority and a new secret, in a workspace of their own."""
+        """Creates a new CA and a new secret in a separate workspace."""
         self.made += 1
         self.workspace = os.path.join(self.directory, f"workspace-{self.made}")
         os.makedirs(self.workspace)
@@ -91,7 +91,8 @@ class Credentials:
 
 class Servers(Cluster):
     """A cluster whose servers authenticate each other: with the shared secret, with TLS, or both.
-    The API is open. `spares`: for how many servers that join later credentials are made."""
+    The API is open. `spares` is the number of additional credentials to create for servers that
+    join later."""
 
     def __init__(self, tools, directory, port, secret=True, tls=False, spares=0, **options):
         super().__init__(tools, directory, port, **options)

@@ -1,6 +1,6 @@
 """Many agents in one thread, as the servers see them. Each follows agent/session/session.c and
 agent/session/renewer.c: it registers, renews its lease, polls for its assignments and reports them
-as running. No process is started, and none of them is a witness or asks one."""
+as running. No process is started, and no agent acts as a witness or contacts one."""
 
 import json
 import random
@@ -14,7 +14,7 @@ from harness import expect, wait_until
 
 RETRY_S = 0.1
 REPORT_CHILDREN = 256
-# To parse the specs would cost this one thread more than it costs three servers to write them.
+# Parsing the specs would take this single thread longer than three servers take to write them.
 HEAD = re.compile(rb'\{"index":(\d+),"session":(\d+)')
 NAME = re.compile(rb'\{"spec":\{"name":"([^"]+)"')
 WANT = re.compile(rb'poch":(\d+),"want":"(\w+)"')
@@ -108,7 +108,7 @@ class Agent:
         return status, body, first.address, first.sent
 
     async def keep_lease(self):
-        """Until the session is over."""
+        """Runs until the session ends."""
         while True:
             status, body, server, sent = await self.renew()
             if status == 409:
@@ -189,7 +189,7 @@ class Fleet:
         resource.setrlimit(
             resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2
         )
-        self.context_of = context_of  # a node's SSLContext, for a closed cluster
+        self.context_of = context_of  # # a node's SSLContext, for a secured cluster
         self.leader = cluster.address(cluster.leader())
         self.addresses = sorted(cluster.addresses(), key=lambda address: address == self.leader)
         self.ran_out, self.longest_s, self.reported = set(), 0.0, 0

@@ -1,4 +1,4 @@
-"""What every test of real processes uses: assertions, waiting with a deadline, ports, namespaces,
+"""Helpers for every test of real processes: assertions, waiting with a deadline, ports, namespaces,
 and the registry of scenarios."""
 
 import collections
@@ -32,8 +32,8 @@ def expect_equal(found, wanted, what):
 
 
 def wait_until(what, condition, seconds=10.0, every=0.02):
-    """Calls `condition` until it returns a true value, and returns that. Network errors and Failure
-    count as not yet."""
+    """Calls `condition` until it returns a true value, and returns that value. After a network
+    error or a Failure, the call is retried."""
     deadline = time.monotonic() + seconds
     last = None
     while True:
@@ -86,8 +86,8 @@ def ports_free(base):
 
 
 def free_port():
-    """The first of a BLOCK of free ports. An abstract socket reserves the block against other tests
-    in this network."""
+    """Returns the first of BLOCK consecutive free ports. An abstract socket reserves the block
+    against other tests in this network namespace."""
     for base in range(FIRST_PORT, LAST_PORT - BLOCK, BLOCK):
         with socket.socket(socket.AF_UNIX) as reservation, contextlib.suppress(OSError):
             reservation.bind(f"\0brood-test-ports-{base}")
@@ -112,8 +112,8 @@ def isolate():
 
 
 def isolate_mounts():
-    """Moves this process into a new mount namespace, so that its mounts go when it ends. Returns
-    False where that is not allowed."""
+    """Moves this process into a new mount namespace, so that its mounts are removed when it exits.
+    Returns False if that is not permitted."""
     libc = ctypes.CDLL(None, use_errno=True)
     CLONE_NEWNS, MS_REC, MS_PRIVATE = 0x20000, 0x4000, 0x40000
     return (
@@ -132,8 +132,8 @@ def process_alive(pid):
 
 
 def processes_of(directory):
-    """Every process that belongs to a cluster in `directory`: by its command line, or by the
-    variable that brood gives children."""
+    """Finds every process of the cluster in `directory`, by its command line or by the environment
+    variable that brood sets for children."""
     needle = directory.encode()
     found = []
     for entry in os.listdir("/proc"):
@@ -171,11 +171,13 @@ SCENARIOS = {}
 
 
 def scenario(seconds=60, timed=False, heavy=False, **settings):
-    """Marks a function as a scenario; its name is the sentence that it shows. It is called with a
-    cluster made from `settings`.
-    closed=True: with TLS and tokens (closed.py).
-    seconds: its time limit. timed: it measures time, so only one more of its kind runs beside it.
-    heavy: it loads all processors or the disk, so no other scenario does, even with --together."""
+    """Marks a function as a scenario. Its name states the behaviour that it tests. It is called
+    with a cluster created from `settings`.
+
+    closed: the cluster uses TLS and tokens (closed.py).
+    seconds: the time limit.
+    timed: it measures time, so at most one other timed scenario runs in parallel.
+    heavy: it loads all CPUs or the disk, so no other heavy one runs, even with --together."""
 
     def mark(function):
         SCENARIOS[function.__name__] = {

@@ -7,14 +7,15 @@ from harness import expect, remark, wait_until
 BALLAST_BYTES = 128 << 20
 WRITTEN_BYTES = 4 << 20
 TOLERANCE = 0.1
-# The child's account rounds two counters down to ticks of 10 ms, and /proc four. Over the 5 s
-# between two samples each is up to 2 millis, which matters if the child gets little CPU time.
+# The child's own measurement rounds two counters down to ticks of 10 ms, and /proc rounds four.
+# Over the 5 s between two samples, each adds an error of up to 2 millis, which matters if the child
+# gets little CPU time.
 ROUNDING_MILLIS = {"proc": 12, "cgroup": 4}
 
-# Four lasting processes. Three of them share the ballast, and one of those is in a session of its
-# own. The main one asks for a fifth of a processor, half of it in short-lived subprocesses. A busy
-# machine gives it less, so it prints its own account: time, CPU seconds and bytes written.
-# It uses only the modules of Debian's python3-minimal.
+# Four long-running processes. Three of them share the ballast memory, and one of those is in its
+# own session. The main process tries to use a fifth of a CPU, half of it in short-lived
+# subprocesses. A busy machine gives it less, so it prints its own account of the time, CPU seconds
+# and bytes written. It uses only the modules of Debian's python3-minimal.
 PROGRAM = f"""
 import os, time
 
@@ -71,7 +72,7 @@ def _seconds_of(text):
 
 
 def _cpu_bounds(account, start, end):
-    """The least and the most thousandths of a processor that the account allows for an interval."""
+    """The minimum and maximum CPU usage in an interval, in millis, that agree with the account."""
     before = max(row for row in account if row[0] <= start)
     after = min(row for row in account if row[0] >= end)
     inside = [row for row in account if start <= row[0] <= end]

@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Below those that the kernel gives to outgoing connections, which could take one at any moment. */
+/* Below the ephemeral ports, which an outgoing connection could occupy at any moment. */
 enum { PORT_FIRST = 23000, PORT_COUNT = 2000 };
 
 static int bind_to(int type, unsigned port)
@@ -21,8 +21,8 @@ static int bind_to(int type, unsigned port)
     return -1;
 }
 
-/* A datagram socket of the same number is the sign that the port is taken: it can be bound once,
- * and goes with the process. */
+/* A UDP socket with the same number reserves the port. It can be bound only once, and is released
+ * when the process exits. */
 unsigned port_reserve(void)
 {
     static unsigned tried;

@@ -1,9 +1,9 @@
-/* ports.h — ports for servers that a test starts, while other tests do the same. */
+/* ports.h — allocates ports for a test's servers without conflicts with parallel tests. */
 #ifndef BROOD_TESTS_LIB_PORTS_H
 #define BROOD_TESTS_LIB_PORTS_H
 
-/* A TCP port on which nobody listens, and which no other test is given before this process has
- * ended. It stays good for a server that is closed and opened again. */
+/* Returns a free TCP port that is reserved until this process exits. A server can therefore close
+ * the port and open it again. */
 unsigned port_reserve(void);
 
 #endif

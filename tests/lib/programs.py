@@ -1,5 +1,5 @@
-"""One process under test: a server, an agent or any other program, with a log file, that can be
-started again after it ended."""
+"""One process under test: a server, an agent or any other program. It has a log file, and can be
+started again after it exits."""
 
 import contextlib
 import ctypes
@@ -41,7 +41,7 @@ class Response:
 
 
 def connect(address, timeout=10):
-    """A connection for `send_request`. To a closed cluster it has TLS, and the admin's token."""
+    """A connection for `send_request`. For a secured cluster it uses TLS and the admin token."""
     if address not in CLOSED:
         return http.client.HTTPConnection(address, timeout=timeout)
     connection = http.client.HTTPSConnection(
@@ -125,8 +125,8 @@ class Program:
             raise Failure(f"{self.name} ended with {self.process.poll()}: {self.log_text()[-500:]}")
 
     def end(self, signal_number=signal.SIGKILL):
-        """Signals it, even if it is frozen, and waits. Returns its exit code; None if it was never
-        started."""
+        """Signals the process, even if it is frozen, and waits for it to exit. Returns its exit
+        code, or None if it was never started."""
         if self.process is None:
             return None
         self.process.send_signal(signal_number)
@@ -137,7 +137,7 @@ class Program:
         return self.end(signal.SIGTERM)
 
     def freeze(self):
-        """Returns when all its threads stand still."""
+        """Returns when all threads of the process have stopped."""
         self.process.send_signal(signal.SIGSTOP)
         self.frozen = True
         if self.process.returncode is None:
@@ -149,7 +149,7 @@ class Program:
         self.frozen = False
 
     def thread(self, name):
-        """The folder in /proc of its first thread of that name."""
+        """The /proc directory of the first thread with this name."""
         return min(
             (
                 task
@@ -160,13 +160,14 @@ class Program:
         )
 
     def thread_use(self, name):
-        """(seconds on a processor, times that it was given one)"""
+        """Returns (seconds of CPU time, number of times it was scheduled)."""
         ran_ns, _, times = map(int, (self.thread(name) / "schedstat").read_text().split())
         return ran_ns / 1e9, times
 
     @contextlib.contextmanager
     def thread_halted(self, name):
-        """Its first thread of that name stands still meanwhile; the others go on."""
+        """Suspends the first thread with this name inside the `with` block. Other threads keep
+        running."""
         PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH, WALL = 0x4206, 0x4207, 17, 0x40000000
         libc = ctypes.CDLL(None, use_errno=True)
         thread = int(self.thread(name).name)
@@ -192,7 +193,8 @@ class Program:
 
 class Server(Program):
     """`brood server` at `address`, with Raft on the next port. `join` lists HTTP addresses: if its
-    own is among them, those servers bootstrap a cluster together; otherwise it joins trecords."""
+    own is among them, those servers bootstrap a cluster together; otherwise it joins their
+    cluster."""
 
     def __init__(self, cluster, number, address, join, name=None):
         name = name or f"server-{number}"

@@ -1,5 +1,5 @@
-"""What the test commands share: their options, and running each scenario in a process of its own
-with one line for its result."""
+"""Code shared by the test commands: their options, and running each scenario in its own process
+with one line of output for its result."""
 
 import argparse
 import faulthandler
@@ -18,7 +18,7 @@ import harness
 
 
 def parser(description):
-    """With the options that a Cluster takes as `tools`."""
+    """Returns an argument parser with the options that a Cluster accepts as `tools`."""
     made = argparse.ArgumentParser(
         description=description, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -58,8 +58,8 @@ def load_scenarios(directory, pattern, words=()):
 
 
 def run_scenario(cluster, function):
-    """Starts the cluster, calls `function` with it, stops and checks it. Returns whether all went
-    well."""
+    """Starts the cluster, calls `function` with it, then stops and checks the cluster. Returns
+    whether everything succeeded."""
     failed = False
     try:
         cluster.start()
@@ -85,7 +85,7 @@ def run_scenario(cluster, function):
 
 
 def conclude(held, directory, keep):
-    """Removes the directory of a run that held, or says where it is. Returns the exit code."""
+    """Removes the directory if the run passed, or prints its path. Returns the exit code."""
     if held and not keep:
         shutil.rmtree(directory, ignore_errors=True)
     else:
@@ -95,7 +95,7 @@ def conclude(held, directory, keep):
 
 class Job:
     """Calls `run(name, directory)` in a forked process, which may enter namespaces and is killed
-    after `limit` seconds. `run` returns whether the scenario held. With `through` its output is
+    after `limit` seconds. `run` returns whether the scenario passed. With `through` its output is
     shown at once instead of being collected.
     """
 
@@ -122,13 +122,13 @@ class Job:
         return max(0, self.deadline - time.monotonic())
 
     def interrupt(self):
-        """Gives it a few seconds to stop its cluster."""
+        """Gives the job a few seconds to stop its cluster."""
         self.process.terminate()
         self.deadline = time.monotonic() + 5
 
     def end(self, clean_up):
-        """Waits for it, kills what is left and calls `clean_up(directory)`. Returns its seconds,
-        and whether it had to be killed."""
+        """Waits for the job, kills its remaining processes and calls `clean_up(directory)`. Returns
+        its duration in seconds, and whether it had to be killed."""
         self.process.join(self.left())
         took, late = time.monotonic() - self.began, self.process.is_alive()
         self.process.kill()
@@ -138,7 +138,7 @@ class Job:
         return took, late
 
     def finish(self, keep, clean_up):
-        """Ends it and prints its result. Returns whether it held."""
+        """Ends the job and prints its result. Returns whether it passed."""
         took, late = self.end(clean_up)
         held = self.process.exitcode == 0
         with self.output:
@@ -189,8 +189,8 @@ class Processors:
         self.at, self.spare, self.total = 0, 0, 0
 
     def have_room(self):
-        """Whether they were idle, or ran what has a low priority, for a quarter of the last period.
-        True at most once for each period."""
+        """Whether the CPUs were idle or ran low-priority work for a quarter of the last period.
+        Returns True at most once per period."""
         if time.monotonic() < self.at + self.PERIOD_S:
             return False
         with open("/proc/stat", encoding="ascii") as file:
@@ -204,16 +204,15 @@ class Processors:
 
 
 def interrupt_once(*_):
-    """For SIGINT and SIGTERM. A SIGTERM that follows must not cut short the cleaning up."""
+    """Handles SIGINT and SIGTERM. A later SIGTERM must not interrupt the cleanup."""
     signal.signal(signal.SIGTERM, lambda *_: None)
     raise KeyboardInterrupt
 
 
 def run_all(run, options, batches, clean_up=lambda directory: None):
-    """Runs one batch (names, least, most) after the other. It has a Job for each name, the longest
-    time limit first: `least` at a time, and up to `most` while the processors have room. Returns
-    the exit code. When interrupted it leaves nothing behind.
-    """
+    """Runs the batches (names, least, most) in order, and returns the exit code. Each name becomes
+    a Job, and those with the longest time limit start first. `least` jobs run in parallel, or up to
+    `most` while CPU time is available. If interrupted, it cleans up all jobs."""
 
     def limit(name):
         return harness.SCENARIOS[name]["seconds"] * options.slow + 60

@@ -1,4 +1,4 @@
-"""Load generators: writes that go on while something breaks, and which were acknowledged."""
+"""Load generators that keep writing during a fault, and record which writes were acknowledged."""
 
 import atexit
 import os
@@ -65,7 +65,8 @@ class Writer(threading.Thread):
         return max((after - before for before, after in zip(times, times[1:])), default=0)
 
     def check(self):
-        """Each acknowledged name is there as it was written, and was made once."""
+        """Checks that each acknowledged child exists as it was written, and was created only
+        once."""
         there = {
             child["spec"]["name"]: child
             for child in self.cluster.children(f"prefix={self.prefix}-")
@@ -79,7 +80,7 @@ class Writer(threading.Thread):
 
 
 class Load:
-    """tests/bench/writers while it runs: for rates that Python does not reach."""
+    """A running tests/bench/writers, for rates that Python cannot reach."""
 
     def __init__(self, build, addresses, *arguments):
         program = os.path.join(build, "tests/bench/writers")

@@ -1,5 +1,5 @@
-"""The source tree as text, for the checks that read it. Needs no git: they run in a tarball,
-too."""
+"""Reads the source tree for the lint checks. It does not use git, so that the checks also work in a
+tarball."""
 
 import os
 import re
@@ -13,7 +13,7 @@ GENERATED = re.compile(
 
 
 def paths(*endings):
-    """Each file that somebody wrote, relative to the root; with `endings`, those that end so."""
+    """The hand-written files, relative to the root. `endings` filters them by suffix."""
     for directory, folders, files in os.walk(ROOT):
         folders[:] = sorted(name for name in folders if not NOT_SOURCE.match(name))
         for name in sorted(files):
@@ -23,7 +23,7 @@ def paths(*endings):
 
 
 def read(path):
-    """Its text; empty for what is no text."""
+    """The contents of the file, or an empty string if it is not a text file."""
     try:
         with open(os.path.join(ROOT, path), encoding="utf-8") as file:
             return file.read()
@@ -37,7 +37,7 @@ def place(path, match):
 
 
 def verdict(count, things, faults):
-    """Prints the faults and the line that ./runtests shows; the exit code."""
+    """Prints the errors and the summary line that ./runtests shows. Returns the exit code."""
     for fault in faults:
         print("error:", fault)
     print(f"# detail: {count} {things}, {len(faults)} faults")

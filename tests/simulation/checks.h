@@ -1,4 +1,4 @@
-/* checks.h — brood's promises, checked after every step. A violation is reported to world_fail. */
+/* checks.h — brood's guarantees, checked after every step. Violations go to world_fail. */
 #ifndef BROOD_SIMULATION_CHECKS_H
 #define BROOD_SIMULATION_CHECKS_H
 
@@ -26,22 +26,22 @@ void checks_lease_ended(unsigned node);
 void checks_exempt(unsigned node, bool exempt);
 void checks_warden_died(unsigned node);
 void checks_node_leaves(unsigned node);
-/* Does a process of this name live? Of which epoch? */
+/* Whether a process of this name is alive, and its epoch. */
 bool checks_is_running(const char *name, uint64_t *epoch, unsigned *node);
 
-/* How often was it started? */
+/* The number of times that the child was started. */
 unsigned checks_starts(const char *name);
 
 /* This write was acknowledged to an operator. */
 void checks_acknowledged(uint64_t revision);
 /* The revision that a consistent read must show at least, if it begins now. */
 uint64_t checks_readable(void);
-/* All servers go on from an older copy. Its last entries may be ones that were never committed. */
+/* All servers resume from an older copy, whose last entries may never have been committed. */
 void checks_forget_history(moment copied_at, uint64_t era_index);
 
-/* After the last fault: returns the first thing that has not settled, for g_free, or NULL.
- * `waits` is set when that is a rollout, or a child which is delayed for exhausting its restart
- * budget too often. */
+/* After the last fault: describes the first thing that has not settled (free with g_free), or
+ * returns NULL. Sets `waits` if that is a rollout, or a child that is delayed because it exhausted
+ * its restart budget too often. */
 char *checks_unsettled(bool *waits);
 /* Checks that all servers have the same state, and that its invariants hold. */
 void checks_states(void);

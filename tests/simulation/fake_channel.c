@@ -1,5 +1,5 @@
 /* fake_channel.c — agent/messages/channel.h for simulated programs, whose habits decide whether
- * they hand their state over. Also checks the promises in fake_channel.h. */
+ * they hand their state over. Also checks the guarantees in fake_channel.h. */
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"

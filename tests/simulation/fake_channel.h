@@ -8,11 +8,11 @@
 /* Called when a world begins and when it ends. */
 void fake_channels_open(void);
 void fake_channels_close(void);
-/* A report was applied for the first time; `state` is what it has led to. */
+/* Called when a report is first applied. `state` is the resulting state. */
 void fake_channels_reported(const struct state *state, const Brood__ChildStatus *status);
-/* `state` was recovered from an older copy: only the hand-offs that it holds are still owed. */
+/* `state` was recovered from an older copy. Only the handoffs in it must still be delivered. */
 void fake_channels_recovered(const struct state *state);
-/* After the last fault: what is wrong with the child's handoff, for g_free, or NULL. */
+/* After the last fault: describes an error in the child's handoff (free with g_free), or NULL. */
 char *fake_channels_unsettled(const struct child_record *child);
 
 #endif

@@ -1,5 +1,5 @@
-/* fake_system.c — the clocks and the randomness of simulated processes, in the place of the C
- * library's. Outside of a process's events the true ones. */
+/* fake_system.c — replaces the C library's clocks and randomness for simulated processes. Outside
+ * the events of a simulated process, the real functions are used. */
 #include "base/log/trace.h"
 #include "tests/simulation/world.h"
 #include <string.h>

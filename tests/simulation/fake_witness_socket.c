@@ -1,5 +1,6 @@
-/* fake_witness_socket.c — agent/session/witness_socket.h over the simulated network. A datagram
- * names keys in place of the nonce, the HMAC and the signature that they would produce. */
+/* fake_witness_socket.c — agent/session/witness_socket.h over the simulated network. Instead of a
+ * nonce, an HMAC and a signature, a datagram carries the names of the keys that would produce
+ * them. */
 #include "agent/session/witness_socket.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/network.h"

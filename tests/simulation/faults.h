@@ -15,8 +15,8 @@ enum fault_kind {
     FAULT_SPLIT,          /* the nodes in the bit mask `other` from everybody else */
     FAULT_CUT_SERVER,     /* a server from the others; nodes reach it */
     FAULT_ISOLATE_SERVER, /* from everybody */
-    FAULT_LOSSY_NETWORK,  /* `target`: how bad */
-    FAULT_KILL_SERVER,    /* starts again after the time */
+    FAULT_LOSSY_NETWORK,  /* `target` is the severity */
+    FAULT_KILL_SERVER,    /* restarts when the fault ends */
     FAULT_KILL_LEADER,
     FAULT_KILL_ALL_SERVERS,
     FAULT_STOP_SERVER, /* SIGSTOP */
@@ -25,9 +25,9 @@ enum fault_kind {
     FAULT_SLOW_DISK,
     FAULT_KILL_AGENT,
     FAULT_STOP_AGENT,
-    FAULT_HANG_AGENT, /* its main loop alone: the lease is renewed still */
+    FAULT_HANG_AGENT, /* only its main loop; the lease is still renewed */
     FAULT_KILL_WARDEN,
-    FAULT_KILL_BOTH, /* and both start again after the time */
+    FAULT_KILL_BOTH, /* both restart when the fault ends */
     FAULT_REBOOT,    /* `other` 1: meanwhile an operator confirms that it is dead */
     FAULT_SUSPEND,
     FAULT_STOP_WARDEN, /* its guardian fences */
@@ -56,18 +56,18 @@ struct fault_event {
 struct faults_profile {
     bool gentle;
     bool recoveries; /* FAULT_RECOVERY is among the faults */
-    moment until;    /* the last fault begins before */
+    moment until;    /* the last fault begins before this */
     moment lease;
     moment gap; /* between two faults, on average */
 };
-/* struct fault_event, in the order of time. */
+/* Returns an array of struct fault_event, sorted by time. */
 GArray *faults_draw(const struct faults_profile *profile);
 /* Schedules all faults except those with `skipped[i]`; `skipped` may be NULL. */
 void faults_begin(const GArray *faults, const bool *skipped);
-/* How many are under way. */
+/* The number of active faults. */
 unsigned faults_active(void);
 char *fault_text(const struct fault_event *fault);
-/* Begins one now, for scenarios. */
+/* Starts a fault immediately. Used by scenarios. */
 void fault_begin(const struct fault_event *fault);
 const char *fault_kind_name(enum fault_kind kind);
 

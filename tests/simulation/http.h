@@ -1,7 +1,7 @@
-/* http.h — requests over the simulated network: what agents, operators and servers say to servers.
+/* http.h — requests from agents, operators and servers to servers over the simulated network.
  *
- * One that reaches a server which does not lead is passed on, as http/forward.c does. fake_client.c
- * stands in the place of client/client.c. */
+ * A server that is not the leader forwards the request, as http/forward.c does. fake_client.c
+ * replaces client/client.c. */
 #ifndef BROOD_SIMULATION_HTTP_H
 #define BROOD_SIMULATION_HTTP_H
 
@@ -9,9 +9,9 @@
 #include "raft_fsm/fsm.h"
 #include "tests/simulation/world.h"
 
-/* What a server says. */
+/* A server's response. */
 struct response {
-    unsigned status; /* 0: none came */
+    unsigned status; /* 0 if there was no response */
     char *text;      /* JSON, for agents; may be NULL */
     /* For operators: */
     enum fault_code fault;
@@ -19,11 +19,11 @@ struct response {
     bool created;
 };
 
-/* Belongs to whoever handles it, until it is answered. */
+/* The handler owns the request until it responds. */
 struct request {
     char *method, *path, *body;
     size_t body_size;
-    uint8_t *command; /* an operator's, packed; NULL: path and body say what is asked */
+    uint8_t *command; /* an operator's, packed; NULL if path and body are used */
     size_t command_size;
     bool forwarded;
     unsigned from; /* the caller's machine in the network */
@@ -35,7 +35,7 @@ struct request {
     void *data;
 };
 struct request *request_copy(const struct request *request);
-/* No response comes, and the caller is not told. */
+/* Drops the request without a response and without notifying the caller. */
 void request_free(struct request *request);
 
 /* Sends `request` to the server and takes ownership of it. A dead but reachable server soon
@@ -46,7 +46,8 @@ void http_send(struct request *request, unsigned server);
 void http_respond(struct request *request, unsigned server_machine,
                   const struct response *response);
 
-/* The number of the server in "http://s2:80/v1/…", and the path after it. 0: it is none. */
+/* Parses a URL such as "http://s2:80/v1/…" into the server's number and the path. Returns 0 if the
+ * URL does not name a server. */
 unsigned http_server_of(const char *url, const char **path);
 
 #endif

@@ -12,10 +12,10 @@ struct task {
     uint64_t epoch;
     uint32_t incarnation;
     int pid;
-    bool main;     /* else it was forked by the main process */
-    bool executed; /* it runs its program */
+    bool main;     /* false if forked by the main process */
+    bool executed; /* it has executed its program */
     bool ended, dying;
-    bool fence; /* it may not outlive the lease */
+    bool fence; /* it must not outlive the lease */
     unsigned node;
     struct cgroup *cgroup;
 };
@@ -32,7 +32,7 @@ const struct warden_core *kernel_load_warden(struct kernel *kernel);
 void kernel_warden_died(struct kernel *kernel);
 /* All processes end at once, without any notification. */
 void kernel_power_off(struct kernel *kernel);
-/* Kills what a former warden left; true once nothing is left of it. */
+/* Kills the processes left by a previous warden. Returns true once none remains. */
 bool kernel_clear(struct kernel *kernel);
 
 /* The messages between agent and warden: FIFO. */
@@ -41,9 +41,9 @@ unsigned kernel_unread_by_warden(const struct kernel *kernel);
 /* The same for the lease socket, which may overtake the other. Returns false if it is full. */
 bool kernel_send_lease(struct kernel *kernel, const struct warden_lease *lease);
 unsigned kernel_unread_leases(const struct kernel *kernel);
-/* The warden reads all of them now. Called as the warden. */
+/* Makes the warden read all pending messages. Called as the warden. */
 void kernel_deliver_leases(struct kernel *kernel);
-/* The end of the warden's lease; 0: it has none, or is dead. */
+/* When the warden's lease expires; 0 if it has no lease or is dead. */
 uint64_t kernel_lease_end_ms(const struct kernel *kernel);
 void kernel_on_agent_message(struct kernel *kernel,
                              void (*on_message)(void *data, const void *message, size_t size),
@@ -51,9 +51,9 @@ void kernel_on_agent_message(struct kernel *kernel,
 /* One end was closed: messages in flight to it are lost. */
 void kernel_forget_messages(struct kernel *kernel);
 
-/* The main process of that child ends with code 1, and leaves nothing. */
+/* Makes the child's main process exit with code 1, leaving no other process. */
 void kernel_crash(struct kernel *kernel, const char *name);
-/* From now on no process ends by itself. */
+/* From now on, no process exits by itself. */
 void kernel_stop_crashes(bool crashes_stopped);
 
 #endif

@@ -1,4 +1,4 @@
-/* kernel_internal.h — what the parts of the simulated kernel share; inside of kernel*.c. */
+/* kernel_internal.h — declarations shared by kernel*.c, the parts of the simulated kernel. */
 #ifndef BROOD_SIMULATION_KERNEL_INTERNAL_H
 #define BROOD_SIMULATION_KERNEL_INTERNAL_H
 
@@ -8,9 +8,9 @@
 struct cgroup {
     struct kernel *kernel;
     struct warden_identity identity;
-    GPtrArray *tasks; /* struct task * that live */
+    GPtrArray *tasks; /* live tasks (struct task *) */
     int watch;        /* descriptor of cgroup.events, or -1 */
-    uint32_t slot;    /* whom it tells */
+    uint32_t slot;    /* the slot to notify */
     bool killed, fence;
 };
 
@@ -42,10 +42,10 @@ struct kernel {
     unsigned messages; /* the generation of both queues */
     void (*on_message)(void *data, const void *message, size_t size);
     void *on_message_data;
-    moment lease_due;      /* when the end of the lease is looked at next */
+    moment lease_due;      /* the next check of the lease's expiry */
     moment late_fence_due; /* not before this, after a shorter lease was read too late */
     uint64_t guard_ms;     /* when the guardian kills what is fenced */
-    moment guard_due;      /* when guard_ms is looked at next */
+    moment guard_due;      /* the next check of guard_ms */
     bool starting_missing; /* the program being started does not exist */
     bool starting_fence;   /* the child being started is fenced */
     void *library;
@@ -56,11 +56,11 @@ struct kernel {
 struct task *kernel_find_task(const struct kernel *kernel, int pid);
 struct cgroup *kernel_find_cgroup(const struct kernel *kernel,
                                   const struct warden_identity *identity);
-/* A main process in the cgroup of that descriptor; returns its pid. `outcome`: the pipe that tells
- * whether its program could be executed. */
+/* Creates a main process in the cgroup of that descriptor, and returns its pid. `outcome` is the
+ * pipe that reports whether its program could be executed. */
 int kernel_clone(void *kernel, int cgroup, int outcome);
 int kernel_signal(void *kernel, int pid, int number);
-void kernel_kill_soon(struct kernel *kernel, struct task *task); /* it is dead in a moment */
+void kernel_kill_soon(struct kernel *kernel, struct task *task); /* it dies shortly afterwards */
 void kernel_kill_cgroup(struct kernel *kernel, struct cgroup *cgroup);
 /* The lease has ended: some of the children that outlive it crash within the next seconds. */
 void kernel_crash_unfenced(struct kernel *kernel);

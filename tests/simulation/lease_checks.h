@@ -1,4 +1,4 @@
-/* lease_checks.h — the promises of docs/guides/outages.md. A violation is reported to world_fail.
+/* lease_checks.h — the guarantees of docs/guides/outages.md. A violation is reported to world_fail.
  *
  *   - A leader counts a grant for at least as long as the node does.
  *   - A node holds no lease when it is declared lost, or when an era settles without it, and
@@ -12,7 +12,7 @@
 void lease_checks_open(void);
 void lease_checks_close(void);
 
-/* A command has succeeded on the first server that applied it, and has led to `state`. */
+/* Called when a command succeeds on the first server to apply it. `state` is the result. */
 void lease_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result);
 /* The node's warden stops a child because the lease ends. */

@@ -1,8 +1,8 @@
-/* loop.h — libuv for simulated processes: fake_uv.c defines what our shells call of uv.h (timers,
- * prepare, check, async, signals, work, closing), so that they run unchanged; here is how the rest
- * of the simulation reaches a loop.
+/* loop.h — libuv for simulated processes. fake_uv.c implements the parts of uv.h that brood uses
+ * (timers, prepare, check, async, signals, work, closing), so that brood's code runs unchanged.
+ * This header is the simulation's interface to those loops.
  *
- * A turn is as in libuv: what has come, check, closing, timers, prepare; then it waits. */
+ * As in libuv, each iteration ("turn") runs I/O, check, closing, timers and prepare, then waits. */
 #ifndef BROOD_SIMULATION_LOOP_H
 #define BROOD_SIMULATION_LOOP_H
 
@@ -11,8 +11,8 @@
 
 /* Loops that are initialised from now on belong to this process. */
 void loop_owner_set(struct process *process);
-/* `io(data)` is what the loop's process was waiting for: runs it in a turn of the loop. To be
- * called from an event of the process. `io` may be NULL. */
+/* Runs the I/O callback `io(data)` in one iteration of the loop. Call it from an event of the
+ * loop's process. `io` may be NULL. */
 void loop_turn(uv_loop_t *loop, void (*io)(void *data), void *data);
 /* As `loop_turn`, `delay` from now. `discard` as in world_at. */
 void loop_turn_in(uv_loop_t *loop, moment delay, void (*io)(void *data),
@@ -24,7 +24,7 @@ struct process *loop_process(const uv_loop_t *loop);
 void loop_on_stop(uv_loop_t *loop, void (*stopped)(void *data), void *data);
 /* Delivers a signal to the loop's uv_signal_t of that number. */
 void loop_signal(uv_loop_t *loop, int number);
-/* Nobody will use the loop any more; its handles are forgotten. */
+/* Discards the loop and its handles. The loop must not be used afterwards. */
 void loop_free(uv_loop_t *loop);
 
 #endif

@@ -12,11 +12,11 @@ void network_open(void);
 void network_cut(unsigned from, unsigned to);
 void network_heal(unsigned from, unsigned to);
 bool network_is_cut(unsigned from, unsigned to);
-/* Whether it has been neither cut, slow nor lossy from then until now. */
+/* Whether the link has been neither cut, slow nor lossy since that moment. */
 bool network_is_good_since(unsigned from, unsigned to, moment since);
-/* What a bad link does to each message; all 0 is a good one. */
+/* The faults that a link applies to each message. All zero means a healthy link. */
 struct network_conditions {
-    moment delay_max;    /* the most that is added to each message */
+    moment delay_max;    /* maximum delay added to a message */
     unsigned lost;       /* per mille */
     unsigned duplicated; /* per mille; only where the message allows it */
 };
@@ -25,7 +25,7 @@ void network_set_conditions(const struct network_conditions *conditions);
 /* How a message travels. */
 enum network_way {
     NETWORK_STREAM,  /* in order: lost only when the link is cut (libraft's connections) */
-    NETWORK_MESSAGE, /* alone: may be lost, overtake others (HTTP, or a datagram) */
+    NETWORK_MESSAGE, /* independent: may be lost or reordered (HTTP, datagrams) */
 };
 /* Calls `deliver(data)` as `receiver` when the message arrives, or `discard(data)` if it is
  * lost. Returns false if it was lost at once. */

@@ -37,9 +37,8 @@ struct agent_node {
     unsigned agent_starts;
     uint64_t restart_delay_ms;
     moment agent_since;
-    bool
-        restarts_promptly; /* its agent was killed while it ran well, and the next is due at once */
-    bool leaving, away;    /* it was asked to leave; it is not to be started by itself */
+    bool restarts_promptly; /* its healthy agent was killed, and is restarted at once */
+    bool leaving, away;     /* it was asked to leave, so it is not restarted */
     const struct warden_link_hooks *hooks; /* of its agent */
     struct warden_link_hooks hooks_copy;
     struct stop_listener *stop_listener;   /* of its agent */
@@ -54,7 +53,7 @@ struct agent_node *node_get(unsigned number);
 struct agent_node *node_named(const char *name);
 struct agent_node *node_of_process(const struct process *process);
 
-/* Starts warden and agent, once nothing is left of a former one. */
+/* Starts the warden and the agent, once no process of a previous run remains. */
 void node_boot(unsigned number);
 void node_kill_agent(unsigned number);
 /* Its agent becomes the next warden, if it is alive. */

@@ -1,7 +1,6 @@
-/* raft_disk.h — a server's data directory and libraft's I/O in the simulation: fake_raft_io.c
- * and raft_disk.c define what raft_node_open.c calls of libraft's libuv backend, of
- * raft_directory.h and of peer_stream.h, so that the node, its guard and libraft's core run
- * unchanged. */
+/* raft_disk.h — a server's data directory and libraft's I/O in the simulation. fake_raft_io.c and
+ * raft_disk.c replace the functions that raft_node_open.c uses from libraft's libuv backend,
+ * raft_directory.h and peer_stream.h. The Raft node, its guard and libraft's core run unchanged. */
 #ifndef BROOD_SIMULATION_RAFT_DISK_H
 #define BROOD_SIMULATION_RAFT_DISK_H
 
@@ -26,15 +25,15 @@ struct raft_disk {
     GPtrArray *entries; /* struct disk_entry * */
     guint durable;      /* this many are durable; some of the rest may be */
     struct raft_disk_snapshot snapshot;
-    moment latency;    /* of a write: up to so much */
+    moment latency;    /* maximum duration of a write */
     bool failing;      /* writes end with an error */
-    moment last_write; /* when the last write that was asked for ends */
+    moment last_write; /* when the last submitted write completes */
 };
 void raft_disk_open(struct raft_disk *disk);
 void raft_disk_close(struct raft_disk *disk);
 /* The server was killed: writes in progress survive in part. */
 void raft_disk_crash(struct raft_disk *disk);
-/* As a backup would have it; `copy` must not be open. */
+/* Copies the disk as a backup would. `copy` must not be open. */
 void raft_disk_copy(struct raft_disk *copy, const struct raft_disk *disk);
 
 /* ---- for fake_raft_io.c */
@@ -54,7 +53,7 @@ struct raft_host {
     struct raft_disk *disk;
     struct process *process;
     unsigned machine;   /* in the network */
-    struct raft_io *io; /* of its present life; NULL: none */
+    struct raft_io *io; /* of the running process, or NULL */
 };
 struct raft_host *raft_host(uint64_t id);
 /* The host that opens a node next. */

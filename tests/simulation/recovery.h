@@ -1,5 +1,5 @@
-/* recovery.h — all servers are lost, and come back with the copy of one's directory: what `brood
- * server recover` does, for all of them alike. */
+/* recovery.h — simulates the loss of all servers and their recovery from a copy of one server's
+ * directory. It applies the equivalent of `brood server recover` to every server. */
 #ifndef BROOD_SIMULATION_RECOVERY_H
 #define BROOD_SIMULATION_RECOVERY_H
 
@@ -9,8 +9,8 @@ struct recovery;
 /* Copies the server's directory now, for a loss after `lasts`. The recovery begins `outage` later.
  */
 struct recovery *recovery_copy(unsigned server, moment lasts, moment outage);
-/* Kills all servers, and brings them back a while later; frees the copy. Nothing happens to them
- * where there is none, because the server was down or behind then. */
+/* Kills all servers, recovers them a while later, and frees the copy. The servers are left alone if
+ * there is no copy, because the server was down or behind when it was to be copied. */
 void recovery_begin(struct recovery *recovery, void (*done)(void));
 
 #endif

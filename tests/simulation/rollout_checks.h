@@ -1,10 +1,11 @@
-/* rollout_checks.h — the promises of docs/guides/services.md and docs/guides/rollouts.md:
+/* rollout_checks.h — the guarantees of docs/guides/services.md and docs/guides/rollouts.md:
  *
  * - every voluntary stop of a replica is within the availability budget;
  * - a deployment that has succeeded has left every replica on its target;
  * - once the faults have ended, a rollback to a good revision succeeds.
  *
- * They are judged by the children's records before and after each entry, and by the requests. None
+ * They are checked against the children's records before and after each entry, and the requests.
+ * None
  * of the product's functions that make these decisions is used. A violation goes to world_fail.
  *
  * A *release* is a number: the message of a manifest, and the argument of its programs. */
@@ -19,7 +20,7 @@
 
 void rollout_checks_open(void);
 void rollout_checks_close(void);
-/* Before any server applies an entry; and after the first one has applied it without a fault. */
+/* Called before any server applies an entry, and after the first server applies it successfully. */
 void rollout_checks_before(const struct state *state);
 void rollout_checks_applied(const struct state *state, const Brood__Command *command);
 /* Every deployment that is made after this revision must succeed. */

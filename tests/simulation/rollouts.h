@@ -1,5 +1,5 @@
-/* rollouts.h — a pipeline that releases services again and again, and operators who meanwhile roll
- * back, scale, restart, drain, move and change secrets. rollout_checks.h judges the results. */
+/* rollouts.h — a pipeline that repeatedly releases services, and operators who meanwhile roll back,
+ * scale, restart, drain, move and change secrets. rollout_checks.h checks the results. */
 #ifndef BROOD_SIMULATION_ROLLOUTS_H
 #define BROOD_SIMULATION_ROLLOUTS_H
 
@@ -10,10 +10,11 @@ void rollouts_open(void);
 /* Sends random requests until that moment. */
 void rollouts_begin(moment until);
 
-/* After the last fault: what has not settled yet, for g_free; or NULL. */
+/* After the last fault: describes what has not settled (free with g_free), or returns NULL. */
 char *rollouts_unsettled(const struct state *state);
 /* Once all has settled: rolls each service back to a revision whose program exists. From then on,
- * a rollback that is refused or does not succeed fails the world. False: there is none to make. */
+ * a rollback that is refused or does not succeed fails the world. Returns false if there is nothing
+ * to roll back. */
 bool rollouts_roll_back_all(const struct state *state);
 
 #endif

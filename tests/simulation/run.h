@@ -1,4 +1,4 @@
-/* run.h — one world from its beginning to its end. */
+/* run.h — runs one simulated world from start to finish. */
 #ifndef BROOD_SIMULATION_RUN_H
 #define BROOD_SIMULATION_RUN_H
 
@@ -11,11 +11,11 @@
 struct run_options {
     uint64_t seed;
     bool shown;          /* the trace is printed */
-    const bool *skipped; /* these of its faults do not happen; NULL: all do */
+    const bool *skipped; /* the faults to skip; NULL skips none */
     const char *scratch;
 };
 struct run_result {
-    char *failure; /* NULL: nothing was found; for g_free */
+    char *failure; /* NULL if the run passed; free with g_free */
     char *tail;    /* with a failure: the end of the trace */
     uint64_t digest, events;
     moment simulated;
@@ -23,18 +23,18 @@ struct run_result {
 };
 struct run_result run_seed(const struct run_options *options);
 void run_result_clear(struct run_result *result);
-/* ---- for scenarios: a world of one's own */
+/* ---- for scenarios, which set up their own world */
 struct run_setting {
     unsigned servers, nodes;
     int64_t lease_ms;
 };
 void run_begin_world(uint64_t seed, const char *scratch, bool shown);
-/* Everything starts. */
+/* Starts all servers and nodes. */
 void run_open(const struct run_setting *setting);
 void run_until(moment until);
 void run_end(void);
 
-/* The faults that a seed draws, as texts; for g_ptr_array_unref. */
+/* Descriptions of the faults that a seed generates. Free with g_ptr_array_unref. */
 GPtrArray *run_faults(const struct run_options *options);
 
 #endif

@@ -1,4 +1,4 @@
-/* scenario.h — scenario files: a sentence, then events with times, then what must follow.
+/* scenario.h — scenario files: a description, followed by timed events and assertions.
  *
  *     # agent_restarts.txt — an agent that dies and comes back takes its children over.
  *     servers 3; nodes 3; lease 10s
@@ -7,14 +7,20 @@
  *     at 8s  fault kill-agent n1 for 100ms
  *     at 20s web runs on n1; web starts 1
  *
- * Events: supervisor NAME [JSON members], put NAME [JSON members], start, stop, restart, delete
- * NAME, crash NAME, move NAME [NODE], drain, undrain, confirm-dead NODE, set lease | max-outage |
- * maintenance TIME, fault KIND TARGET [other N] for TIME, clock MACHINE PPM. What must hold then:
- * NAME runs [on NODE | elsewhere], NAME lives (whatever the servers know), NAME stands, NAME starts
- * N, NAME restarts N, node NODE is STATE, witnesses are NODE,NODE..., leader is noted | same |
- * another; `within TIME` before one of them gives it so long. A target may be @NAME (the node where
- * that runs) @leader or @follower. `breaks TEXT` in the first line: the promise may be broken, and
- * is: the words of the failure. */
+ * Events:
+ *   supervisor NAME [JSON members], put NAME [JSON members]
+ *   start | stop | restart | delete NAME, crash NAME, move NAME [NODE]
+ *   drain | undrain | confirm-dead NODE, set lease | max-outage | maintenance TIME
+ *   fault KIND TARGET [other N] for TIME, clock MACHINE PPM
+ *
+ * Assertions:
+ *   NAME runs [on NODE | elsewhere], NAME lives (whatever the servers know), NAME stands
+ *   NAME starts N, NAME restarts N, node NODE is STATE, witnesses are NODE,NODE...
+ *   leader is noted | same | another
+ *
+ * `within TIME` before an assertion allows that much time for it to become true. A target may be
+ * @NAME (the node where NAME runs), @leader or @follower. `breaks TEXT` in the first line means
+ * that the scenario is expected to violate a guarantee, with TEXT in the failure message. */
 #ifndef BROOD_SIMULATION_SCENARIO_H
 #define BROOD_SIMULATION_SCENARIO_H
 

@@ -1,4 +1,5 @@
-/* scheduled_jobs.h — jobs on schedules, and their promise: no due time is executed twice, and each
+/* scheduled_jobs.h — jobs on schedules, and their guarantee: no due time is executed twice, and
+ * each
  * one is counted as started, skipped or missed. */
 #ifndef BROOD_SIMULATION_SCHEDULED_JOBS_H
 #define BROOD_SIMULATION_SCHEDULED_JOBS_H
@@ -17,7 +18,7 @@ void scheduled_jobs_begin(moment until);
 void scheduled_jobs_launched(char *const *variables);
 /* The exec of a main process has succeeded. */
 void scheduled_jobs_executed(const struct task *task);
-/* A server has applied this command, as the first one. */
+/* Called when the first server has applied this command. */
 void scheduled_jobs_applied(const struct state *state, const Brood__Command *command);
 /* After the last fault: a due time that the leader has not handled, for g_free; or NULL. */
 char *scheduled_jobs_unsettled(void);

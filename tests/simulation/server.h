@@ -1,6 +1,6 @@
-/* server.h — a server of the control plane, as server/server.c puts it together: proposals,
- * leader_loop, raft_node with its guard, libraft, the state machine, all of them the product's own;
- * in http's place server_requests.c. */
+/* server.h — a simulated server, assembled as in server/server.c. It runs the real proposals,
+ * leader_loop, raft_node with its guard, libraft and state machine. server_requests.c replaces the
+ * HTTP layer. */
 #ifndef BROOD_SIMULATION_SERVER_H
 #define BROOD_SIMULATION_SERVER_H
 
@@ -24,7 +24,7 @@ struct server {
     char address[24];
     struct raft_disk disk;
     struct process process;
-    /* Of its present life: */
+    /* State of the running process: */
     uv_loop_t *loop;
     struct controlplane *plane;
     struct raft_node *node;
@@ -40,13 +40,13 @@ struct server *server_get(unsigned number);
 void server_boot(unsigned number);
 /* kill -9. */
 void server_kill(unsigned number);
-/* The other servers see its connections close: most of them, and whether it has died or not. */
+/* Makes most of the other servers see its connections close, whether or not it has died. */
 void server_hang_up(unsigned number);
-/* The server that leads and may serve; NULL: none. */
+/* The leader, if it may serve requests; otherwise NULL. */
 struct server *servers_leader(void);
 /* The state as this server knows it; NULL: it is not alive. */
 const struct state *server_state(const struct server *server);
-/* The server whose life the current event belongs to; NULL: none. */
+/* The server that owns the current event, or NULL. */
 struct server *server_current(void);
 
 /* In server_requests.c. Called as the server. */

@@ -1,6 +1,6 @@
-/* server_requests.c — what a server does with requests: as http/api/agents.c, http/reading.c and
- * http/request.c, which live in threads of their own and cannot be simulated. What is said to
- * agents comes from controlplane/decide/agent_responses.c, as there. */
+/* server_requests.c — request handling of a simulated server. It mirrors http/api/agents.c,
+ * http/reading.c and http/request.c, which run in their own threads and cannot be simulated.
+ * Responses to agents come from the real controlplane/decide/agent_responses.c. */
 #include "controlplane/decide/agent_responses.h"
 #include "model/json/json.h"
 #include "tests/simulation/checks.h"

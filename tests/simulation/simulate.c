@@ -1,9 +1,9 @@
-/* simulate — runs brood in one process, with no real time, and breaks whatever can break.
+/* simulate — runs brood in one process with simulated time, and injects faults.
  *
- *     simulate --seed N [--trace]         one world; its digest
+ *     simulate --seed N [--trace]         runs one world and prints its digest
  *     simulate --seeds N [--from M] [--jobs J] [--first] [--all-covered]
  *                                         many worlds, in J processes; --first: up to a failure
- *     simulate [--trace] SCENARIO.txt...  what a person would ask: see scenario.h
+ *     simulate [--trace] SCENARIO.txt...  hand-written scenarios: see scenario.h
  *     simulate --shrink N                 the fewest faults with which seed N still fails */
 #include "base/files/folder.h"
 #include "tests/simulation/coverage.h"

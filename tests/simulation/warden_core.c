@@ -1,5 +1,5 @@
-/* warden_core.c — joins the warden's own files to a simulated kernel: in the place of its main
- * loop, of cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
+/* warden_core.c — connects the real warden code to a simulated kernel. It replaces the warden's
+ * main loop, cgroup.c, spawn.c, limits.c, loop.c, log.c and output.c. */
 #include "base/log/trace.h"
 #include "warden/dispatch.h"
 #include "warden/fence.h"

@@ -1,9 +1,9 @@
-/* warden_kernel.h — what the warden's own files, which run unchanged in the simulation, see of the
- * kernel. Included before anything else in each of them (see local.mk): the system calls that they
- * make become calls of `warden_kernel`.
+/* warden_kernel.h — the kernel interface for the warden's source files, which run unchanged in the
+ * simulation. It is included first in each of them (see local.mk), and redirects their system calls
+ * to `warden_kernel`.
  *
- * Each simulated warden is a copy of the library warden_core.so of its own, because a warden keeps
- * its children in static memory. */
+ * Each simulated warden loads its own copy of warden_core.so, because a warden keeps its children
+ * in static memory. */
 #ifndef BROOD_SIMULATION_WARDEN_KERNEL_H
 #define BROOD_SIMULATION_WARDEN_KERNEL_H
 

@@ -1,4 +1,4 @@
-/* warden_syscalls.h — in the warden's files, the system calls that warden_core.c answers. */
+/* warden_syscalls.h — redirects the system calls in the warden's files to warden_core.c. */
 #ifndef BROOD_SIMULATION_WARDEN_SYSCALLS_H
 #define BROOD_SIMULATION_WARDEN_SYSCALLS_H
 

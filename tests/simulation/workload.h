@@ -1,5 +1,6 @@
-/* workload.h — operators: they put, start, stop, restart, move and delete children, drain nodes and
- * change the lease settings, through any server, and repeat what had no certain outcome. */
+/* workload.h — simulated operators. They put, start, stop, restart, move and delete children, drain
+ * nodes and change the lease settings through any server. They retry every command whose outcome is
+ * unknown. */
 #ifndef BROOD_SIMULATION_WORKLOAD_H
 #define BROOD_SIMULATION_WORKLOAD_H
 
@@ -23,7 +24,7 @@ void workload_begin(void);
 /* For scenarios: sends one command to a server until its outcome is known. `told` may be NULL. */
 void workload_submit(Brood__Command *command, void (*on_result)(void *data, enum fault_code fault),
                      void *data);
-/* Has every command had its outcome, or been given up? */
+/* Whether every command has completed or been abandoned. */
 bool workload_is_idle(void);
 /* `put NAME json…`: see workload.c. */
 Brood__Command *workload_put(const char *name, const char *spec_json, bool create_only);

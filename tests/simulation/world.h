@@ -1,9 +1,8 @@
-/* world.h — one simulated world in one process: its time, its randomness, its machines and
- * processes.
+/* world.h — one simulated world in one process: its time, randomness, machines and processes.
  *
- * True time is counted in microseconds since the world began; nothing waits for it: the next event
- * is the next moment. Every machine has clocks of its own, which run at a rate of their own. What
- * happens follows from the seed alone. */
+ * True time is counted in microseconds since the world began. It jumps from one event to the next,
+ * without waiting. Every machine has its own clocks, which run at their own rate. The seed alone
+ * determines what happens. */
 #ifndef BROOD_SIMULATION_WORLD_H
 #define BROOD_SIMULATION_WORLD_H
 
@@ -17,8 +16,8 @@ typedef uint64_t moment; /* microseconds of true time */
 #define SECOND UINT64_C(1000000)
 #define MILLISECOND UINT64_C(1000)
 
-/* ---- randomness: streams that do not disturb each other, so that a run without one of its faults
- * stays as much as possible like the run with it */
+/* ---- randomness: the streams are independent, so that removing one fault changes the rest of a
+ * run as little as possible */
 enum random_stream {
     RANDOM_FAULTS,
     RANDOM_WORKLOAD,
@@ -38,10 +37,10 @@ uint64_t random_of(const char *words);
 /* ---- machines and processes */
 struct machine {
     char name[24];
-    int64_t rate_ppm;  /* how much its clocks run fast */
+    int64_t rate_ppm;  /* how fast its clocks drift */
     moment since;      /* when the next two were read */
     uint64_t boot_us;  /* CLOCK_BOOTTIME then */
-    uint64_t slept_us; /* of that the time that it was suspended, which CLOCK_MONOTONIC lacks */
+    uint64_t slept_us; /* time spent suspended, which CLOCK_MONOTONIC excludes */
     int64_t wall_us;   /* time of day = CLOCK_BOOTTIME + this */
     bool suspended;
     bool off;
@@ -49,7 +48,8 @@ struct machine {
 void machine_begin(struct machine *machine, const char *name, uint64_t boot_us);
 uint64_t machine_boot_us(const struct machine *machine);
 uint64_t machine_monotonic_us(const struct machine *machine);
-/* When its CLOCK_BOOTTIME (CLOCK_MONOTONIC) will show that; now, if it does already. */
+/* The moment when its CLOCK_BOOTTIME (CLOCK_MONOTONIC) reaches that value, or now if it already
+ * has. */
 moment machine_when_boot(const struct machine *machine, uint64_t boot_us);
 moment machine_when_monotonic(const struct machine *machine, uint64_t monotonic_us);
 void machine_set_rate(struct machine *machine, int64_t rate_ppm);
@@ -99,9 +99,9 @@ void world_as(struct process *process, void (*work)(void *data), void *data);
 bool world_step(moment until);
 uint64_t world_events(void); /* that have fired */
 
-/* ---- what is told: a digest of all lines tells two runs apart */
+/* ---- the trace: a digest of all its lines shows whether two runs differ */
 void trace_open(bool shown);
-/* For the rest of this process, when nobody will read lines, digest or tail. */
+/* Disables tracing for the rest of this process, when lines, digest and tail are not needed. */
 void trace_turn_off(void);
 bool trace_is_shown(void);
 void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -109,9 +109,9 @@ uint64_t trace_digest(void);
 /* The last lines, for a failure's report; for g_free. */
 char *trace_tail(void);
 
-/* ---- a promise was broken */
+/* ---- violations */
 void world_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* NULL: none was. */
+/* NULL if there was no violation. */
 const char *world_failure(void);
 
 #endif

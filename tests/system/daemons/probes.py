@@ -1,5 +1,5 @@
-"""Probes ask a daemon something in its own protocol. Each takes the machine, and raises unless the
-answer matches its pattern."""
+"""Probes that query a daemon in its own protocol. Each takes the machine as its argument, and
+raises an exception unless the response matches its pattern."""
 
 import re
 import socket

@@ -1,4 +1,4 @@
-"""The unit of each package is imported as it is, started, asked, reloaded and stopped."""
+"""Each package's unit is imported unchanged, then started, probed, reloaded and stopped."""
 
 import collections
 import dataclasses

@@ -1,5 +1,5 @@
-"""The server's own OpenAPI description as a judge: requests are made from its examples, and each
-answer is compared with it."""
+"""Checks a server against its own OpenAPI description. Requests are built from the examples, and
+each response is validated against the description."""
 
 import collections
 import json

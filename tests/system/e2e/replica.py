@@ -1,5 +1,5 @@
 """replica.py PORT VERSION [FILE]: an HTTP server that takes a moment to start, and finishes the
-requests that it has accepted before it exits. Each answer takes 20 ms from its first byte to its
+requests that it has accepted before it exits. Each response takes 20 ms from its first byte to its
 last. While FILE exists, it crashes at its start."""
 
 import os

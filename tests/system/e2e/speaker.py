@@ -1,5 +1,5 @@
-"""A child that speaks over its channel: does what the body of a call says, and writes down what it
-has heard. With the argument `deaf` it never reads."""
+"""A child that uses its message channel. It executes the instruction in the body of each call, and
+records what it receives. With the argument `deaf` it never reads."""
 
 import json
 import os

@@ -1,14 +1,15 @@
-/* witness.c — a child that logs its life: it appends to DIRECTORY/NAME when it starts, lives and
- * ends, with its fence, its pid and CLOCK_MONOTONIC in nanoseconds. It holds DIRECTORY/NAME.lock
- * while any process of it lives; a second live process of the name finds it held, and writes
- * `overlap`. witness DIRECTORY [beat=MS] [exit-after=MS] [code=N] [stop-ms=MS] [stubborn] [fork]
- *   witness DIRECTORY -- PROGRAM [ARGUMENT…]    records its start, and becomes that program
- * beat         between two lines that say that it lives (0: none)
- * exit-after   ends by itself, with exit code `code`
- * stop-ms      takes so long to end after SIGTERM
+/* witness.c — a test child that logs its start, heartbeats and exit to DIRECTORY/NAME, with its
+ * fence, its pid and CLOCK_MONOTONIC in nanoseconds. Its processes hold DIRECTORY/NAME.lock. If a
+ * second instance of the name finds the lock held, it logs `overlap`.
+ *
+ *   witness DIRECTORY [beat=MS] [exit-after=MS] [code=N] [stop-ms=MS] [stubborn] [fork]
+ *   witness DIRECTORY -- PROGRAM [ARGUMENT…]    logs its start, then executes PROGRAM
+ *
+ * beat         the interval between heartbeat lines (0: none)
+ * exit-after   exits after this time, with exit code `code`
+ * stop-ms      the delay between SIGTERM and its exit
  * stubborn     ignores SIGTERM
- * fork         leaves a grandchild in a session of its own that ignores SIGTERM and holds the lock
- * too */
+ * fork         leaves a grandchild in its own session that ignores SIGTERM and holds the lock */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-"""A minimal Debian in namespaces of its own. Of the network it has only what leads to its apt
-mirror, and on request to npm's registry."""
+"""A minimal Debian in its own namespaces. It can reach only its apt mirror and, on request, the npm
+registry."""
 
 import contextlib
 import ctypes

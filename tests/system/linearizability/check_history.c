@@ -1,8 +1,14 @@
-/* check_history.c — reads a history of names (history.h), and says whether it is linearizable.
+/* check_history.c — checks whether a history of names (history.h) is linearizable.
+ *
  *   check_history [--sets N] FILE
- * Exit code 0: every name's is · 1: one is not; its shortest window is printed · 2: the file cannot
- * be read · 3: undecided, after N sets of operations (4,000,000) had to be remembered for one name.
- * The papers that the search follows stand in search.h. */
+ *
+ * Exit codes:
+ *   0  the history of every name is linearizable
+ *   1  the history of one name is not; its shortest failing window is printed
+ *   2  the file cannot be read
+ *   3  undecided: one name reached the limit of N sets of operations (default 4,000,000)
+ *
+ * search.h cites the papers that describe the algorithm. */
 #include "tests/system/linearizability/window.h"
 
 #include <stdio.h>

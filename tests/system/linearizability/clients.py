@@ -1,5 +1,5 @@
-"""Clients that ask all servers about a few names at once, and write down what they asked and what
-they were answered, in the format of history.h."""
+"""Clients that send concurrent requests for a few names to all servers, and record the requests and
+responses in the format of history.h."""
 
 import http.client
 import json

@@ -1,18 +1,24 @@
-/* history.h — what clients did to names, and what they were answered, one operation a line:
+/* history.h — the operations of clients on names and their outcomes, one operation per line:
  *
  *   NAME CLIENT INVOKED RETURNED OPERATION [WORD…] => OUTCOME [WORD…]
- *   unplaced NAME            no node fits it: it never has a process, and a removal is done at once
- *   # a remark
+ *   unplaced NAME            no node fits it: it never has a process, and is removed immediately
+ *   # a comment
  *
- * Times are microseconds of one monotonic clock. RETURNED is `-` when no answer came or it said
- * that the outcome is unknown: the operation may take effect at any time after INVOKED, or never;
- * its OUTCOME is then `unknown`. put value=V [match=M|absent]     created | updated | precondition
- * | removing create value=V                   created | exists delete [match=M] accepted | missing
- * | precondition start, stop, restart [match=M]   done | missing | precondition | removing get
- * found | missing check fence=F                    current | superseded | missing `match=any`
- * stands for If-Match: *. After the outcome comes what the answer showed of the name, each word
- * optional: value=V generation=G desired=running|stopped modify=M fence=F. Pure but for reading its
- * file. */
+ * Times are microseconds of one monotonic clock. RETURNED is `-` and OUTCOME is `unknown` if there
+ * was no response, or the response said that the outcome is unknown. Such an operation may take
+ * effect at any time after INVOKED, or never. The operations and their outcomes are:
+ *
+ *   put value=V [match=M|absent]     created | updated | precondition | removing
+ *   create value=V                   created | exists
+ *   delete [match=M]                 accepted | missing | precondition
+ *   start, stop, restart [match=M]   done | missing | precondition | removing
+ *   get                              found | missing
+ *   check fence=F                    current | superseded | missing
+ *
+ * `match=any` stands for If-Match: *. The outcome is followed by optional fields from the response:
+ * value=V generation=G desired=running|stopped modify=M fence=F.
+ *
+ * The module is pure, except that it reads the file. */
 #ifndef BROOD_TESTS_SYSTEM_LINEARIZABILITY_HISTORY_H
 #define BROOD_TESTS_SYSTEM_LINEARIZABILITY_HISTORY_H
 

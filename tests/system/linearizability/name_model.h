@@ -1,12 +1,12 @@
-/* name_model.h — what a name does when it is asked one thing after the other: the sequential object
- * that a linearizable history must look like. Pure.
+/* name_model.h — the sequential specification of a name, which a linearizable history must match.
+ * Pure.
  *
- * A name is absent, or has a spec (`value`), its generation, and what is desired of it. Two things
- * happen by themselves: a name that is being removed goes away once its process has ended, and the
- * modify index grows when its process reports something. So the index in the state is the lowest
- * that it can have; of an answer it may be any that is not lower. A token (`fence`) only ever
- * grows, over all lives of the name, and is never current again once it was said to be superseded.
- */
+ * A name is either absent, or has a spec (`value`), a generation and a desired state. Two changes
+ * happen without a request: a name that is being removed disappears once its process has exited,
+ * and the modify index grows when its process reports something. The index in the state is
+ * therefore a lower bound, and a response may show any index that is not lower. The fence only
+ * grows, even if the name is deleted and created again. A fence that was reported as superseded
+ * never becomes current again. */
 #ifndef BROOD_TESTS_SYSTEM_LINEARIZABILITY_NAME_MODEL_H
 #define BROOD_TESTS_SYSTEM_LINEARIZABILITY_NAME_MODEL_H
 

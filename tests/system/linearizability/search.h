@@ -1,5 +1,5 @@
-/* search.h — is there an order of these operations, one that respects which ended before which
- * began, in which a name would have answered just so?
+/* search.h — searches for an order of operations that respects their real-time order and in which
+ * the model gives the recorded responses.
  *
  * The search of J. M. Wing and C. Gong, "Testing and Verifying Concurrent Objects", J. Parallel
  * Distrib. Comput. 17 (1993), with the memoisation and the list of calls and returns of G. Lowe,

@@ -1,5 +1,5 @@
-/* test_checker.c — the checker of histories on histories written by hand, and on long ones that
- * were made by the model itself and then spoiled. */
+/* test_checker.c — tests the checker with hand-written histories, and with long histories that are
+ * generated from the model and then corrupted. */
 #include "tests/system/linearizability/window.h"
 
 #include <check.h>

@@ -1,5 +1,4 @@
-/* window.h — the part of a history that shows why it cannot be linearized, as short as it can be
- * had, for a person to read. */
+/* window.h — finds a short, readable part of a history that shows why it is not linearizable. */
 #ifndef BROOD_TESTS_SYSTEM_LINEARIZABILITY_WINDOW_H
 #define BROOD_TESTS_SYSTEM_LINEARIZABILITY_WINDOW_H
 

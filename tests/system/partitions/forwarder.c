@@ -1,8 +1,11 @@
-/* forwarder.c — carries frames between two network devices, late, twice, or in another order.
+/* forwarder.c — forwards frames between two network devices, and delays, duplicates or reorders
+ * them. It is for kernels without netem.
+ *
  *   forwarder DEVICE DEVICE [delay=MS] [jitter=MS] [duplicate=PERCENT] [seed=N]
- * Each frame waits `delay` and a random part of `jitter`; one that waits less overtakes. For
- * kernels without netem: both devices must be loose ends that nothing else answers on. Frames
- * travel with their virtio header (checksums and segments that are still to be made). */
+ *
+ * Each frame waits for `delay` plus a random part of `jitter`, so frames can overtake each other.
+ * Nothing else may respond on either device. Frames keep their virtio header, which describes
+ * pending checksum and segmentation offloads. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <linux/if_ether.h>

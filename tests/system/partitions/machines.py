@@ -1,7 +1,7 @@
-"""A cluster on machines of its own: each server and each agent has a network namespace with an
-address, a cgroup, and a wire to one switch (a bridge in the namespace of this process). Faults are
-set on the wires, on the machines and on their processes; nothing outside of this process's
-namespaces is touched. Needs root."""
+"""A cluster on separate simulated machines. Each server and agent has a network
+namespace with an address, a cgroup, and a link ("wire") to one switch, which is a bridge in this
+process's namespace. Faults are injected into links, machines and processes. Nothing outside this
+process's namespaces is changed. Needs root."""
 
 import os
 import shutil

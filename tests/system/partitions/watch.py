@@ -1,6 +1,6 @@
-"""What is seen from outside of the machines. The witness logs: what each child wrote, with the one
-clock of the host. The census: which starts of which names have living processes, as the kernel's
-cgroups say, whether those processes can write or are halted."""
+"""Observes the machines from outside, in two ways. The witness logs contain what each child wrote,
+timed by the host's clock. The census reads the cgroups to find which starts of which names have
+live processes, including processes that are suspended and cannot write."""
 
 import collections
 import os

@@ -3,7 +3,7 @@
  *
  * libraft 0.15 writes its log by io_submit, which it calls through syscall(), from the loop and
  * from libuv's threads; it asks for room by posix_fallocate, and writes terms, votes and snapshots
- * by libuv's uv_fs_write. All of these are looked at here; which file it is tells its name.
+ * by libuv's uv_fs_write. All these calls are intercepted here, and files are identified by name.
  *
  * BROOD_FAILING_DISK       the mapped file, a struct steering
  * BROOD_FAILING_DISK_DIR   only files below this directory are touched

@@ -1,14 +1,17 @@
-"""Many clients in one thread, over epoll: each writes names and counters of its own on connections
-that it keeps, repeats what may not have happened, and remembers what it was promised. What they
-remember is compared with what the servers hold.
+"""Many clients in one thread, using epoll. Each writes its own names and counters over persistent
+connections, retries writes whose outcome is unknown, and records what was acknowledged. These
+records are compared with the state of the servers.
 
-A writer does four things, in turn by its dice:
-- create: POST with an Idempotency-Key, under a name that is never used again - remove: DELETE of
-its oldest name; it must never be there again, whatever old requests are still under way - count:
-PUT of its counter under If-Match, with a value that is never used again; the generation tells how
-often it took effect - look: a linearizable read of its counter, or one of a server's own state with
-min_index; both must show the last change Some unknown outcomes are left unknown: such a write may
-be there or not, but not in turn."""
+A writer chooses randomly among four operations:
+- create: POST with an Idempotency-Key, under a name that is never used again.
+- remove: DELETE of its oldest name, which must never reappear, even through a delayed request.
+- count: PUT of its counter with If-Match and a unique value. The generation shows how often the
+  write took effect.
+- look: a linearizable read of its counter, or a read of a server's local state with min_index.
+  Both must show the last change.
+
+Some writes with an unknown outcome are not retried. Such a write may be present or absent, but must
+not alternate between the two."""
 
 import heapq
 import random

@@ -1,5 +1,5 @@
 """In Chromium: what a page of another origin can do to a server on localhost, and the dashboard of
-a closed cluster."""
+a secured cluster."""
 
 import http.server
 import re

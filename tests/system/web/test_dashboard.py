@@ -2,8 +2,8 @@
 """The dashboard in a real browser against a real cluster; prints one line a check, exits 1 when one
 fails.
   test_dashboard.py [--server URL] [--screenshots DIRECTORY]
-It makes children of its own (dash-…) and removes them again. The cluster's nodes must be on this
-machine: children are killed."""
+It creates its own children (dash-…) and removes them afterwards. The cluster's nodes must be on
+this machine, because the test kills children."""
 
 import argparse
 import json

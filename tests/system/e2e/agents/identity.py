@@ -1,4 +1,4 @@
-"""Who an agent is, and what is done when most of them vanish at once."""
+"""Agent identity, and what happens when most agents disappear at once."""
 
 import os
 import re

@@ -1,5 +1,5 @@
-"""Placement over time: rebalancing, nodes that are set aside, an agent that leaves; and names of
-what brood does not run."""
+"""Placement over time: rebalancing, nodes that are set aside, and an agent that leaves. Also names
+for processes that brood does not run."""
 
 import json
 import os

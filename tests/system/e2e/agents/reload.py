@@ -1,4 +1,4 @@
-"""A reload replaces the agent, or fails and says why. No child notices either."""
+"""A reload replaces the agent, or fails with a reason. Children are unaffected in both cases."""
 
 import contextlib
 import errno

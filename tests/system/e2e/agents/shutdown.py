@@ -1,4 +1,4 @@
-"""A node that shuts down or cannot record an end, and children that restart without a lease."""
+"""A node that shuts down or cannot record an exit, and children that restart without a lease."""
 
 import os
 import pathlib

@@ -1,4 +1,4 @@
-"""What stands still below an agent ends no child."""
+"""A stall in something that the agent depends on does not terminate any child."""
 
 import contextlib
 import ctypes

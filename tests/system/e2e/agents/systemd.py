@@ -1,4 +1,4 @@
-"""As services: what systemd hears from a server and an agent, and what it may do to them."""
+"""Servers and agents as systemd services: their notifications, and systemd's actions on them."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""Bad input: a problem document that names the field, nothing changed, nothing crashed."""
+"""Invalid input returns a problem document that names the field, and changes or crashes nothing."""
 
 import json
 import random

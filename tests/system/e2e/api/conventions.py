@@ -1,4 +1,4 @@
-"""The small print of the API's conventions, through the leader and through a follower alike."""
+"""Details of the API conventions, tested through both the leader and a follower."""
 
 import concurrent.futures
 import http.client

@@ -1,5 +1,5 @@
-"""Readiness, health and what a child says of itself: real daemons, on NOTIFY_SOCKET, HTTP, TCP and
-by commands."""
+"""Readiness, health and self-reported status of real daemons, checked through NOTIFY_SOCKET, HTTP,
+TCP and commands."""
 
 import os
 import shutil

@@ -1,5 +1,4 @@
-"""What a process finds when it begins: its user's surroundings, and none of the agent's
-privileges."""
+"""A new process gets the environment of its user, and none of the agent's privileges."""
 
 import json
 import os

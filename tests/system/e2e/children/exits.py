@@ -1,4 +1,4 @@
-"""What happens after an end: tried again, run again, left alone; and what is said about it."""
+"""Whether a child is retried, restarted or left stopped after it exits, and what is reported."""
 
 import os
 import pathlib

@@ -1,5 +1,5 @@
-"""What goes wrong, and what is said of it: a state, a class, and a reason that a person can act on.
-Limits of what a child may use up."""
+"""Each failure is reported with a state, a class, and a reason that an operator can act on. Also
+tests the resource limits of a child."""
 
 import os
 import signal

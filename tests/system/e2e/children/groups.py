@@ -1,4 +1,4 @@
-"""Groups: from specs and joined at run time, the same after a crash, a move and the end of the
+"""Group memberships, from specs or joined at run time, survive a crash, a move and a restart of the
 whole cluster."""
 
 import os

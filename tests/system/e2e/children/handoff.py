@@ -1,4 +1,4 @@
-"""Hand-off of state: what a child has goes with it when it is moved, whatever dies on the way."""
+"""State handoff: a child's state follows it when it moves, even if processes die meanwhile."""
 
 import os
 import signal

@@ -1,5 +1,5 @@
-"""Output: it is followed wherever its child goes, and that of earlier epochs is found where it was
-written."""
+"""Following a child's output across moves, and reading the output of earlier epochs from the nodes
+where it was written."""
 
 import http.client
 import os

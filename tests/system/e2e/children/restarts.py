@@ -1,4 +1,4 @@
-"""One child: crashes, restarts, what may be asked of it, commands that cannot run."""
+"""A single child: crashes, restarts, operator requests, and commands that cannot be executed."""
 
 import os
 import signal

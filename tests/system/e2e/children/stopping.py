@@ -1,4 +1,5 @@
-"""How a child ends: everything of it is asked, has its time, and what had to be killed is told."""
+"""Stopping a child: all its processes are signalled and get time to exit, and any that had to be
+killed are reported."""
 
 import concurrent.futures
 import os

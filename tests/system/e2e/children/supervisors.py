@@ -1,4 +1,4 @@
-"""Supervisors: strategies, limits of restarts, and one bad child among many good ones."""
+"""Supervisors: strategies, restart limits, and one failing child among many healthy ones."""
 
 import os
 import signal

@@ -1,5 +1,4 @@
-"""What somebody who looks after a cluster asks it: is all well, what happened, and what was meant
-by a word."""
+"""Diagnostic commands for operators: cluster health, past events, and explanations of terms."""
 
 import json
 import os

@@ -1,5 +1,5 @@
-"""brood dns, as dig sees it, and brood template: over TLS with a token that only reads, and while
-the servers are away."""
+"""brood dns (queried with dig) and brood template: over TLS with a read-only token, and while the
+servers are down."""
 
 import os
 import pathlib

@@ -1,4 +1,4 @@
-"""Programs that come along: artifacts from a URL, and blobs that the servers keep.
+"""Artifacts downloaded from a URL, and blobs stored on the servers.
 tests/system/partitions/faults_artifacts.py has full disks."""
 
 import concurrent.futures

@@ -1,5 +1,5 @@
-"""Deploying from the command line, as a pipeline does: exit codes that are true, and output that
-says why."""
+"""Deploying from the command line, as a CI pipeline does: exit codes are accurate, and the output
+explains failures."""
 
 import collections
 import concurrent.futures

@@ -1,5 +1,5 @@
-"""Rollouts with real processes (docs/guides/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets how often the
-leader is killed in one."""
+"""Rollouts with real processes (docs/guides/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets the number
+of replicas, and with it how often the leader is killed during a rollout."""
 
 import concurrent.futures
 import json

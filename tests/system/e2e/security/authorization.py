@@ -1,5 +1,5 @@
-"""Who may do what: every route against every kind of caller, and what a token for one scope could
-try in order to leave it."""
+"""Authorization: every route with every kind of caller, and attempts to use a scoped token outside
+its scope."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""What somebody gains who has a node's credentials, a token for one user, or no token yet."""
+"""What an attacker can do with a node's credentials, a token for one user, or no token yet."""
 
 import os
 import pathlib

@@ -1,4 +1,4 @@
-"""Secrets: a process gets them, a write keeps them, and nothing shows them."""
+"""Secrets are passed to the process, preserved by updates, and never displayed."""
 
 import base64
 import contextlib

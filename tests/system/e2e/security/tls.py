@@ -1,4 +1,4 @@
-"""TLS on the HTTP ports: who is taken for whom, bad certificates, what the wire shows, and
+"""TLS on the HTTP ports: peer identity, invalid certificates, what is visible on the network, and
 replacing all certificates under load."""
 
 import contextlib

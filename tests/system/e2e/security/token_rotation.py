@@ -1,4 +1,4 @@
-"""Tokens that are replaced, end, or come back with a snapshot, while they are in use."""
+"""Tokens that are rotated, expire, or are restored from a snapshot while they are in use."""
 
 import os
 import pathlib

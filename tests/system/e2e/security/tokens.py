@@ -1,5 +1,5 @@
-"""The life of tokens: the first one, bad ones, revoked and lost ones; nodes that join and are
-revoked; and who did what."""
+"""The token lifecycle: the first token, and invalid, revoked and lost tokens. Also joining and
+revoking nodes, and the record of who made each change."""
 
 import concurrent.futures
 import contextlib
@@ -168,7 +168,8 @@ def check_audit(cluster, leader, follower):
     )
     local = pathlib.Path(cluster.server(follower).directory, "local-token").read_text().split()[0]
     unauthorized(
-        send_request(connection, "POST", "/v1/tokens/recover", headers=bearer(local)), "unknown token"
+        send_request(connection, "POST", "/v1/tokens/recover", headers=bearer(local)),
+        "unknown token",
     )
     return secret
 
@@ -186,7 +187,8 @@ def check_refusals(cluster, number):
     connection.source_address = ("127.0.0.88", 0)
     for _ in range(30):
         unauthorized(
-            send_request(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)), "unknown token"
+            send_request(connection, "PUT", "/v1/children/x", SPEC, bearer("x" * 40)),
+            "unknown token",
         )
     seconds = time.monotonic() - began
     lines = cluster.server(number).log_text().count("from=127.0.0.88")

@@ -1,5 +1,4 @@
-"""The first servers of a cluster, as an operator starts them by hand: they find each other,
-whatever happens meanwhile."""
+"""Bootstrapping a cluster by hand: the first servers find each other despite failures."""
 
 import itertools
 import random

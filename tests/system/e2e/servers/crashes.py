@@ -1,4 +1,4 @@
-"""The servers: the leader, any of them, all of them, killed while others write."""
+"""Killing the leader, any one server, or all servers while clients write."""
 
 import http.client
 import json

@@ -1,5 +1,5 @@
-"""Files are damaged, servers are lost for good, disks are full: what was acknowledged is kept, and
-it says why."""
+"""Corrupt files, permanently lost servers and full disks: acknowledged writes are kept, and errors
+state the cause."""
 
 import glob
 import json

@@ -1,5 +1,5 @@
-"""What servers do ahead of their timers. The timers are set so long here that no load on the
-machine can be mistaken for them."""
+"""Cases in which servers react before a timeout expires. The timeouts are set so long that a slow
+reaction on a loaded machine cannot be mistaken for a timeout."""
 
 import contextlib
 import os

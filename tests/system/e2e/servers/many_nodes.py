@@ -1,5 +1,4 @@
-"""What a thousand nodes ask of three servers: no lease may run out because of what else the leader
-has to do."""
+"""Three servers with a thousand nodes: no lease may expire because the leader is busy."""
 
 import os
 import time

@@ -1,5 +1,5 @@
-"""Servers come and go while others write: none of the acknowledged writes is lost, and no id comes
-back."""
+"""Servers join and leave while clients write. No acknowledged write is lost, and no server id is
+reused."""
 
 import json
 import os

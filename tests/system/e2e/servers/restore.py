@@ -1,5 +1,5 @@
-"""All servers are lost, and a cluster is made again from a snapshot, at other addresses, while
-agents and children run on."""
+"""After the loss of all servers, the cluster is restored from a snapshot at other addresses, while
+agents and children keep running."""
 
 import itertools
 import os

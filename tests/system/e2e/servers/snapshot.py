@@ -1,4 +1,4 @@
-"""The cluster's state in a file: saved under writes, inspected, refused when it is damaged."""
+"""Snapshot files: saving during writes, inspecting, and rejecting a corrupt file."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""From one release to another and back, one process at a time: children run on, and no write is
+"""Rolling upgrade and downgrade, one process at a time: children keep running, and no write is
 lost."""
 
 import json
