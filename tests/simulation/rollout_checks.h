@@ -4,9 +4,8 @@
  * - a deployment that has succeeded has left every replica on its target;
  * - once the faults have ended, a rollback to a good revision succeeds.
  *
- * They are checked against the children's records before and after each entry, and the requests.
- * None
- * of the product's functions that make these decisions is used. A violation goes to world_fail.
+ * The checks use the requests, and the children's records before and after each entry. They use
+ * none of the product's functions that make these decisions. A violation goes to world_fail.
  *
  * A *release* is a number: the message of a manifest, and the argument of its programs. */
 #ifndef BROOD_SIMULATION_ROLLOUT_CHECKS_H

@@ -1,6 +1,5 @@
-/* scheduled_jobs.h — jobs on schedules, and their guarantee: no due time is executed twice, and
- * each
- * one is counted as started, skipped or missed. */
+/* scheduled_jobs.h — scheduled jobs and their guarantee: no due time is executed twice, and each is
+ * counted as started, skipped or missed. */
 #ifndef BROOD_SIMULATION_SCHEDULED_JOBS_H
 #define BROOD_SIMULATION_SCHEDULED_JOBS_H
 

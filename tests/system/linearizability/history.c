@@ -25,7 +25,7 @@ static const char *const outcome_names[] = {
 
 #define BIT(outcome) (1u << (outcome))
 
-/* What each operation may be answered. */
+/* The outcomes that each operation may have. */
 static const unsigned outcomes_of[] = {
     [OPERATION_PUT] = BIT(OUTCOME_CREATED) | BIT(OUTCOME_UPDATED) | BIT(OUTCOME_PRECONDITION),
     [OPERATION_CREATE] = BIT(OUTCOME_CREATED) | BIT(OUTCOME_EXISTS),

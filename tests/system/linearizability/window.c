@@ -23,8 +23,8 @@ static bool is_worth_nothing(const struct operation *operation)
     return operation->kind == OPERATION_GET || operation->kind == OPERATION_CHECK;
 }
 
-/* What is left of a history between two times: operations that had ended before are gone, those
- * that were under way at either end may or may not take effect. */
+/* The part of a history between two times. Operations that ended earlier are removed, and those in
+ * progress at either end may or may not take effect. */
 static GPtrArray *cut(const GPtrArray *operations, uint64_t from_us, uint64_t to_us)
 {
     GPtrArray *part = g_ptr_array_new_with_free_func(free_operation);

@@ -1,5 +1,4 @@
-"""Certificates, their authority and the secret are replaced while connections break and writes go
-on."""
+"""Replaces the certificates, their CA and the secret while connections break and clients write."""
 
 import random
 import signal
