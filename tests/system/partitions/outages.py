@@ -1,5 +1,5 @@
-"""The long runs about outages of the servers (docs/guides/outages.md). Overlaps are detected without
-brood's help, by the children's locks and by the census of cgroups (watch.py)."""
+"""The long runs about outages of the servers (docs/guides/outages.md). Overlaps are detected
+without brood's help, by the children's locks and by the census of cgroups (watch.py)."""
 
 import contextlib
 import functools

@@ -1,6 +1,6 @@
 """HAProxy by DNS and nginx by a template, each in front of the three replicas of a service, and
-steady load on them. The configurations are those of docs/guides/discovery.md. Needs root, and apt-get to
-download the proxies, which are unpacked and not installed."""
+steady load on them. The configurations are those of docs/guides/discovery.md. Needs root, and
+apt-get to download the proxies, which are unpacked and not installed."""
 
 import asyncio
 import contextlib
@@ -32,7 +32,9 @@ REPLICA = (
 
 
 def documented(language):
-    return re.search(f"```{language}\n(.*?)```", (ROOT / "docs/guides/discovery.md").read_text(), re.S)[1]
+    return re.search(
+        f"```{language}\n(.*?)```", (ROOT / "docs/guides/discovery.md").read_text(), re.S
+    )[1]
 
 
 def haproxy_configuration():

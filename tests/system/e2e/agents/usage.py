@@ -1,4 +1,4 @@
-"""Resource usage: the API, the command line, and the agent's metrics (docs/guides/monitoring.md)."""
+"""Resource usage in the API, the CLI and the agent's metrics (docs/guides/monitoring.md)."""
 
 import contextlib
 import http.client

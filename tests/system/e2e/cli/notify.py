@@ -47,7 +47,7 @@ class Receiver:
 
 
 def example_manifest(cluster, kind, options, **secrets):
-    """An example adapted to this cluster, with the token that docs/guides/monitoring.md describes."""
+    """An example adapted to this cluster, with the token from docs/guides/monitoring.md."""
     name = f"notify-{kind}"
     rights = ("--read", "all", "--deploy", f"prefix:{name}-state", "--no-programs")
     created = cluster.run("token", "create", name, *rights)

@@ -156,9 +156,9 @@ def keep_moving(server, names, seconds):
 
 @scenario(servers=1, agents=1, seconds=240 + AGE_S)
 def a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
-    """By the commands of docs/guides/recovery.md. What runs and is in the snapshot keeps its process; what
-    was moved, made or removed since is put right; never two of one name. At full size:
-    BROOD_CHILDREN=200 BROOD_SNAPSHOT_AGE_S=3600."""
+    """Uses the commands of docs/guides/recovery.md. A running child that is in the snapshot keeps
+    its process. Children moved, created or removed since then are reconciled, and no name runs
+    twice. At full size: BROOD_CHILDREN=200 BROOD_SNAPSHOT_AGE_S=3600."""
     file = os.path.join(cluster.directory, "kept")
     restarted, removed, moving, *moved = changed = [
         f"w-{number}" for number in range(3 + CHILDREN // 8)
