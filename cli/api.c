@@ -63,7 +63,8 @@ static bool open_tls(struct api *api, const char *authority, int *exit_code)
     if (!endpoints_use_tls(api->endpoints)) return true;
     if ((files.certificate == NULL) != (files.key == NULL) ||
         (files.key != NULL && authority == NULL)) {
-        *exit_code = command_fail(EXIT_USAGE, "--cert and --key go together, and need --cacert");
+        *exit_code = command_fail(EXIT_USAGE,
+                                  "--cert and --key must be used together, and require --cacert");
         return false;
     }
     if (authority == NULL || (api->tls = tls_watch_open(&files, &error)) != NULL) return true;
@@ -99,11 +100,10 @@ struct api *api_open_as(const char *token, int *exit_code)
     g_autofree char *urls = authority != NULL ? endpoints_prefer_tls(servers) : g_strdup(servers);
     struct endpoints *endpoints = endpoints_new(urls);
     if (endpoints == NULL) {
-        *exit_code = command_fail(
-            EXIT_USAGE,
-            "'%s' names no servers; write http://HOST:PORT or https://HOST:PORT, several "
-            "separated by commas",
-            servers);
+        *exit_code = command_fail(EXIT_USAGE,
+                                  "invalid server address '%s': expected http://HOST:PORT or "
+                                  "https://HOST:PORT, or a comma-separated list of these",
+                                  servers);
         return NULL;
     }
     struct api *api = g_new0(struct api, 1);
@@ -114,7 +114,8 @@ struct api *api_open_as(const char *token, int *exit_code)
     if (!open_tls(api, authority, exit_code)) goto free_endpoints;
     int code = uv_loop_init(&api->loop);
     if (code != 0) {
-        *exit_code = command_fail(EXIT_FAILED, "start the event loop: %s", uv_strerror(code));
+        *exit_code =
+            command_fail(EXIT_FAILED, "cannot start the event loop: %s", uv_strerror(code));
         goto free_endpoints;
     }
     api->client = client_open(&api->loop, &error);
@@ -220,7 +221,7 @@ char *api_problem_message(const struct api_response *response, const char *field
 {
     const struct call_problem problem = call_problem_read(response->json);
     if (problem.detail == NULL || problem.code == NULL)
-        return g_strdup_printf("the server answered with status %u", response->status);
+        return g_strdup_printf("the server responded with status %u", response->status);
     if (field == NULL || *field == '\0')
         return g_strdup_printf("%s (%s)", problem.detail, problem.code);
     return g_strdup_printf("%s (%s, field %s)", problem.detail, problem.code, field);
@@ -231,11 +232,11 @@ static char *describe_transport_error(const struct attempt *attempt,
 {
     if (received->outcome == CLIENT_UNREACHABLE) {
         const char *hint =
-            attempt->api->by_default ? "; -s URL or BROOD_ADDR says where a server is" : "";
+            attempt->api->by_default ? "; set the server address with -s URL or BROOD_ADDR" : "";
         return g_strdup_printf("cannot reach %s: %s%s", received->server, received->error, hint);
     }
-    const char *doubt = attempt->reads ? "" : ", so it is not known whether it was done";
-    return g_strdup_printf("no answer from %s%s: %s", received->server, doubt,
+    const char *doubt = attempt->reads ? "" : " (the request may or may not have been applied)";
+    return g_strdup_printf("no response from %s%s: %s", received->server, doubt,
                            received->outcome == CLIENT_CANCELLED ? "timed out" : received->error);
 }
 
@@ -273,7 +274,7 @@ static void on_done(struct call_response *received, void *data)
     response->error = api_problem_message(response, received->problem.field);
     if (call_failed_with(received, FAULT_NO_LEADER)) {
         g_autofree char *message = g_steal_pointer(&response->error);
-        response->error = g_strdup_printf("%s answers: %s", received->server, message);
+        response->error = g_strdup_printf("%s responded: %s", received->server, message);
     }
 }
 
@@ -402,8 +403,9 @@ static void note_earlier_attempt(const struct api_request *request, struct api_r
     if (strcmp(request->method, "DELETE") == 0 && response->status == 404) {
         response->exit_code = EXIT_DONE; /* it is not there any more, as was wanted */
     } else {
-        response->error = g_strdup_printf(
-            "%s; an earlier try had no clear answer, so it may have been done", error);
+        response->error = g_strdup_printf("%s; the outcome of an earlier attempt is unknown, so "
+                                          "the request may have been applied",
+                                          error);
     }
 }
 
@@ -510,7 +512,7 @@ bool api_decode_cluster(struct api_response *response)
         &brood__cluster__descriptor, response->body, strlen(response->body), &fault);
     if (response->cluster != NULL) return true;
     response->exit_code = EXIT_FAILED;
-    response->error = g_strdup_printf("the server's answer is not understood: %s", fault.detail);
+    response->error = g_strdup_printf("cannot parse the server's response: %s", fault.detail);
     return false;
 }
 
@@ -552,10 +554,10 @@ int api_fail(const struct api_response *response)
     g_assert(response->error != NULL);
     if (response->status >= 400) command_note_problem(response->json);
     if (response->status == 401 && response->follows_write) {
-        return command_fail(EXIT_TIMED_OUT,
-                            "what was requested so far has been accepted, but its outcome cannot "
-                            "be followed: %s",
-                            response->error);
+        return command_fail(
+            EXIT_TIMED_OUT,
+            "the changes so far were accepted, but their outcome cannot be checked: %s",
+            response->error);
     }
     return command_fail(response->exit_code, "%s", response->error);
 }

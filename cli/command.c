@@ -26,16 +26,17 @@ static bool parse_output(const struct cli_option *option, const char *text, GErr
         options->output = (enum output_format)i;
         return true;
     }
-    return error_set(
-        error, ERROR_INVALID,
-        "'%s' is not an output format: table, wide, json or name; brood export prints YAML", text);
+    return error_set(error, ERROR_INVALID,
+                     "invalid output format '%s': must be table, wide, json or name; for YAML, run "
+                     "'brood export'",
+                     text);
 }
 
 const struct cli_option global_option_table[] = {
     {"server", 's', OPTION_TEXT(&global_options.server, "URL[,URL]"),
      "Servers to try in turn (default: $BROOD_ADDR, or http://127.0.0.1:4700)"},
     {"token", 0, OPTION_TEXT(&global_options.token, "TOKEN"),
-     "Token; other users can see it here, but not in $BROOD_TOKEN"},
+     "API token; visible to other users, so prefer $BROOD_TOKEN"},
     {"token-file", 0, OPTION_TEXT(&global_options.token_file, "FILE"),
      "File with the token (default: $BROOD_TOKEN_FILE, or ~/.config/brood/token)"},
     {"cacert", 0, OPTION_TEXT(&global_options.cacert, "FILE"),

@@ -131,7 +131,7 @@ static void become(char *const *arguments, int input, int output, pid_t parent)
         _exit(EXIT_FAILURE);
     }
     execv(arguments[0], arguments);
-    dprintf(STDERR_FILENO, "brood: start %s: %s\n", arguments[0], strerror(errno));
+    dprintf(STDERR_FILENO, "brood: cannot start %s: %s\n", arguments[0], strerror(errno));
     _exit(127);
 }
 
@@ -145,7 +145,7 @@ pid_t dev_process_start(char *const *arguments, const char *log, GError **error)
         if (pid == 0) become(arguments, input, output, parent);
     }
     if (pid < 0) {
-        error_set(error, error_code_from_errno(errno), "start %s with its output in %s: %s",
+        error_set(error, error_code_from_errno(errno), "cannot start %s with log file %s: %s",
                   arguments[1], log, g_strerror(errno));
     }
     if (input >= 0) close(input);

@@ -29,19 +29,19 @@ static const struct {
 const char *exit_code_meaning(enum exit_code code)
 {
     static const char *const meanings[EXIT_CODES] = {
-        [EXIT_DONE] = "Done",
-        [EXIT_FAILED] = "Failed or refused; of diff: there are differences",
+        [EXIT_DONE] = "Success",
+        [EXIT_FAILED] = "Failed or refused; for 'brood diff': there are differences",
         [EXIT_USAGE] = "Invalid command line, or a file that cannot be read",
         [EXIT_NOT_FOUND] = "Not found",
-        [EXIT_CONFLICT] =
-            "Conflict: a name is taken, a limit is reached, or another change came between",
-        [EXIT_NOT_PLACED] = "A child fits on no node",
-        [EXIT_ROLLOUT_FAILED] = "The rollout has failed, is paused or was aborted",
-        [EXIT_TIMED_OUT] = "Timed out, or the token ended; the operation may still complete",
-        [EXIT_NO_SERVER] = "No server was reached, or there is no leader",
-        [EXIT_DENIED] = "Not allowed",
+        [EXIT_CONFLICT] = "Conflict: name already exists, limit reached, or concurrent change",
+        [EXIT_NOT_PLACED] = "A child cannot be placed on any node",
+        [EXIT_ROLLOUT_FAILED] = "The rollout failed, is paused or was aborted",
+        [EXIT_TIMED_OUT] =
+            "Timed out, or the token became invalid; the operation may still complete",
+        [EXIT_NO_SERVER] = "No server is reachable, or there is no leader",
+        [EXIT_DENIED] = "Authentication failed or permission denied",
         [EXIT_ROLLED_BACK] = "The rollout was rolled back",
-        [EXIT_KILLED] = "Done, but a child did not stop in time and was killed",
+        [EXIT_KILLED] = "Success, but a child did not stop in time and was killed",
         [EXIT_AWAITS_PROMOTION] = "The canaries have passed, and the rollout awaits promotion",
     };
     return meanings[code];

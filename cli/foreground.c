@@ -103,15 +103,13 @@ static bool await_program(const struct foreground_program *program, struct progr
     if (!await(&run->ended, program->timeout_ms, program->delays_stop)) {
         kill(-run->process.pid, SIGKILL);
         await(&run->ended, FOREGROUND_NO_LIMIT, program->delays_stop);
-        return error_set(error, ERROR_FAILED, "run '%s': it did not end in time, and was killed",
-                         file);
+        return error_set(error, ERROR_FAILED, "command '%s' timed out and was killed", file);
     }
     if (run->signal != 0)
-        return error_set(error, ERROR_FAILED, "run '%s': it failed with signal %d", file,
+        return error_set(error, ERROR_FAILED, "command '%s' was killed by signal %d", file,
                          run->signal);
     return run->status == 0 ||
-           error_set(error, ERROR_FAILED, "run '%s': it failed with exit code %d", file,
-                     run->status);
+           error_set(error, ERROR_FAILED, "command '%s' exited with code %d", file, run->status);
 }
 
 bool foreground_run(const struct foreground_program *program, GError **error)
@@ -132,9 +130,9 @@ bool foreground_run(const struct foreground_program *program, GError **error)
     run->process.data = run;
     int code = uv_spawn(limit.loop, &run->process, &spawn);
     if (input >= 0) close(input);
-    bool succeeded =
-        code == 0 ? await_program(program, run, error)
-                  : error_set(error, ERROR_FAILED, "run '%s': %s", spawn.file, uv_strerror(code));
+    bool succeeded = code == 0 ? await_program(program, run, error)
+                               : error_set(error, ERROR_FAILED, "cannot run '%s': %s", spawn.file,
+                                           uv_strerror(code));
     uv_close((uv_handle_t *)&run->process, on_program_closed);
     return succeeded;
 }

@@ -43,8 +43,8 @@ static int fail_unknown(const char *word)
     for (size_t i = 0; commands[i] != NULL; i++)
         if (commands[i]->summary != NULL) nearest_consider(&nearest, commands[i]->name);
     if (nearest.known == NULL)
-        return command_fail(EXIT_USAGE, "there is no command '%s'; see brood --help", word);
-    return command_fail(EXIT_USAGE, "there is no command '%s'; did you mean '%s'? See brood --help",
+        return command_fail(EXIT_USAGE, "unknown command '%s'; see brood --help", word);
+    return command_fail(EXIT_USAGE, "unknown command '%s'; did you mean '%s'? See brood --help",
                         word, nearest.known);
 }
 
@@ -55,7 +55,7 @@ static int print_overview(enum exit_code exit_code)
 {
     FILE *out = exit_code == EXIT_DONE ? stdout : stderr;
     fputs("Usage: brood [OPTION...] COMMAND [ARGUMENT...]\n\n"
-          "A distributed supervisor: processes with names, kept running.\n\n",
+          "A distributed supervisor that keeps named processes running on a cluster.\n\n",
           out);
     for (size_t i = 0; commands[i] != NULL; i++)
         if (commands[i]->summary != NULL)
@@ -65,12 +65,14 @@ static int print_overview(enum exit_code exit_code)
           "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
           "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
           "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
-          "      --token TOKEN        API token; safer: $BROOD_TOKEN\n"
-          "      --token-file FILE    ($BROOD_TOKEN_FILE, or ~/.config/brood/token)\n"
+          "      --token TOKEN        API token ($BROOD_TOKEN is safer)\n"
+          "      --token-file FILE    File with the token\n"
+          "                           (default: $BROOD_TOKEN_FILE, or\n"
+          "                           ~/.config/brood/token)\n"
           "  -o, --output FORMAT      table (default), wide, json or name\n"
           "  -h, --help               Help on a command: brood COMMAND --help\n"
           "      --version            Print the version\n"
-          "\nExit codes ('run --attach' exits with the job's own):\n",
+          "\nExit codes ('run --attach' exits with the exit code of the job):\n",
           out);
     for (enum exit_code code = 0; code < EXIT_CODES; code++)
         fprintf(out, "  %2u  %s\n", code, exit_code_meaning(code));
@@ -99,9 +101,9 @@ static int check_arguments(const struct invocation *call)
 {
     const struct command *command = call->command;
     if (global_options.markdown && !command->has_markdown)
-        return command_fail(EXIT_USAGE, "brood %s has no -o markdown", call->name);
+        return command_fail(EXIT_USAGE, "brood %s does not support -o markdown", call->name);
     if (call->count > command->arguments.max) {
-        return command_fail(EXIT_USAGE, "'%s' is not expected here; usage: brood %s %s",
+        return command_fail(EXIT_USAGE, "unexpected argument '%s'; usage: brood %s %s",
                             call->arguments[command->arguments.max], call->name, command->usage);
     }
     if (call->count < command->arguments.min || (call->rest != NULL && !command->has_rest))

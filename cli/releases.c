@@ -25,9 +25,10 @@ char **releases_to_undo(const cJSON *deployments, struct fault *fault)
         if (latest == NULL) latest = one;
         const char *commit = json_string(latest, "git_sha"), *id = json_string_or_empty(one, "id");
         if (one != latest && commit == NULL) {
-            fault_set(fault, FAULT_CONFLICT, "",
-                      "there are deployments of several supervisors, and no --git-sha tells which "
-                      "belong together: name them, or add --supervisor");
+            fault_set(
+                fault, FAULT_CONFLICT, "",
+                "cannot determine the latest release: several supervisors have deployments, and "
+                "the newest has no --git-sha; specify deployment IDs, or add --supervisor");
             return NULL;
         }
         if (!json_is(one, "git_sha", commit)) continue;
@@ -42,8 +43,8 @@ char **releases_to_undo(const cJSON *deployments, struct fault *fault)
         if (!json_is(one, "state", "rolled_back")) g_ptr_array_add(ids, (char *)id);
     }
     if (ids->len > 0) return take_ids(ids);
-    if (latest == NULL) fault_set(fault, FAULT_NOT_FOUND, "", "there is no such release");
-    else fault_set(fault, FAULT_CONFLICT, "", "the latest release is rolled back already");
+    if (latest == NULL) fault_set(fault, FAULT_NOT_FOUND, "", "no matching release found");
+    else fault_set(fault, FAULT_CONFLICT, "", "the latest release has already been rolled back");
     return NULL;
 }
 
@@ -70,7 +71,8 @@ char **releases_to_restore(const cJSON *deployments, const char *id, struct faul
         target = target->next;
     if (target == NULL) {
         fault_set(fault, FAULT_NOT_FOUND, "",
-                  "this owner or supervisor has no deployment %s; see brood deployments", id);
+                  "deployment %s not found for this owner or supervisor; see brood deployments",
+                  id);
         return NULL;
     }
     g_autoptr(GHashTable) supervisors = g_hash_table_new(g_str_hash, g_str_equal);
@@ -83,14 +85,14 @@ char **releases_to_restore(const cJSON *deployments, const char *id, struct faul
         const cJSON *part = find_part(deployments, target, supervisor);
         if (part == NULL) {
             fault_set(fault, FAULT_CONFLICT, "",
-                      "the supervisor '%s' has a release after %s, and none with the same "
-                      "--git-sha: roll back one supervisor at a time with --supervisor",
+                      "supervisor '%s' has a release after %s, but none with that deployment's "
+                      "--git-sha; roll back one supervisor at a time with --supervisor",
                       supervisor, id);
             return NULL;
         }
         if (part != later) g_ptr_array_add(ids, (char *)json_string_or_empty(part, "id"));
     }
     if (ids->len > 0) return take_ids(ids);
-    fault_set(fault, FAULT_CONFLICT, "", "there is no release after %s to take back", id);
+    fault_set(fault, FAULT_CONFLICT, "", "there is no release after %s to roll back", id);
     return NULL;
 }

@@ -14,7 +14,7 @@ const struct cli_option rollout_wait_options[] = {
     {"wait", 'w', OPTION_FLAG(&wait_options.wait), "Wait until the rollout has ended (default)"},
     {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Return once the request is accepted"},
     {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
-     "Maximum time to wait (default: the rollout's own deadline decides)"},
+     "Maximum time to wait (default: until the rollout's own deadline)"},
     {0},
 };
 
@@ -45,7 +45,7 @@ int rollout_body_new(cJSON **body)
     if (options.pace != NULL) json_put(*body, "pace", cJSON_Duplicate(options.pace, true));
     if (!options.force) return EXIT_DONE;
     if (json_member(options.pace, "max_parallel") != NULL)
-        return command_fail(EXIT_USAGE, "give --force or --rolling");
+        return command_fail(EXIT_USAGE, "--force and --rolling cannot be used together");
     json_put_at(*body, "pace.max_parallel", cJSON_CreateNumber(0));
     fputs("brood: --force ignores the availability budget: all replicas may be down at once\n",
           stderr);
@@ -128,7 +128,7 @@ int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *
         if (!api_send(api, &request, &response)) return api_fail(&response);
         const char *id = json_string_or_empty(response.json, "id");
         if (output_is_for_people() && strcmp(id, *ids) != 0)
-            printf("%s %s %s\n", id, restores ? "returns to the release of" : "rolls back", *ids);
+            printf("%s %s %s\n", id, restores ? "restores the release of" : "rolls back", *ids);
         cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     }
     return follow(api, deployments, strcmp(action, "/rollback") == 0, waits);

@@ -11,10 +11,11 @@
 /* An empty one is nearly always a pipeline's variable that nobody has set. */
 static char *checked_copy(const char *text, size_t size, const char *source, GError **error)
 {
-    const char *why = size == 0                                    ? "is empty or not set"
-                      : size > LIMIT_EXEC_BYTES                    ? "is too large"
-                      : !g_utf8_validate(text, (gssize)size, NULL) ? "is not UTF-8: use base64"
-                                                                   : NULL;
+    const char *why = size == 0                 ? "is empty or not set"
+                      : size > LIMIT_EXEC_BYTES ? "is too large"
+                      : !g_utf8_validate(text, (gssize)size, NULL)
+                          ? "is not valid UTF-8; encode it with base64"
+                          : NULL;
     if (why == NULL) return g_strndup(text, size);
     error_set(error, ERROR_INVALID, "%s %s", source, why);
     return NULL;
@@ -49,8 +50,10 @@ bool secret_read_keys(const char *path, struct secret_keys **keys)
     g_autofree char *text = secret_read_file(path, &error);
     if (text == NULL) command_fail(EXIT_USAGE, "--secrets-key-file: %s", error->message);
     else if (small_file_is_public(path))
-        command_fail(EXIT_USAGE, "--secrets-key-file: '%s' is open to all users: chmod o= it",
-                     path);
+        command_fail(
+            EXIT_USAGE,
+            "--secrets-key-file: '%s' is accessible to all users; run 'chmod o=' on the file",
+            path);
     else if ((*keys = secret_keys_new(text, &fault)) == NULL)
         command_fail(EXIT_USAGE, "--secrets-key-file: '%s': %s", path, fault.detail);
     else return true;

@@ -100,14 +100,16 @@ static void note_node(cJSON *status, const cJSON *node)
 {
     const char *name = json_string(node, "name");
     if (json_is(node, "state", "drained") || json_is(node, "state", "draining")) {
-        add_note(status, "node %s is %s: brood undrain %s allows children on it again", name,
-                 json_string(node, "state"), name);
+        add_note(status, "node %s is %s; run 'brood undrain %s' to allow children on it again",
+                 name, json_string(node, "state"), name);
     } else if (json_is(node, "state", "leaving")) {
         add_note(status, "node %s is shutting down: each of its children moves once it has stopped",
                  name);
     } else if (json_is(node, "state", "left")) {
-        add_note(status, "node %s has left: its agent was stopped; brood nodes rm %s forgets it",
-                 name, name);
+        add_note(
+            status,
+            "node %s has left because its agent was stopped; run 'brood nodes rm %s' to remove it",
+            name, name);
     }
 }
 
@@ -124,9 +126,11 @@ static void note_failed_jobs(cJSON *status, const cJSON *jobs)
     if (first == NULL) return;
     const char *name = name_of(first);
     const cJSON *run = json_member(first, "failed_run");
-    add_note(
-        status, "jobs that have failed: %d; %s: %s (brood logs %s --run %.0f; brood dismiss %s)",
-        count, name, json_string_or_empty(run, "reason"), name, json_number(run, "number"), name);
+    add_note(status,
+             "failed jobs: %d; %s: %s (view with 'brood logs %s --run %.0f', clear with 'brood "
+             "dismiss %s')",
+             count, name, json_string_or_empty(run, "reason"), name, json_number(run, "number"),
+             name);
 }
 
 /* One that a failure has paused is among the problems. */
@@ -170,7 +174,7 @@ static void summarise(cJSON *status, const struct status_known *known)
         children += (int)json_number(counts, "specs");
     }
     g_autofree char *first = count_text((int)known->cluster->n_servers, "server", "servers");
-    g_autofree char *second = count_text(ready, "node that is ready", "nodes that are ready");
+    g_autofree char *second = count_text(ready, "ready node", "ready nodes");
     /* The counts are those of whole supervisors, which a scope may not include. */
     g_autofree char *third = known->scoped ? NULL : count_text(children, "child", "children");
     g_autofree char *text = g_strjoin(", ", first, second, third, NULL);
@@ -202,7 +206,7 @@ cJSON *status_assemble(const struct status_known *known)
         add_note(status, "this report covers only the children in the token's scope");
     add_leader_problems(status, known, false);
     if (json_number(known->problems, "omitted") > 0)
-        add_note(status, "problems that are not listed, because there are too many: %.0f",
+        add_note(status, "too many problems to list: %.0f omitted",
                  json_number(known->problems, "omitted"));
     cJSON_ArrayForEach(item, known->nodes) note_node(status, item);
     cJSON_ArrayForEach(item, known->paused) note_paused(status, item);
@@ -215,16 +219,17 @@ cJSON *status_assemble(const struct status_known *known)
 cJSON *status_unknown(const char *why, enum status_failure failure)
 {
     static const char *const advice[] = {
-        [STATUS_NO_RESPONSE] = "look whether a server runs there, and at the network",
+        [STATUS_NO_RESPONSE] =
+            "check that a server is running at that address, and check the network",
         [STATUS_UNTRUSTED] = "check --cacert or BROOD_CACERT, the host in the URL, and the clock",
-        [STATUS_NO_LEADER] =
-            "most servers must reach each other: brood cluster shows what one knows",
+        [STATUS_NO_LEADER] = "a majority of servers must be able to reach each other; run 'brood "
+                             "cluster' for one server's view",
         [STATUS_NO_API] = "check the URL in -s or BROOD_ADDR, and that any proxy reaches a server",
         [STATUS_DENIED] = "check the token in --token or BROOD_TOKEN",
     };
     cJSON *status = status_new();
     add_problem(status, "cluster", advice[failure], why);
-    add_note(status, "children may still be running: on a node, 'brood agent status' shows its "
-                     "children and its lease without a server");
+    add_note(status, "children may still be running: run 'brood agent status' on a node to see its "
+                     "children and lease (no server is needed)");
     return status;
 }

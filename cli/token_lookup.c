@@ -27,7 +27,7 @@ bool token_read_file(const char *path, bool required, char **secret)
     g_autoptr(GError) error = NULL;
     if (!required && !g_file_test(path, G_FILE_TEST_EXISTS)) return true;
     if (g_file_get_contents(path, &text, NULL, &error)) return token_parse(text, path, secret);
-    command_fail(EXIT_DENIED, "read a token: %s", error->message);
+    command_fail(EXIT_DENIED, "cannot read the token: %s", error->message);
     return false;
 }
 
@@ -67,7 +67,7 @@ char *token_generate(const char *path)
     g_autofree char *line = secret != NULL ? g_strconcat(secret, "\n", NULL) : NULL;
     if (line != NULL && (path == NULL || new_file_replace(path, line, strlen(line), &error)))
         return g_steal_pointer(&secret);
-    command_fail(EXIT_FAILED, "make a token: %s", error->message);
+    command_fail(EXIT_FAILED, "cannot create a token: %s", error->message);
     return NULL;
 }
 

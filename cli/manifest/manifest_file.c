@@ -66,7 +66,7 @@ static bool add_list(cJSON *manifests, cJSON *list, GError **error)
             good = manifests_add(manifests, item, error);
         } else {
             cJSON_Delete(item);
-            good = refuse(error, "%s", "a list holds something that is not a child's object");
+            good = refuse(error, "%s", "every list item must be an object");
         }
     }
     cJSON_Delete(list);
@@ -79,7 +79,7 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
     if (cJSON_IsArray(document)) return add_list(manifests, document, error);
     if (!cJSON_IsObject(document)) {
         cJSON_Delete(document);
-        return refuse(error, "%s", "neither an object nor a list");
+        return refuse(error, "%s", "the document must be an object or a list");
     }
     cJSON *children = json_member(document, "children");
     bool is_loose = cJSON_GetArraySize(document) == 1 && cJSON_IsArray(children);
@@ -172,13 +172,13 @@ static bool add_file(cJSON *manifests, GHashTable *files, const char *path, GErr
                                        : g_file_get_contents(path, &text, &size, error);
     if (!good) return false;
     if (size > LIMIT_MANIFEST_BYTES) {
-        refuse(error, "%s", "larger than 8 MiB");
+        refuse(error, "%s", "the size exceeds the limit of 8 MiB");
     } else if (add_text(manifests, path, text, size, error)) {
         if (note_file(manifests, files, file)) return true;
         /* With --prune it would be an order to remove what the file held before. */
-        refuse(error, "%s", "it holds no manifest and no child: fill it, or take it away");
+        refuse(error, "%s", "the file contains no manifest or child; add one, or remove the file");
     }
-    g_prefix_error(error, "read %s: ", file);
+    g_prefix_error(error, "cannot read %s: ", file);
     return false;
 }
 
@@ -192,7 +192,7 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
     for (const char *name = g_dir_read_name(folder); name != NULL; name = g_dir_read_name(folder))
         if (name[0] != '.' && has_suffix(name, all_suffixes))
             g_ptr_array_add(names, g_build_filename(path, name, NULL));
-    if (names->len == 0) return refuse(error, "%s holds no .json, .yaml or .yml file", path);
+    if (names->len == 0) return refuse(error, "%s contains no .json, .yaml or .yml file", path);
     g_ptr_array_sort(names, compare_strings);
     for (guint i = 0; i < names->len; i++)
         if (!add_file(manifests, files, g_ptr_array_index(names, i), error)) return false;
@@ -264,7 +264,7 @@ static bool move_settings(cJSON *to, cJSON *from, GError **error)
             cJSON_AddItemToObject(to, item->string, cJSON_DetachItemViaPointer(from, item));
         } else if (!cJSON_Compare(there, item, true)) {
             return error_set(error, ERROR_INVALID,
-                             "two manifests of the supervisor '%s' differ in '%s'",
+                             "two manifests of supervisor '%s' have different values for '%s'",
                              supervisor_of(to), item->string);
         }
     }

@@ -25,16 +25,17 @@ const struct cli_option manifest_set_options[] = {
     {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
      "Mark the children as belonging to these files, such as git:shop"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
-     "Remove the owner's, or else the supervisor's, children that are not listed"},
+     "Remove unlisted children of the owner (if none is set, of the supervisor)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
      "Prune even if a manifest lists no children"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),
      "Take over children that belong to another supervisor or owner"},
     {"message", 'm', OPTION_FIELD(&options.of_manifest, field_text, "message", "TEXT"),
-     "What is deployed, for the history"},
-    {"git-sha", 0, OPTION_FIELD(&options.of_manifest, field_text, "git_sha", "SHA"), "Its commit"},
+     "Description of the change, shown in the history"},
+    {"git-sha", 0, OPTION_FIELD(&options.of_manifest, field_text, "git_sha", "SHA"),
+     "Git commit that is being deployed"},
     {"by", 0, OPTION_FIELD(&options.of_manifest, field_text, "by", "NAME"),
-     "Who deploys (default: your login name)"},
+     "Author of the deployment (default: your login name)"},
     {"rolling", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.max_parallel", "N"),
      "Replace N children at a time (update.max_parallel)"},
     {"canary", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.canary", "N"),
@@ -48,7 +49,7 @@ const struct cli_option manifest_set_options[] = {
      OPTION_FIELD(&options.of_manifest, field_number, "update.max_failures", "N"),
      "Fail when a new child has failed N times (update.max_failures)"},
     {"on-failure", 0, OPTION_FIELD(&options.of_manifest, field_text, "update.on_failure", "ACTION"),
-     "Then: rollback, pause or continue (update.on_failure)"},
+     "Action on failure: rollback, pause or continue (update.on_failure)"},
     {"rollback", 0, OPTION_FLAG(&options.rollback), "The same as --on-failure rollback"},
     {0},
 };
@@ -157,7 +158,7 @@ static int add_options(struct manifest_set *set)
     overlay(settings, options.of_manifest);
     if (options.rollback) {
         if (json_member_at(settings, "update.on_failure") != NULL)
-            return command_fail(EXIT_USAGE, "give --rollback or --on-failure");
+            return command_fail(EXIT_USAGE, "--rollback and --on-failure cannot be used together");
         json_put_at(settings, "update.on_failure", cJSON_CreateString("rollback"));
     }
     cJSON *manifest = NULL, *child = NULL;
@@ -187,7 +188,8 @@ static int check_all(const struct manifest_set *set, GHashTable *supervisors)
             const Brood__ChildSpec *spec = manifest.children[i];
             g_hash_table_add(supervisors, g_strdup(spec->supervisor));
             if (!g_hash_table_add(names, g_strdup(spec->name)))
-                fault_set(&fault, FAULT_INVALID, "", "another manifest has '%s' too", spec->name);
+                fault_set(&fault, FAULT_INVALID, "", "'%s' is also defined in another manifest",
+                          spec->name);
         }
         manifest_clear(&manifest);
         if (fault.code != FAULT_NONE) return refuse_here(set, json, &fault);
@@ -222,7 +224,8 @@ int manifest_set_read(struct manifest_set *set, bool offline)
     g_autoptr(GHashTable) supervisors =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GError) error = NULL;
-    if (options.files == NULL) return command_fail(EXIT_USAGE, "no manifest given: -f FILE|DIR");
+    if (options.files == NULL)
+        return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
     set->may_be_partial = !json_true(options.of_manifest, "prune");
     for (char **file = options.files; *file != NULL; file++) {
         if (!manifests_read(set->manifests, set->files, *file, &error))
@@ -233,8 +236,7 @@ int manifest_set_read(struct manifest_set *set, bool offline)
     if (exit_code != EXIT_DONE) return exit_code;
     if (!read_secrets(set, offline, &error) || !manifests_join(set->manifests, set->files, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
-    if (set->manifests->child == NULL)
-        return command_fail(EXIT_USAGE, "there is nothing in the manifest");
+    if (set->manifests->child == NULL) return command_fail(EXIT_USAGE, "the manifest is empty");
     exit_code = add_options(set);
     if (exit_code == EXIT_DONE) exit_code = check_all(set, supervisors);
     if (exit_code == EXIT_DONE && cJSON_GetArraySize(set->manifests) > 1)
@@ -299,8 +301,10 @@ static int check_no_overlap(const cJSON *report)
     {
         const char *name = json_string_or_empty(step, "name");
         if (g_hash_table_add(names, (char *)name)) continue;
-        return command_fail(EXIT_CONFLICT,
-                            "'%s' goes to another supervisor: apply once without pruning", name);
+        return command_fail(
+            EXIT_CONFLICT,
+            "'%s' is moving to another supervisor; first apply the manifests without pruning",
+            name);
     }
     return EXIT_DONE;
 }
@@ -340,10 +344,11 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
     const char *field = NULL;
     g_autofree char *place = manifest_place(manifest, set->files, &field),
                     *list = words_text(names);
-    return command_fail(EXIT_CONFLICT,
-                        "%s: 'prune' would remove %s, which another file of the owner '%s' may "
-                        "list: give the folder with all of its files, or confirm with --prune",
-                        place, list, json_string(manifest, "owner"));
+    return command_fail(
+        EXIT_CONFLICT,
+        "%s: 'prune' would remove %s, which may be listed in another file of owner '%s'; pass the "
+        "directory with all of the owner's files, or confirm with --prune",
+        place, list, json_string(manifest, "owner"));
 }
 
 bool manifest_set_needs_trial(const struct manifest_set *set)
@@ -358,7 +363,8 @@ int manifest_set_post(const struct manifest_set *set, struct api *api, enum mani
                           "\"left_over\":[],\"manifests\":[]}");
     g_auto(GStrv) ids = plan_ids == NULL ? NULL : g_strsplit(plan_ids, ",", -1);
     if (ids != NULL && (int)g_strv_length(ids) != cJSON_GetArraySize(set->manifests))
-        return command_fail(EXIT_CONFLICT, "--if-plan: that is the plan of other manifests");
+        return command_fail(EXIT_CONFLICT,
+                            "--if-plan: the plan was created for a different set of manifests");
     size_t position = 0;
     const cJSON *manifest = NULL;
     cJSON_ArrayForEach(manifest, set->manifests)

@@ -25,16 +25,16 @@ static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
     if (name == NULL || *name == '\0' || name[strspn(name, NAME_LETTERS)] != '\0' ||
         g_str_has_prefix(name, "BROOD_")) {
         return json_path_refuse(at, fault,
-                                "a variable's name has letters, digits and '_', and does not begin "
-                                "with BROOD_");
+                                "a variable name must contain only letters, digits and '_', and "
+                                "must not begin with BROOD_");
     }
     g_autoptr(cJSON) initial = default_of(value);
     const cJSON *known = json_member(vars, name);
     if (initial == NULL)
-        return json_path_refuse(at, fault, "put the default of '%s' in quotes", name);
+        return json_path_refuse(at, fault, "the default value of '%s' must be in quotes", name);
     if (known == NULL) return cJSON_AddItemToObject(vars, name, g_steal_pointer(&initial));
     return cJSON_Compare(known, initial, true) ||
-           json_path_refuse(at, fault, "'%s' is declared elsewhere with another default", name);
+           json_path_refuse(at, fault, "'%s' is declared elsewhere with a different default", name);
 }
 
 static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *parent,
@@ -44,7 +44,8 @@ static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *pare
     struct json_path at = json_path_key(parent, "vars");
     bool has_defaults = cJSON_IsObject(declared);
     if (declared != NULL && !has_defaults && !cJSON_IsArray(declared))
-        return json_path_refuse(&at, fault, "a list of names, or names with defaults, is expected");
+        return json_path_refuse(
+            &at, fault, "'vars' must be a list of names, or a map of names to default values");
     const cJSON *item = NULL;
     cJSON_ArrayForEach(item, declared)
     {
@@ -81,7 +82,7 @@ static bool set_one(cJSON *vars, const char *assignment, struct fault *fault)
 {
     g_autofree char *name = g_strndup(assignment, strcspn(assignment, "="));
     const char *equals = assignment + strlen(name);
-    if (*equals != '=') return fault_set(fault, FAULT_INVALID, "", "--var takes NAME=VALUE");
+    if (*equals != '=') return fault_set(fault, FAULT_INVALID, "", "--var requires NAME=VALUE");
     if (json_member(vars, name) == NULL) {
         g_autofree char *hint = suggestion(vars, name);
         return fault_set(fault, FAULT_INVALID, "", "no manifest declares '%s' under 'vars'%s", name,
@@ -101,8 +102,8 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
     {
         if (!cJSON_IsNull(variable)) continue;
         return fault_set(fault, FAULT_INVALID, "",
-                         "the variable '%s' has no value: give --var %s=VALUE", variable->string,
-                         variable->string);
+                         "the variable '%s' has no value; set it with --var %s=VALUE",
+                         variable->string, variable->string);
     }
     return true;
 }
@@ -162,9 +163,10 @@ static bool refuse_unfilled(const struct filling *filling, const char *name,
     if (at->parent != NULL && g_strcmp0(at->parent->key, "secrets") == 0) name = "...";
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
-                          ? "brood sets no such variable here"
+                          ? "brood does not set it for this field"
                           : "declare it under 'vars', or write $${ if it is meant for a shell";
-    return json_path_refuse(at, filling->fault, "nothing fills in ${%.64s}: %s%s", name, why, hint);
+    return json_path_refuse(at, filling->fault, "undefined variable ${%.64s}: %s%s", name, why,
+                            hint);
 }
 
 static bool fill_string(struct filling *filling, cJSON *string, const cJSON *spec,
@@ -186,7 +188,7 @@ static bool fill_string(struct filling *filling, cJSON *string, const cJSON *spe
         filling->added_bytes += strlen(value);
         if (filling->added_bytes > LIMIT_MANIFEST_BYTES)
             return json_path_refuse(at, filling->fault,
-                                    "the variables make the manifest too large");
+                                    "the manifest is too large after variable substitution");
         g_string_append(filled, value);
         rest += strlen(name) + 1;
     }

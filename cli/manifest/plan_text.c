@@ -24,9 +24,9 @@ char *plan_left_over(const cJSON *report)
     int count = cJSON_GetArraySize(json_member(report, "left_over"));
     if (count == 0) return g_strdup("");
     g_autofree char *names = words_text(json_member(report, "left_over"));
-    return g_strdup_printf("%d not in the manifest go%s on: %s ('--prune' removes what a manifest "
-                           "leaves out, 'brood rm' one)\n",
-                           count, count == 1 ? "es" : "", names);
+    return g_strdup_printf("%d not in the manifest %s kept: %s (use --prune to remove all, or "
+                           "'brood rm' to remove one)\n",
+                           count, count == 1 ? "is" : "are", names);
 }
 
 char *plan_step_warnings(const cJSON *step)

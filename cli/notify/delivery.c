@@ -33,8 +33,7 @@ struct delivery *delivery_open_program(char **command, GError **error)
 {
     g_autofree char *path = g_find_program_in_path(command[0]);
     if (path == NULL) {
-        error_set(error, ERROR_INVALID, "COMMAND: '%s' is not found, or is not executable",
-                  command[0]);
+        error_set(error, ERROR_INVALID, "COMMAND: '%s' not found or not executable", command[0]);
         return NULL;
     }
     struct delivery *delivery = g_new0(struct delivery, 1);
@@ -69,9 +68,10 @@ static void on_response(const struct client_response *response, void *data)
     if (response->outcome != CLIENT_RESPONDED) {
         /* libcurl names the host, which is the secret part for some providers. */
         g_autofree char *reason = replace_all(response->error, call->host, "HOST");
-        error_set(call->error, ERROR_AGAIN, "call the webhook: %s", reason);
+        error_set(call->error, ERROR_AGAIN, "cannot call the webhook: %s", reason);
     } else if (response->status / 100 != 2) { /* the body may quote the URL */
-        error_set(call->error, ERROR_FAILED, "call the webhook: status %u", response->status);
+        error_set(call->error, ERROR_FAILED, "cannot call the webhook: HTTP status %u",
+                  response->status);
     } else {
         call->succeeded = true;
     }

@@ -25,14 +25,13 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
         char *equals = strchr(line, '=');
         if (line[0] == '\0' || line[0] == '#') continue;
         if (equals == NULL || equals == line) {
-            error_set(error, ERROR_INVALID,
-                      "line %u of the file is not of the form 'name = value': %s", i + 1, line);
+            error_set(error, ERROR_INVALID, "line %u is not of the form 'name = value': %s", i + 1,
+                      line);
             return NULL;
         }
         *equals = '\0';
         if (strcmp(g_strchomp(line), "config") == 0) {
-            error_set(error, ERROR_INVALID,
-                      "line %u of the file names another file: --config is for the command line",
+            error_set(error, ERROR_INVALID, "line %u: 'config' is allowed only on the command line",
                       i + 1);
             return NULL;
         }
@@ -62,6 +61,6 @@ char **config_file_expand(char *const *argv, GError **error)
     if (path == NULL) return g_strdupv((char **)argv);
     if (!g_file_get_contents(path, &text, NULL, error)) return NULL;
     char **merged = config_file_merge(text, argc, argv, error);
-    if (merged == NULL) g_prefix_error(error, "read '%s': ", path);
+    if (merged == NULL) g_prefix_error(error, "cannot read '%s': ", path);
     return merged;
 }

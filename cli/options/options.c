@@ -16,7 +16,8 @@ bool option_parse_flag(const struct cli_option *option, const char *text, GError
     bool *flag = option->value.target;
     *flag = text == NULL || strcmp(text, "true") == 0;
     return *flag || strcmp(text, "false") == 0 ||
-           error_set(error, ERROR_INVALID, "--%s is true or false, not '%s'", option->name, text);
+           error_set(error, ERROR_INVALID, "--%s must be true or false, not '%s'", option->name,
+                     text);
 }
 
 bool option_parse_text(const struct cli_option *option, const char *text, GError **error)
@@ -63,13 +64,13 @@ bool option_parse_uint64(const struct cli_option *option, const char *text, GErr
 bool option_parse_duration(const struct cli_option *option, const char *text, GError **error)
 {
     return human_parse_duration(text, option->value.target) ||
-           option_invalid(option, text, "a duration; write 500ms, 30s, 5m or 1h30m", error);
+           option_invalid(option, text, "a duration such as 500ms, 30s, 5m or 1h30m", error);
 }
 
 bool option_parse_size(const struct cli_option *option, const char *text, GError **error)
 {
     return human_parse_size(text, option->value.target) ||
-           option_invalid(option, text, "a size; write 4096, 64KiB or 10MiB", error);
+           option_invalid(option, text, "a size such as 4096, 64KiB or 10MiB", error);
 }
 
 /* ---------------------------------------------------------------- tables */

@@ -17,8 +17,8 @@ static bool field_secrets(const struct cli_option *option, const char *text, GEr
     const char *rest = text + strlen(name);
     if (*rest != '\0' && rest[1] != '@') {
         return error_set(error, ERROR_INVALID,
-                         "--secret %s: every user can read a command line; export the variable "
-                         "and give only its name, or write %s=@FILE",
+                         "--secret %s: values on the command line are visible to all users; export "
+                         "the variable and pass only its name, or use %s=@FILE",
                          name, name);
     }
     g_autofree char *value =
@@ -93,7 +93,7 @@ static bool field_hooks(const struct cli_option *option, const char *text, GErro
     size_t prefix = strspn(text, "-+");
     g_auto(GStrv) words = NULL;
     if (!g_shell_parse_argv(text + prefix, NULL, &words, NULL))
-        return error_set(error, ERROR_INVALID, "--%s: '%s' is empty or has an open quote",
+        return error_set(error, ERROR_INVALID, "--%s: '%s' is empty or has an unclosed quote",
                          option->name, text);
     cJSON *hook = cJSON_CreateObject();
     json_put(hook, "command", words_new(words));
@@ -111,22 +111,22 @@ static cJSON *given;
 const struct cli_option spec_options[] = {
     {"env", 'e', SPEC(field_pairs, "env", "KEY=VALUE"), "Set an environment variable (repeatable)"},
     {"secret", 0, SPEC(field_secrets, "secrets", "KEY[=@FILE]"),
-     "Set a variable that is never shown, from this environment or a file (repeatable)"},
+     "Set a secret variable from the current environment or a file (repeatable)"},
     {"cwd", 0, SPEC(field_text, "cwd", "DIR"), "Working directory (default: /)"},
     {"user", 'u', SPEC(field_text, "user", "USER[:GROUP]"), "User to run as"},
     {"umask", 0, SPEC(field_text, "umask", "OCTAL"), "File mode creation mask (default: 0022)"},
     {"restart", 0, SPEC(field_text, "restart", "POLICY"),
      "When to restart: permanent (always; default), transient (on failure) or temporary (never)"},
     {"schedule", 0, SPEC(field_text, "schedule.cron", "CRON"),
-     "Run it as a job at these times, such as '30 2 * * *' or @daily"},
+     "Run the child as a job at these times, such as '30 2 * * *' or @daily"},
     {"every", 0, SPEC(field_duration, "schedule.every_ms", "DURATION"),
-     "Run it as a job at each multiple of this interval"},
+     "Run the child as a job at each multiple of this interval"},
     {"time-zone", 0, SPEC(field_text, "schedule.time_zone", "ZONE"),
      "Time zone of --schedule, such as Europe/Berlin (default: UTC)"},
     {"overlap", 0, SPEC(field_text, "schedule.overlap", "POLICY"),
-     "If the previous run has not ended at a due time: skip (default), queue or replace"},
+     "If a run is due while the previous one is still active: skip (default), queue or replace"},
     {"missed", 0, SPEC(field_text, "schedule.missed", "POLICY"),
-     "If due times have passed without a leader: run_once (default) or skip"},
+     "If runs were missed while there was no leader: run_once (default) or skip"},
     {"missed-deadline", 0, SPEC(field_duration, "schedule.missed_deadline_ms", "DURATION"),
      "How late a run may be started (default: 1d)"},
     {"success-exit-code", 0, SPEC(field_exit_codes, "success_exit_codes", "N"),
@@ -148,29 +148,30 @@ const struct cli_option spec_options[] = {
     {"same-node-as", 0, SPEC(field_text, "placement.same_node_as", "NAME"),
      "Run on the node of this child, and follow it when it moves"},
     {"bind-to-data", 0, SPEC(field_flag, "placement.bind_to_data", NULL),
-     "Start only on the node where it ran first, which has its data"},
+     "Keep the child on the node where it first ran, with its data"},
     {"supervisor", 0, SPEC(field_text, "supervisor", "NAME"),
      "Supervisor of the child (default: 'default')"},
     {"group", 'g', SPEC(field_texts, "groups", "NAME"), "Add the child to this group (repeatable)"},
     {"meta", 0, SPEC(field_pairs, "meta", "KEY=VALUE"), "Metadata entry (repeatable)"},
     {"description", 0, SPEC(field_text, "description", "TEXT"), "Free-form description"},
     {"partition", 0, SPEC(field_text, "partition", "POLICY"),
-     "If the node is cut off: fence (stop, then start elsewhere; default), hold (keep running) or "
+     "If the node is disconnected: fence (stop, then start elsewhere; default), hold (keep "
+     "running) or "
      "overlap (keep running and start elsewhere)"},
     {"shutdown", 0, SPEC(field_shutdown, "shutdown_ms", "DURATION"),
      "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 5s)"},
     {"stop-signal", 0, SPEC(field_text, "stop_signal", "SIGNAL"),
-     "Signal that asks the child to stop (default: SIGTERM)"},
+     "Signal that is sent to stop the child (default: SIGTERM)"},
     {"stop-delay", 0, SPEC(field_duration, "stop_delay_ms", "DURATION"),
-     "Time from leaving discovery to the stop signal, for clients to turn away (default: 0)"},
+     "Delay between removal from service discovery and the stop signal (default: 0)"},
     {"retain", 0, SPEC(field_duration, "retain_ms", "DURATION"),
-     "Remove the child so long after it has finished, unless it has failed (default: never)"},
+     "Remove the child this long after it finishes, unless it failed (default: never)"},
     {"time-limit", 0, SPEC(field_duration, "time_limit_ms", "DURATION"),
-     "Stop an attempt of a job after this time, as a failure"},
+     "Stop a job attempt after this time, and count it as failed"},
     {"retries", 0, SPEC(field_number, "retries", "N"),
-     "Further starts after consecutive failures (default: 0 for a job, else no limit)"},
+     "Maximum retries after consecutive failures (default: 0 for a job, else no limit)"},
     {"keep-runs", 0, SPEC(field_number, "keep_runs", "N"),
-     "Number of ended runs to remember (default: 10)"},
+     "Number of finished runs to keep in the history (default: 10)"},
     {"memory", 0, SPEC(field_size, "limits.memory_bytes", "SIZE"),
      "Memory limit; the child is placed only where this much is free"},
     {"cpu-millis", 0, SPEC(field_number, "limits.cpu_millis", "N"),
@@ -181,11 +182,11 @@ const struct cli_option spec_options[] = {
     {"log-size", 0, SPEC(field_size, "logs.max_bytes", "SIZE"),
      "Rotate the log at this size (default: 10MiB)"},
     {"env-file", 0, SPEC(field_texts, "env_files", "FILE"),
-     "Read variables from this file on the node; -FILE may be missing (repeatable)"},
+     "Read variables from this file on the node; a '-' prefix makes it optional (repeatable)"},
     {"expand-variables", 0, SPEC(field_flag, "process.expand_variables", NULL),
      "Replace $X and ${X} in commands on the node, as systemd does"},
     {"directory", 0, SPEC(field_directories, "directories", "TYPE=PATH"),
-     "Make a runtime, state, cache, logs or configuration directory, such as runtime=redis "
+     "Create a runtime, state, cache, logs or configuration directory, such as runtime=redis "
      "(repeatable)"},
     {"before-start", 0, SPEC(field_hooks, "hooks.before_start", "COMMAND"),
      "Run this command before each start (repeatable)"},
@@ -194,19 +195,19 @@ const struct cli_option spec_options[] = {
     {"stop-command", 0, SPEC(field_hooks, "hooks.stop", "COMMAND"),
      "Run this command before the stop signal (repeatable)"},
     {"after-stop", 0, SPEC(field_hooks, "hooks.after_stop", "COMMAND"),
-     "Run this command after each end (repeatable)"},
+     "Run this command after each exit (repeatable)"},
     {"reload-command", 0, SPEC(field_hooks, "reload.commands", "COMMAND"),
      "Run this command for a reload (repeatable)"},
     {"reload-signal", 0, SPEC(field_text, "reload.signal", "SIGNAL"),
      "Send this signal for a reload"},
     {"stop-mode", 0, SPEC(field_text, "stop_mode", "MODE"),
-     "Who gets the stop signal first: main (default) or all"},
+     "Processes that receive the stop signal first: main (default) or all"},
     {"forking", 0, SPEC(field_flag, "process.forking", NULL),
-     "The command exits and leaves a daemon"},
+     "The command forks a daemon and then exits"},
     {"pid-file", 0, SPEC(field_text, "process.pid_file", "FILE"),
-     "File that names the daemon, with --forking"},
+     "File with the daemon's process ID, for --forking"},
     {"accept-main-pid", 0, SPEC(field_flag, "process.accept_main_pid", NULL),
-     "Let the program name a new main process with MAINPID= on NOTIFY_SOCKET"},
+     "Let the program report a new main process with MAINPID= on NOTIFY_SOCKET"},
     {"supplementary-group", 0, SPEC(field_texts, "process.supplementary_groups", "GROUP"),
      "Additional Unix group (repeatable)"},
     {"capability", 0, SPEC(field_texts, "process.ambient_capabilities", "NAME"),

@@ -217,9 +217,9 @@ static void show_last_exit(const cJSON *last)
     if (!cJSON_IsObject(last)) return;
     g_autofree char *age = age_text(json_string(last, "at"), (int64_t)clock_wall_ms());
     const char *signal = json_string(last, "signal");
-    g_autofree char *how = signal != NULL
-                               ? g_strdup_printf("killed by %s", signal)
-                               : g_strdup_printf("exit code %.0f", json_number(last, "code"));
+    g_autofree char *how =
+        signal != NULL ? g_strdup_printf("killed by signal %s", signal)
+                       : g_strdup_printf("exited with code %.0f", json_number(last, "code"));
     const char *oom = cJSON_IsTrue(json_member(last, "oom")) ? ", out of memory" : "";
     field("last exit", "%s%s%s%s%s", how, oom, *age == '\0' ? "" : ", ", age,
           *age == '\0' ? "" : " ago");
@@ -251,9 +251,9 @@ static void show_hooks(const cJSON *hooks, const cJSON *reload)
 {
     hooks_field("before start", json_member(hooks, "before_start"));
     hooks_field("after start", json_member(hooks, "after_start"));
-    hooks_field("reloads by", json_member(reload, "commands"));
-    field("reloads by", "%s", json_string_or(reload, "signal", ""));
-    hooks_field("stops by", json_member(hooks, "stop"));
+    hooks_field("reload with", json_member(reload, "commands"));
+    field("reload with", "%s", json_string_or(reload, "signal", ""));
+    hooks_field("stop with", json_member(hooks, "stop"));
     hooks_field("after stop", json_member(hooks, "after_stop"));
 }
 
@@ -330,14 +330,14 @@ void show_child(const cJSON *child)
     if (replica_service(child) != NULL)
         field("replica of", "%s, revision %.0f", replica_service(child),
               json_number(child, "revision"));
-    field("says", "%s", json_string_or(child, "status_text", ""));
+    field("status text", "%s", json_string_or(child, "status_text", ""));
     const cJSON *reload = json_member(child, "reload");
     field("last reload", "%s",
           json_string_or(reload, json_is(reload, "state", "failed") ? "reason" : "state", ""));
     const cJSON *binding = json_member(child, "binding");
     if (cJSON_IsObject(binding))
         field("bound to", "its data on %s%s", json_string_or(binding, "node", ""),
-              json_true(binding, "rebind") ? "; its next start rebinds it" : "");
+              json_true(binding, "rebind") ? "; will be rebound at the next start" : "");
     show_schedule(json_member(spec, "schedule"), json_member(child, "schedule"));
     field("desired", "%s", json_string_or(child, "desired", ""));
     if (*age != '\0') field("started", "%s ago", age);
@@ -370,7 +370,8 @@ void show_place(const cJSON *place)
     pairs_field("ports", json_member(place, "ports"));
     if (external) {
         pairs_field("meta", json_member(place, "meta"));
-        field("registered", "gone when not refreshed for %.0f ms", json_number(place, "ttl_ms"));
+        field("registered", "expires if not refreshed within %.0f ms",
+              json_number(place, "ttl_ms"));
         return;
     }
     field("state", "%s", json_string_or(place, "state", ""));
@@ -399,7 +400,8 @@ void show_service_line(const cJSON *service)
     printf("%s: revision %.0f, %.0f of %.0f replicas are ready", name,
            json_number(service, "revision"), json_number(service, "ready"),
            json_number(service, "count"));
-    if (json_is(service, "desired", "stopped")) printf("; it is stopped: brood start %s", name);
+    if (json_is(service, "desired", "stopped"))
+        printf("; the service is stopped, run 'brood start %s' to start it", name);
     putchar('\n');
 }
 
@@ -415,7 +417,7 @@ void show_service(const cJSON *service)
     field("replicas", "%.0f of %.0f are ready%s", json_number(service, "ready"),
           json_number(service, "count"), json_true(service, "per_node") ? ", one per node" : "");
     field("revision", "%.0f%s", json_number(service, "revision"),
-          json_true(service, "ran_well") ? ", which ran well" : "");
+          json_true(service, "ran_well") ? " (known good)" : "");
     field("deployment", "%s", json_string_or(service, "deployment", ""));
     field("desired", "%s", json_string_or(service, "desired", ""));
     pairs_field("update", json_member(service, "update"));

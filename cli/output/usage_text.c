@@ -27,7 +27,8 @@ static void warn_of_nodes(const cJSON *nodes, GHashTable *hosts)
         if (json_string(node, "error") == NULL || !g_hash_table_contains(hosts, name_of(node)))
             continue;
         g_autofree char *error = text_for_terminal(json_string(node, "error"));
-        fprintf(stderr, "warning: the usage on node %s is unknown: %s\n", name_of(node), error);
+        fprintf(stderr, "warning: cannot get the resource usage of node %s: %s\n", name_of(node),
+                error);
     }
 }
 
@@ -45,7 +46,7 @@ void usage_add_to_children(struct api *api, const struct usage_query *query, cJS
     if (g_hash_table_size(by_name) == 0) return;
     g_auto(api_response) response = {0};
     if (!usage_get_report(api, query, &response)) {
-        fprintf(stderr, "warning: the usage is unknown: %s\n", response.error);
+        fprintf(stderr, "warning: cannot get the resource usage: %s\n", response.error);
         return;
     }
     warn_of_nodes(json_member(response.json, "nodes"), hosts);

@@ -8,8 +8,8 @@
 #define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
 #define SURVEY_MS 500 /* between two looks at the node's children */
 #define ADVICE                                                                                     \
-    "The drain stays in force, and continues when that is resolved. 'brood drain %s --force' "     \
-    "waits for nothing, and 'brood undrain %s' cancels the drain"
+    "The drain remains active and continues once this is resolved. Run 'brood drain %s --force' "  \
+    "to drain without waiting, or 'brood undrain %s' to cancel the drain"
 
 void drain_print_overrides(struct api *api, const char *node, uint64_t *after,
                            struct drained_jobs *jobs)
@@ -85,8 +85,9 @@ static struct survey survey_waits(struct api *api, const char *node, GHashTable 
         if (name == NULL && json_true(child, "move_waits"))
             note_wait(&survey, printed,
                       json_is(child, "state", "unknown")
-                          ? g_strdup_printf("the replicas on %s wait until it is heard again", node)
-                          : g_strdup_printf("the job %s is left to finish",
+                          ? g_strdup_printf(
+                                "waiting for node %s to reconnect before moving its replicas", node)
+                          : g_strdup_printf("waiting for job %s to finish",
                                             json_string_or_empty(child, "name")));
         if (name == NULL || !g_hash_table_add(peers, (char *)name)) continue;
         g_autofree char *path = api_path("/v1/children/", name, "");
@@ -97,7 +98,7 @@ static struct survey survey_waits(struct api *api, const char *node, GHashTable 
         }
         g_autofree char *state = wait_describe(name, peer.json);
         note_wait(&survey, printed,
-                  g_strdup_printf("%s waits until %s is ready (%s)",
+                  g_strdup_printf("%s is waiting for %s to become ready (%s)",
                                   json_string_or_empty(child, "name"), name, state));
         survey.blocked = judge_wait(api, child, peer.json);
         moves = moves || survey.blocked == EXIT_DONE;

@@ -14,7 +14,9 @@ bool job_parse_wait(const struct cli_option *option, const char *text, GError **
     if (text == NULL) *wait = *wait == UNTIL_NOT_GIVEN ? UNTIL_DEFAULT : *wait;
     else if (strcmp(text, "running") == 0) *wait = UNTIL_RUNNING;
     else if (strcmp(text, "completed") == 0) *wait = UNTIL_COMPLETED;
-    else return error_set(error, ERROR_INVALID, "--wait= takes 'running' or 'completed'");
+    else
+        return error_set(error, ERROR_INVALID,
+                         "the value of --wait must be 'running' or 'completed'");
     return true;
 }
 
@@ -134,7 +136,7 @@ static int follow_child(struct api *api, struct job_watch *watch, const char *pa
     uint64_t create_index = (uint64_t)json_number(child, "create_index");
     if (job->run == 0) {
         if (json_number(child, "running_generation") != 0) return -1;
-        if (newest == 0) return command_fail(EXIT_CONFLICT, "%s has had no run", job->name);
+        if (newest == 0) return command_fail(EXIT_CONFLICT, "%s has not run yet", job->name);
         job->run = newest;
         job->create_index = create_index;
     }

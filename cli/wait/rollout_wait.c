@@ -137,7 +137,7 @@ void rollout_catch_interrupts(const char *ids)
     struct sigaction action = {.sa_handler = on_interrupt, .sa_flags = (int)SA_RESETHAND}, before;
     char *previous = interrupt_message;
     interrupt_message = g_strdup_printf(
-        "\nbrood: the rollout goes on; to keep watching: brood deployments watch %s\n", ids);
+        "\nbrood: the rollout continues; to keep watching: brood deployments watch %s\n", ids);
     g_free(previous); /* now that the handler cannot see it */
     for (size_t i = 0; i < G_N_ELEMENTS(signals); i++) {
         sigaction(signals[i], NULL, &before);
@@ -218,7 +218,7 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
     bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + POLL_MS;
     if (bar) fputs("\r\033[K", stdout);
     if (progress->sampled_ms == 0 && json_string(deployment, "supersedes") != NULL)
-        printf("%s supersedes %s, which had not ended\n", id,
+        printf("%s supersedes %s, which had not finished\n", id,
                json_string(deployment, "supersedes"));
     if (samples) progress->sampled_ms = monotonic_ms();
     if (goes_on && store_if_changed(progress->states, "", head)) print_line(deployment, head);
@@ -275,8 +275,8 @@ static int time_out(struct api *api, const char *id, const cJSON *deployment)
     }
     return command_fail(
         unplaced > 0 && unplaced == under_way ? EXIT_NOT_PLACED : EXIT_TIMED_OUT,
-        "timed out, and %s is still %s: brood deployments watch %s, or brood rollback %s", id,
-        rollout_state(deployment), id, id);
+        "timed out while %s is still %s; run 'brood deployments watch %s' or 'brood rollback %s'",
+        id, rollout_state(deployment), id, id);
 }
 
 static int conclude(struct api *api, const char *id, const cJSON *deployment, int exit_code)
@@ -299,16 +299,19 @@ static int conclude(struct api *api, const char *id, const cJSON *deployment, in
 int rollout_fail_to_read(const char *id, const struct api_response *response)
 {
     if (response->exit_code == EXIT_NO_SERVER) {
-        return command_fail(EXIT_NO_SERVER, "%s; the rollout may go on: brood deployments watch %s",
-                            response->error, id);
+        return command_fail(
+            EXIT_NO_SERVER,
+            "%s; the rollout may still be in progress; run 'brood deployments watch %s'",
+            response->error, id);
     }
     if (response->status != 401 || !response->follows_write) return api_fail(response);
-    return command_fail(EXIT_TIMED_OUT,
-                        "the change was accepted as %s, but cannot be watched any longer: %s\n"
-                        "Once its token has ended, a rollout pauses before its next step.\n"
-                        "Next, with a valid token: brood deployments %s; if it is paused, "
-                        "brood deployments resume %s",
-                        id, response->error, id, id);
+    return command_fail(
+        EXIT_TIMED_OUT,
+        "the change was accepted as %s, but cannot be watched any longer: %s\n"
+        "A rollout pauses before its next step once its token expires or is revoked.\n"
+        "Next, with a valid token: brood deployments %s; if it is paused, "
+        "brood deployments resume %s",
+        id, response->error, id, id);
 }
 
 int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,

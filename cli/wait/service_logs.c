@@ -164,7 +164,7 @@ static void on_done(struct call_response *response, void *data)
                 command_fail(exit_code_of_problem(response->problem.code, response->status),
                              "%s: %s", stream->name, response->error);
     } else if (!stream->has_warned) {
-        fprintf(stderr, "brood: %s: %s; trying again\n", stream->name, response->error);
+        fprintf(stderr, "brood: %s: %s; retrying\n", stream->name, response->error);
         stream->has_warned = true;
     }
 }

@@ -92,9 +92,8 @@ static char *describe_unreachable(const char *name, const cJSON *child, enum wai
 {
     if (!is_to_run(goal) || !wait_stays_down(child) || json_is(child, "state", "failed"))
         return wait_describe(name, child);
-    const char *how =
-        json_is(child, "state", "stopped") ? "is stopped, and stays so" : "is to be stopped";
-    return g_strdup_printf("%s %s: brood start %s", name, how, name);
+    const char *how = json_is(child, "state", "stopped") ? "is stopped" : "is being stopped";
+    return g_strdup_printf("%s %s; run 'brood start %s' to start it", name, how, name);
 }
 
 bool wait_is_unplaced(const cJSON *child)
@@ -202,8 +201,9 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct api
         index = response->index;
         const cJSON *child = response->status == 404 ? NULL : response->json;
         if (is_another(child, wait)) {
-            return conclude(response, EXIT_CONFLICT,
-                            g_strdup_printf("%s was changed by somebody else before it ran", name));
+            return conclude(
+                response, EXIT_CONFLICT,
+                g_strdup_printf("%s was changed by another request before it started", name));
         }
         switch (wait_judge(child, wait->goal)) {
         case WAIT_REACHED:

@@ -92,8 +92,8 @@ START_TEST(a_living_server_s_refusal_is_told_rather_than_a_dead_one)
     global_options.server =
         g_strdup_printf("127.0.0.1:%u,127.0.0.1:%u", http_peer_port(), silent_port);
     struct api *api = api_open(&exit_code);
-    g_autofree char *wanted =
-        g_strdup_printf("http://127.0.0.1:%u answers: none is known (no_leader)", http_peer_port());
+    g_autofree char *wanted = g_strdup_printf(
+        "http://127.0.0.1:%u responded: none is known (no_leader)", http_peer_port());
     api_limit(api, 1000);
     ck_assert(!api_get(api, "/leaderless", &response));
     ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
@@ -109,7 +109,7 @@ START_TEST(an_error_that_is_no_problem_document_has_its_status)
     struct api_response response = {0};
     ck_assert(!api_get(api, "/missing", &response));
     ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
-    ck_assert_str_eq(response.error, "the server answered with status 404");
+    ck_assert_str_eq(response.error, "the server responded with status 404");
     close_api(api, &response);
 }
 END_TEST
@@ -135,8 +135,9 @@ START_TEST(what_a_lost_answer_may_have_done_is_said)
     ck_assert(
         !api_send(api, &(struct api_request){.method = "POST", .path = "/vanishing"}, &response));
     ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
-    ck_assert_str_eq(response.error, "the server answered with status 404; an earlier try had no "
-                                     "clear answer, so it may have been done");
+    ck_assert_str_eq(response.error,
+                     "the server responded with status 404; the outcome of an earlier "
+                     "attempt is unknown, so the request may have been applied");
     close_api(api, &response);
 }
 END_TEST

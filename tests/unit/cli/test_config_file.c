@@ -40,11 +40,11 @@ END_TEST
 
 START_TEST(a_line_that_cannot_be_read_is_named)
 {
-    expect_merged("id = 1\nnonsense\n", "refused: line 2 of the file is not of the form 'name = "
+    expect_merged("id = 1\nnonsense\n", "refused: line 2 is not of the form 'name = "
                                         "value': nonsense");
-    expect_merged("= 1\n", "refused: line 1 of the file is not of the form 'name = value': = 1");
-    expect_merged("\nconfig = other\n", "refused: line 2 of the file names another file: --config "
-                                        "is for the command line");
+    expect_merged("= 1\n", "refused: line 1 is not of the form 'name = value': = 1");
+    expect_merged("\nconfig = other\n", "refused: line 2: 'config' "
+                                        "is allowed only on the command line");
 }
 END_TEST
 

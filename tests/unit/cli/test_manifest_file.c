@@ -89,7 +89,8 @@ START_TEST(manifests_of_one_supervisor_are_one)
                      "{\"name\":\"c\"}],\"prune\":true},"
                      "{\"supervisor\":\"other\",\"prune\":true,\"children\":[]}]");
     write_file("d.json", "{\"supervisor\":\"shop\",\"max_children\":3,\"children\":[]}");
-    expect_manifests(NULL, "two manifests of the supervisor 'shop' differ in 'max_children'");
+    expect_manifests(NULL,
+                     "two manifests of supervisor 'shop' have different values for 'max_children'");
 }
 END_TEST
 
@@ -127,15 +128,15 @@ END_TEST
 
 START_TEST(unreadable_manifests_are_refused_with_their_file)
 {
-    expect_manifests(NULL, "holds no .json");
+    expect_manifests(NULL, "contains no .json");
     write_file("a.json", "{\"name\": }");
     expect_manifests("a.json", "a.json: ");
     write_file("b.yaml", "name: a\nname: b\n");
     expect_manifests("b.yaml", "b.yaml: line 2: duplicate key");
     write_file("c.json", "[1]");
-    expect_manifests("c.json", "not a child's object");
+    expect_manifests("c.json", "every list item must be an object");
     write_file("d.json", "\"text\"");
-    expect_manifests("d.json", "neither an object nor a list");
+    expect_manifests("d.json", "must be an object or a list");
     expect_manifests("missing.json", "missing.json");
 }
 END_TEST
@@ -149,7 +150,7 @@ START_TEST(a_file_that_holds_nothing_is_refused_in_every_format)
     };
     for (size_t i = 0; i < G_N_ELEMENTS(nothing); i++) {
         write_file(nothing[i][0], nothing[i][1]);
-        expect_manifests(nothing[i][0], "it holds no manifest and no child");
+        expect_manifests(nothing[i][0], "contains no manifest or child");
     }
     write_file("g.json", "");
     expect_manifests("g.json", "g.json: ");

@@ -73,7 +73,7 @@ START_TEST(an_error_names_the_option)
 {
     expect(table, "--tail=-1", OPTIONS_INVALID, "--tail: '-1' is not a number");
     expect(table, "--weight 2147483648", OPTIONS_INVALID, "--weight: '2147483648' is not a number");
-    expect(table, "--insecure=no", OPTIONS_INVALID, "--insecure is true or false, not 'no'");
+    expect(table, "--insecure=no", OPTIONS_INVALID, "--insecure must be true or false, not 'no'");
     expect(table, "--nonsense", OPTIONS_MALFORMED, "Unknown option --nonsense");
     expect(table, "--name", OPTIONS_MALFORMED, "Missing argument for --name");
 }

@@ -40,8 +40,8 @@ static const struct {
     {RELEASE("d-9", "a", "") "," RELEASE("d-8", "b", ""), NULL, "no --git-sha"},
     {RELEASE("d-9", "a", ",'kind':'rollback'") "," RELEASE("d-8", "a", ""), NULL, "is a rollback"},
     {RELEASE("d-9", "a", ",'state':'rolled_back'") "," RELEASE("d-8", "a", ""), NULL,
-     "rolled back already"},
-    {"{'id':'d-9','supervisor':'a'}", NULL, "no such release"},
+     "already been rolled back"},
+    {"{'id':'d-9','supervisor':'a'}", NULL, "no matching release"},
     {RELEASE("d-9", "a", "") "," RELEASE("d-8", "a", "") "," RELEASE("d-7", "a", ""), "d-7", "d-7"},
     {RELEASE("d-9", "b", COMMIT("2")) "," RELEASE("d-8", "a", COMMIT("2")) "," RELEASE(
          "d-7", "b", COMMIT("1")) "," RELEASE("d-6", "a", COMMIT("1")),
@@ -51,7 +51,7 @@ static const struct {
      "d-6", "d-6"},
     {RELEASE("d-9", "b", "") "," RELEASE("d-8", "a", ""), "d-8", "one supervisor at a time"},
     {RELEASE("d-9", "a", ""), "d-9", "no release after d-9"},
-    {RELEASE("d-9", "a", ""), "d-1", "no deployment d-1"},
+    {RELEASE("d-9", "a", ""), "d-1", "deployment d-1 not found"},
 };
 
 START_TEST(a_rollback_chooses_releases_and_guesses_nothing)

@@ -54,7 +54,7 @@ START_TEST(the_problems_are_those_of_the_leader)
         "{'subject_type':'child','subject':'web','code':'of_a_later_version','detail':'down'}]}",
         "[]", "[]");
     ck_assert_str_eq(text, "cluster: no answer\nchild web: down\n"
-                           "note: problems that are not listed, because there are too many: 7\n");
+                           "note: too many problems to list: 7 omitted\n");
 }
 END_TEST
 
@@ -74,9 +74,8 @@ START_TEST(a_failed_job_without_a_schedule_is_a_note)
                   "[{'spec':{'name':'a'},'failed_run':{'number':3,'reason':'exit code 7'}},"
                   "{'spec':{'name':'b'},'schedule':{},'failed_run':{'number':1}},"
                   "{'spec':{'name':'c'},'schedule':null,'failed_run':{'number':1}}]");
-    ck_assert_str_eq(
-        text,
-        "note: jobs that have failed: 2; a: exit code 7 (brood logs a --run 3; brood dismiss a)\n");
+    ck_assert_str_eq(text, "note: failed jobs: 2; a: exit code 7 (view with 'brood logs a --run "
+                           "3', clear with 'brood dismiss a')\n");
 }
 END_TEST
 

@@ -77,7 +77,7 @@ def a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     cluster.apply([{"name": "web", "count": 3, "command": ["/bin/sleep", "1000"]}])
     cluster.wait_all_running(3)
     said = drain(5, "n1")
-    expect(all(word in said for word in ("waits until", "no node fits", "--force")), said)
+    expect(all(word in said for word in ("to become ready", "no node fits", "--force")), said)
     expect_equal(nodes(), ["n1", "n1"], "the nodes of the replicas that still run")
     cluster.run("undrain", "n2")
     wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3, 20 * cluster.slow)

@@ -77,7 +77,7 @@ def a_drain_waits_for_a_job_until_its_deadline(cluster):
     expect_equal(cluster.get("/v1/nodes/n1").json["eligible"], False, "eligible")
     expect_equal(cluster.run("uncordon", "n1").returncode, 0, "exit code of uncordon")
     done = cluster.run("drain", "n1", "--timeout", "300ms")
-    expect(done.returncode == 7 and "job is left to finish" in done.stderr, f"it waits: {done}")
+    expect(done.returncode == 7 and "for job job to finish" in done.stderr, f"it waits: {done}")
     go.touch()
     expect_equal(cluster.run("drain", "n1").returncode, 0, "exit code after the job's end")
     go.unlink()

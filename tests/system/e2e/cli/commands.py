@@ -59,7 +59,7 @@ def every_command_does_what_it_says(cluster):
         )
     check(cluster, DONE, "signal", "web", "SIGCONT")
     check(cluster, DONE, "stop", "web")
-    hint = "web is stopped, and stays so: brood start web\n"
+    hint = "web is stopped; run 'brood start web' to start it\n"
     done = cluster.run("run", "web", "--", "/bin/sleep", "100000")
     expect_equal(
         (done.returncode, done.stderr),
@@ -363,7 +363,7 @@ def a_lower_count_removes_replicas_and_an_omitted_service_is_named(cluster):
 
     expect("--prune" not in apply(("web", 4), ("mail", 2)), "a first manifest omits something")
     said = apply(("web", 2))
-    expect("4 -> 2" in said and "goes on: mail (" in said, f"the plan: {said}")
+    expect("4 -> 2" in said and "is kept: mail (" in said, f"the plan: {said}")
     expect_equal(
         [child["name"] for child in cluster.children()],
         ["mail-0", "mail-1", "web-0", "web-1"],

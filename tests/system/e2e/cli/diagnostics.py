@@ -32,7 +32,7 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
         (done.returncode, done.stdout),
         (
             DONE,
-            "all is well: 1 server, 2 nodes that are ready, 1 child\n"
+            "all is well: 1 server, 2 ready nodes, 1 child\n"
             "The cluster cannot lose any server. "
             "Children would survive an outage of the servers.\n"
             f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
@@ -105,8 +105,8 @@ def who_uses_another_word_is_told_the_right_one(cluster):
     says(2, "did you mean 'status'?", "alerts")
     says(2, "did you mean 'logs'?", "log", "web")
     says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
-    says(2, "brood export prints YAML", "show", "front-0", "-o", "yaml")
-    says(2, "'stop' is not expected here", "agent", "stop")
+    says(2, "for YAML, run 'brood export'", "show", "front-0", "-o", "yaml")
+    says(2, "unexpected argument 'stop'", "agent", "stop")
     says(
         FAILED,
         'write ["sleep","1000"]',
@@ -145,7 +145,7 @@ def who_uses_another_word_is_told_the_right_one(cluster):
         ).returncode
         != 0
     ):
-        says(UNREACHABLE, "-s URL or BROOD_ADDR says where a server is", "ps", environment=nowhere)
+        says(UNREACHABLE, "server address with -s URL or BROOD_ADDR", "ps", environment=nowhere)
 
 
 @scenario(servers=1, agents=1, seconds=60)

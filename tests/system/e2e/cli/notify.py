@@ -157,7 +157,7 @@ def an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
     cluster.server(1).stop()
     notifier.start()
     wait_until("the outage is reported", received, 20 * cluster.slow)
-    expect("did not end in time" in notifier.log_text(), notifier.log_text())
+    expect("timed out and was killed" in notifier.log_text(), notifier.log_text())
     cluster.server(1).start()
     wait_until("its end is reported", lambda: len(received()) > 1, 20 * cluster.slow)
     expect_equal(

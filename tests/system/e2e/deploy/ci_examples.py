@@ -170,4 +170,4 @@ def the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
         4,
         **dict(cluster.environment, BROOD_TOKEN=token),
     )
-    expect("rolled back already" in said, said)
+    expect("already been rolled back" in said, said)

@@ -379,7 +379,7 @@ def check_without_a_cluster(cluster):
 
     checked(DONE, "valid", "command: [a]")
     checked(FAILED, "did you mean 'groups'?", "command: [a]\ngrups: []")
-    checked(FAILED, "nothing fills in ${VERSION}", "command: ['${VERSION}']")
+    checked(FAILED, "undefined variable ${VERSION}", "command: ['${VERSION}']")
     checked(USAGE, "'release' has no value", "command: [a]\nvars: [release]", "--var", "release=")
     checked(
         DONE, '"command":["1.10"]', "command: ['${v}']\nvars: [v]", "--var", "v=1.10", "--render"
