@@ -129,7 +129,7 @@ static void dispatch_notify(struct warden_link *link, const void *message, int *
     descriptors[0] = -1;
     close_all(descriptors, DESCRIPTORS_MAX);
     if (notify >= 0) link->hooks.notify(message, notify, link->hooks.data);
-    else g_warning("no file descriptor for a child's notify socket: %s", g_strerror(errno));
+    else g_warning("cannot watch a child's notify socket: no file descriptor was received");
 }
 
 /* Passes `descriptors` to the hook if this kind of message has any, and otherwise closes them. */

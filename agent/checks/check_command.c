@@ -32,6 +32,7 @@ struct check_command {
     enum stage stage;
     pid_t pid; /* 0: reaped, or among `unreaped` */
     int pidfd, output_fd;
+    int start_errno; /* why the command could not be started */
     uint64_t limit_ms, end_ms;
     bool over;
     char *program, *cgroup; /* the command's own cgroup; NULL: no cgroups */
@@ -240,12 +241,21 @@ static _Noreturn void become_command(const struct launch_order *order, pid_t par
 
 static void on_not_run(uv_timer_t *timer)
 {
-    finish(timer->data, false, "could not be started");
+    struct check_command *command = timer->data;
+    g_autofree char *how =
+        g_strconcat("could not be started: ", g_strerror(command->start_errno), NULL);
+    finish(command, false, how);
 }
 
+/* Returns false with errno set. A negative `fd` leaves errno unchanged. */
 static bool watch(struct check_command *command, uv_poll_t *poll, int fd, uv_poll_cb on_readable)
 {
-    if (fd < 0 || uv_poll_init(command->limit.loop, poll, fd) != 0) return false;
+    if (fd < 0) return false;
+    int status = uv_poll_init(command->limit.loop, poll, fd);
+    if (status != 0) {
+        errno = -status;
+        return false;
+    }
     command->open_handles += 1;
     poll->data = command;
     uv_poll_start(poll, UV_READABLE, on_readable);
@@ -272,16 +282,21 @@ static pid_t spawn(const struct launch_order *order, const char *cgroup, int out
 static bool start(struct check_command *command, const struct launch_order *order)
 {
     int ends[2];
-    if (pipe2(ends, O_CLOEXEC) != 0) return false;
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        command->start_errno = errno;
+        return false;
+    }
     command->output_fd = ends[0];
     pid_t pid = -1;
     if (watch(command, &command->output, ends[0], on_output))
         pid = spawn(order, command->cgroup, ends[1]);
+    if (pid < 0) command->start_errno = errno;
     close(ends[1]);
     if (pid < 0) return false;
     command->pid = pid;
     command->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
     if (watch(command, &command->end, command->pidfd, on_ended)) return true;
+    command->start_errno = errno;
     kill_all(command);
     reap_later(command);
     return false;

@@ -106,6 +106,13 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     notify_drain(notify);
 }
 
+static void on_closed(uv_handle_t *handle)
+{
+    struct notify *notify = handle->data;
+    close(notify->socket);
+    g_free(notify);
+}
+
 struct notify *
 notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_owner,
             void (*on_notification)(const struct notify_message *message, void *data), void *data)
@@ -117,20 +124,18 @@ notify_open(uv_loop_t *loop, int socket, const struct process_owner *process_own
     notify->data = data;
     notify->poll.data = notify;
     int status = uv_poll_init(loop, &notify->poll, socket);
-    if (status == 0) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
+    bool is_in_loop = status == 0;
+    if (is_in_loop) status = uv_poll_start(&notify->poll, UV_READABLE, on_readable);
     if (status == 0) return notify;
     g_warning("cannot watch the notify socket name=%s error=%s", process_owner->name,
               uv_strerror(status));
-    close(socket);
-    g_free(notify);
+    if (is_in_loop) {
+        notify_close(notify);
+    } else {
+        close(socket);
+        g_free(notify);
+    }
     return NULL;
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    struct notify *notify = handle->data;
-    close(notify->socket);
-    g_free(notify);
 }
 
 void notify_close(struct notify *notify)

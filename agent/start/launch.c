@@ -269,7 +269,10 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
     struct stat status;
     /* stat first: mkdir can block on a frozen disk even if the directory exists. */
     bool there = stat(path, &status) == 0;
-    if (!there && make_with_parents(path)) {
+    int cause = ENOTDIR; /* if the path exists, but is not a directory */
+    if (!there && !make_with_parents(path)) {
+        cause = errno;
+    } else if (!there) {
         if (!start->set_user) return true;
         give_empty_directory(path, start);
     }
@@ -278,7 +281,8 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
         return fail_directory(path, failure);
     if (there) return true;
-    *failure = start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s'", path);
+    *failure = start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s': %s",
+                                path, g_strerror(cause));
     return false;
 }
 
