@@ -14,8 +14,8 @@
 #define RETRY_MS 5000             /* an election takes one or two seconds */
 #define RESTART_MS 30000          /* the restart of a machine's server, or the stop of a child */
 #define RESPONSE_TIMEOUT_MS 20000 /* servers give up a write after 10 s */
-#define READ_SILENCE_MS 3000      /* then a read goes to the next server, … */
-#define READ_SEARCH_MS 10000      /* … but not after this time: all of them may just be slow */
+#define READ_SILENCE_MS 3000      /* after this, a read moves to the next server */
+#define READ_SEARCH_MS 10000      /* reads stop moving after this: all may be slow */
 
 struct api {
     uv_loop_t loop;
@@ -30,13 +30,13 @@ struct api {
     int64_t deadline_ms; /* of monotonic_ms; INT64_MAX: none */
 };
 
-/* One try at one server. */
+/* One attempt to send a request to one server. */
 struct attempt {
     const struct api *api;
     struct api_response *response;
     enum client_outcome outcome;
     bool done;
-    bool reads; /* nothing is changed by it */
+    bool reads; /* the request is read-only */
     void (*on_bytes)(const char *bytes, size_t size, void *data);
     void *data;
     bool begun;    /* a successful response began, from this or an earlier server */
@@ -180,7 +180,7 @@ void api_limit(struct api *api, int64_t limit_ms)
     api->deadline_ms = monotonic_ms() + limit_ms;
 }
 
-/* Of `wanted_ms`, what is left until the deadline, at least 1. A stream has no end: 0 stays 0. */
+/* Caps `wanted_ms` at the time until the deadline (at least 1 ms). 0, for a stream, stays 0. */
 static uint64_t within_limit(const struct api *api, uint64_t wanted_ms)
 {
     int64_t left_ms = MAX(api->deadline_ms - monotonic_ms(), 1);
@@ -395,13 +395,13 @@ static bool should_retry(const struct api_request *request, const struct attempt
     return response->status >= 500 && problem_is_of_server(code, response->status);
 }
 
-/* An earlier try may have been done, though the last one was refused, or found no server. */
+/* An earlier attempt may have been applied, even though the last one failed. */
 static void note_earlier_attempt(const struct api_request *request, struct api_response *response)
 {
     if (response->error == NULL || strcmp(request->method, "GET") == 0) return;
     g_autofree char *error = g_steal_pointer(&response->error);
     if (strcmp(request->method, "DELETE") == 0 && response->status == 404) {
-        response->exit_code = EXIT_DONE; /* it is not there any more, as was wanted */
+        response->exit_code = EXIT_DONE; /* the object is gone, as requested */
     } else {
         response->error = g_strdup_printf("%s; the outcome of an earlier attempt is unknown, so "
                                           "the request may have been applied",

@@ -26,7 +26,7 @@ void api_close(struct api *api);
 #define api_autoclose __attribute__((cleanup(api_cleanup)))
 void api_cleanup(struct api **api);
 
-/* Borrowed, for a command that has many requests under way. The client has TLS and the token. */
+/* Borrowed, for a command that sends concurrent requests. The client has TLS and the token. */
 uv_loop_t *api_loop(struct api *api);
 struct client *api_client(struct api *api);
 struct endpoints *api_endpoints(struct api *api);
@@ -91,8 +91,8 @@ void api_learn_servers(struct api *api);
  * be NULL. Newly allocated. */
 char *api_problem_message(const struct api_response *response, const char *field);
 
-/* Prints the error of a response on stderr; returns its exit code. If the token has ended after a
- * change was accepted, it says so, and returns EXIT_TIMED_OUT: nothing was refused. */
+/* Prints the error of a response on stderr; returns its exit code. If the token became invalid
+ * after a change was accepted, it says so, and returns EXIT_TIMED_OUT: nothing was refused. */
 int api_fail(const struct api_response *response);
 
 /* Streams the body to `on_bytes`, for at most the request's `wait_ms` (0: no limit). Returns when
@@ -112,7 +112,7 @@ struct api_filter {
 };
 /* `path` with the given filters as its query. Newly allocated. */
 char *api_list_path(const char *path, const struct api_filter *filters);
-/* Milliseconds of a clock that only grows. */
+/* The monotonic clock, in milliseconds. */
 int64_t monotonic_ms(void);
 
 #endif

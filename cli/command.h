@@ -1,5 +1,5 @@
-/* command.h — a subcommand as a row, and what all subcommands share: the global options, error
- * messages and the exit code. Main thread only.
+/* command.h — the definition (row) of a subcommand, and what all subcommands share: the global
+ * options, error messages and the exit code. Main thread only.
  *
  * main.c finds the row, parses and converts the options, checks the number of arguments, opens the
  * API and calls `run`. The help, the man pages and shell completion read the same row. */
@@ -86,8 +86,8 @@ int command_fail_usage(const struct invocation *call);
 
 /* Keeps a copy of the problem document behind the next command_fail. */
 void command_note_problem(const cJSON *problem);
-/* The end of every command. With -o json, one that has failed without any output prints its first
- * error as a JSON object, so that a pipe to jq is never empty. Returns `exit_code`. */
+/* Called after every command. With -o json, a command that has failed without any output prints its
+ * first error as a JSON object, so that a pipe to jq is never empty. Returns `exit_code`. */
 int command_finish(int exit_code);
 
 /* Is the output for people, that is, a table? */

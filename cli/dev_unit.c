@@ -66,8 +66,8 @@ static void add_server(GPtrArray *arguments, const struct dev_settings *settings
     add(arguments, "--bootstrap-expect", g_strdup_printf("%u", settings->servers));
     if (settings->servers > 1) add(arguments, "--join", server_addresses(settings));
     add(arguments, "--lease-ms", g_strdup_printf("%" G_GINT64_FORMAT, settings->lease_ms));
-    /* No network lies between them. When all servers are killed and started again after a second, a
-     * leader must be there before the children of a lease of 3 s have to be stopped. */
+    /* Short timeouts are safe on loopback. If all servers are killed and restarted a second later,
+     * they must elect a leader before a 3 s lease expires. */
     add(arguments, "--election-ms",
         g_strdup(settings->election_ms != NULL ? settings->election_ms : "200"));
     add(arguments, "--heartbeat-ms", g_strdup("20"));
@@ -113,7 +113,7 @@ static pid_t fork_blocked(void)
     return pid;
 }
 
-/* In the new process: nothing that allocates. */
+/* Runs in the forked process, so it must not allocate memory. */
 static void become(char *const *arguments, int input, int output, pid_t parent)
 {
     sigset_t none;
@@ -173,13 +173,13 @@ pid_t dev_process_adopted(const char *pid_file)
     return info.si_pid == 0 ? pid : 0;
 }
 
-/* In the guard: nothing that allocates. */
+/* Runs in the forked guard process, so it must not allocate memory. */
 static void guard(pid_t pid, pid_t parent)
 {
     sigset_t wanted;
     sigemptyset(&wanted);
     sigaddset(&wanted, SIGTERM);
-    signal(SIGHUP, SIG_DFL); /* the handlers are those of a loop that is not ours */
+    signal(SIGHUP, SIG_DFL); /* the inherited handlers belong to the parent's loop */
     signal(SIGINT, SIG_DFL);
     signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_SETMASK, &wanted, NULL);

@@ -1,4 +1,4 @@
-/* exit_code.h — how the program ends; scripts rely on these numbers. Pure. */
+/* exit_code.h — the program's exit codes; scripts rely on these numbers. Pure. */
 #ifndef BROOD_CLI_EXIT_CODE_H
 #define BROOD_CLI_EXIT_CODE_H
 
@@ -24,10 +24,10 @@ enum exit_code {
 /* What it means, for --help and the man page. Static. */
 const char *exit_code_meaning(enum exit_code code);
 
-/* Of a problem document's code, such as "not_found"; where that is unknown or NULL, of the HTTP
- * status. */
+/* The exit code for a problem document's code, such as "not_found"; where that is unknown or NULL,
+ * for the HTTP status. */
 enum exit_code exit_code_of_problem(const char *code, unsigned status);
-/* Another server, or the same one a little later, may respond differently. */
+/* Whether another server, or the same one a little later, may respond differently. */
 bool problem_is_of_server(const char *code, unsigned status);
 
 #endif

@@ -1,4 +1,4 @@
-/* pages.h — lists of the API, all of their pages in one. */
+/* pages.h — fetches all pages of an API list and merges them. */
 #ifndef BROOD_CLI_PAGES_H
 #define BROOD_CLI_PAGES_H
 

@@ -1,7 +1,7 @@
 /* releases.h — which deployments `brood rollback --owner` and `--supervisor` mean. Pure.
  *
- * A folder with several supervisors makes one deployment for each. They form one release if they
- * have the same git_sha; nothing else is guessed.
+ * A directory with several supervisors creates one deployment for each. They form one release if
+ * they have the same git_sha; nothing else is guessed.
  *
  * `deployments` is an array as the API lists them, newest first. A result is a vector of ids for
  * g_strfreev that is not empty; or NULL, and `fault` says why. */
@@ -12,7 +12,7 @@
 #include <cjson/cJSON.h>
 
 /* The deployments of the latest release. Scaling, restarts, changes of secrets and deployments that
- * only ran jobs are no releases. */
+ * only ran jobs are not releases. */
 char **releases_to_undo(const cJSON *deployments, struct fault *fault);
 
 /* The deployments to restore so that every supervisor returns to the release that `id` is part of.

@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* An empty one is nearly always a pipeline's variable that nobody has set. */
+/* An empty secret is rejected: it nearly always comes from an unset pipeline variable. */
 static char *checked_copy(const char *text, size_t size, const char *source, GError **error)
 {
     const char *why = size == 0                 ? "is empty or not set"

@@ -19,8 +19,8 @@ char *secret_read_file(const char *path, GError **error);
 char *secret_read_variable(const char *name, GError **error);
 
 /* Replaces {"from_env": VARIABLE} and {"from_file": PATH} among a spec's secrets by their values. A
- * relative PATH begins at the folder of `file`, which the spec is from. With `file` NULL nothing is
- * read, and they become {"set": true}. */
+ * relative PATH is resolved against the directory of `file`, which the spec is from. With `file`
+ * NULL nothing is read, and they become {"set": true}. */
 bool spec_read_secrets(cJSON *spec, const char *file, GError **error);
 
 #endif

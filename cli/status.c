@@ -113,7 +113,7 @@ static void note_node(cJSON *status, const cJSON *node)
     }
 }
 
-/* Those that have a schedule are among the problems. */
+/* Failed scheduled jobs are reported as problems instead. */
 static void note_failed_jobs(cJSON *status, const cJSON *jobs)
 {
     const cJSON *job = NULL, *first = NULL;
@@ -133,7 +133,7 @@ static void note_failed_jobs(cJSON *status, const cJSON *jobs)
              name);
 }
 
-/* One that a failure has paused is among the problems. */
+/* A deployment that was paused by a failure is reported as a problem instead. */
 static void note_paused(cJSON *status, const cJSON *deployment)
 {
     if (cJSON_GetArraySize(json_member(deployment, "failing")) > 0) return;

@@ -53,7 +53,7 @@ bool token_find(char **secret, char **path)
 
 char *token_reread(const char *path)
 {
-    /* A pipe has given all that it had, and opening it again could block. */
+    /* A pipe has already been read to its end, and opening it again could block. */
     if (!g_file_test(path, G_FILE_TEST_IS_REGULAR)) return NULL;
     g_autofree char *secret = small_file_read(path, NULL);
     char hash[TOKEN_HASH_SIZE];

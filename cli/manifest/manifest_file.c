@@ -144,8 +144,8 @@ static bool read_input(char **text, size_t *size, GError **error)
     return !failed || refuse(error, "%s", g_strerror(errno));
 }
 
-/* Notes the file of what has come since the last one: whole manifests, and loose children. False:
- * nothing has. */
+/* Records `file` as the source of all manifests and loose children that have none yet. Returns
+ * false if there were none. */
 static bool note_file(const cJSON *manifests, GHashTable *files, const char *file)
 {
     const cJSON *loose = loose_manifest(manifests), *item = NULL;
@@ -175,7 +175,7 @@ static bool add_file(cJSON *manifests, GHashTable *files, const char *path, GErr
         refuse(error, "%s", "the size exceeds the limit of 8 MiB");
     } else if (add_text(manifests, path, text, size, error)) {
         if (note_file(manifests, files, file)) return true;
-        /* With --prune it would be an order to remove what the file held before. */
+        /* With --prune, an empty file would remove everything that it defined before. */
         refuse(error, "%s", "the file contains no manifest or child; add one, or remove the file");
     }
     g_prefix_error(error, "cannot read %s: ", file);
@@ -329,7 +329,7 @@ static char *files_text(const cJSON *manifest, GHashTable *files)
     return g_string_free(text, FALSE);
 }
 
-/* Its name, or its place among those of its file. */
+/* Identifies a child by its name, or else by its position in its file. */
 static char *child_text(const cJSON *manifest, GHashTable *files, const cJSON *child)
 {
     const char *file = file_of(files, manifest, child);

@@ -1,4 +1,4 @@
-/* manifest_file.h — files and folders into the manifests that POST /v1/apply takes. */
+/* manifest_file.h — reads files and directories into manifests for POST /v1/apply. */
 #ifndef BROOD_CLI_MANIFEST_MANIFEST_FILE_H
 #define BROOD_CLI_MANIFEST_MANIFEST_FILE_H
 
@@ -11,15 +11,15 @@
  * and children as the API shows them, are accepted too. */
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 
-/* Reads a file ("-" is standard input), or a folder's .json, .yaml and .yml files in name order.
+/* Reads a file ("-" is standard input), or a directory's .json, .yaml and .yml files in name order.
  * `files` maps each manifest and loose child (a borrowed cJSON) to its file's name (for g_free). An
  * empty file is refused: it must never act as an order to prune. */
 bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GError **error);
 
 /* Once all is read: manifests of the same supervisor become one, and a child without a manifest
- * goes into that of its supervisor, where there is one. Alone, each would be refused for what the
- * other brings, or prune it. Manifests with different values of `update` stay apart,
- * unless one of them prunes. False: they contradict each other. */
+ * goes into that of its supervisor, where there is one. Applied separately, each could be rejected
+ * for lacking the other's children, or prune them. Manifests with different values of `update` stay
+ * apart, unless one of them prunes. False: they contradict each other. */
 bool manifests_join(cJSON *manifests, GHashTable *files, GError **error);
 
 /* Pure. Locates what a server refused: "shop.yaml: child 'web'" if `*field` (a JSON Pointer, or

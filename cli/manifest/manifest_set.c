@@ -82,7 +82,7 @@ static int refuse(const struct manifest_set *set, const cJSON *manifest,
     return command_fail(response->exit_code, "%s: %s", place, message);
 }
 
-/* In the same words as if a server had found it. */
+/* Reports a locally detected error in the same form as a server's. */
 static int refuse_here(const struct manifest_set *set, const cJSON *manifest,
                        const struct fault *fault)
 {
@@ -97,7 +97,7 @@ static int refuse_here(const struct manifest_set *set, const cJSON *manifest,
 
 /* ---------------------------------------------------------------- reading */
 
-/* A variable that one file declares holds for all. */
+/* A variable that one file declares applies to all files. */
 static int fill_in(const struct manifest_set *set)
 {
     g_autoptr(cJSON) vars = cJSON_CreateObject();
@@ -117,7 +117,7 @@ static int fill_in(const struct manifest_set *set)
     return EXIT_DONE;
 }
 
-/* After the variables: a value from outside the manifest is taken as it is. */
+/* Runs after variable substitution, so that secret values are used literally. */
 static bool read_secrets(const struct manifest_set *set, bool offline, GError **error)
 {
     cJSON *manifest = NULL, *child = NULL;

@@ -13,7 +13,7 @@ bool manifest_set_is_given(void);
 struct manifest_set {
     cJSON *manifests;  /* as POST /v1/apply takes them */
     GHashTable *files; /* see manifests_read */
-    /* It may be only a part of an owner's files: no folder was given, and no --prune. */
+    /* It may be only a part of an owner's files: no directory was given, and no --prune. */
     bool may_be_partial;
 };
 void manifest_set_clear(struct manifest_set *set);

@@ -9,7 +9,7 @@
 
 /* ---------------------------------------------------------------- names and values */
 
-/* 1.10 would become "1.1", so a number with a fraction must be quoted. NULL: it is no default. */
+/* 1.10 would become "1.1", so a number with a fraction must be quoted. NULL: invalid default. */
 static cJSON *default_of(const cJSON *value)
 {
     if (value == NULL || cJSON_IsNull(value)) return cJSON_CreateNull();
@@ -88,7 +88,7 @@ static bool set_one(cJSON *vars, const char *assignment, struct fault *fault)
         return fault_set(fault, FAULT_INVALID, "", "no manifest declares '%s' under 'vars'%s", name,
                          hint);
     }
-    /* --var release=$UNSET must not pass for a value. */
+    /* --var release=$UNSET must not count as a value. */
     if (equals[1] == '\0' && json_string(vars, name) == NULL) return true;
     return cJSON_ReplaceItemInObjectCaseSensitive(vars, name, cJSON_CreateString(equals + 1));
 }

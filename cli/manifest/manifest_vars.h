@@ -20,7 +20,7 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
  * one. Refuses a ${…} that neither `vars` nor the agent fills in. */
 bool manifest_vars_fill(const cJSON *vars, cJSON *manifest, struct fault *fault);
 
-/* Changes a spec, a manifest or a list of them so that manifest_vars_fill gives it back. */
+/* Changes a spec, a manifest or a list of them so that manifest_vars_fill restores the original. */
 void manifest_vars_escape(cJSON *document);
 
 #endif

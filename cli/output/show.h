@@ -29,13 +29,13 @@ const char *name_of(const cJSON *object);
 
 /* "web: running on n2, pid 4711". */
 void show_state_line(const char *name, const cJSON *child);
-/* What GET /v1/names/{name} says. */
+/* Prints the response to GET /v1/names/{name}. */
 void show_place(const cJSON *place);
-/* All of a child, with the "usage" that usage_add_to_children may have added. */
+/* Prints all details of a child, with the "usage" that usage_add_to_children may have added. */
 void show_child(const cJSON *child);
 /* "web: revision 3, 2 of 2 replicas are ready", with advice if it is stopped. */
 void show_service_line(const cJSON *service);
-/* All of a service but its replicas. */
+/* Prints all details of a service except its replicas. */
 void show_service(const cJSON *service);
 /* Pure. One word for a service: mixed, updating, stopped, job, degraded or ready. Static. */
 const char *service_state(const cJSON *service);

@@ -9,7 +9,7 @@ struct table;
 struct table *table_new(const char *const *headings);
 void table_free(struct table *table);
 /* Adds a cell to the present row; the next row begins when it is full. NULL and "" show as "-".
- * What could drive a terminal (control characters, invalid UTF-8) is replaced. */
+ * Anything that could control a terminal (control characters, invalid UTF-8) is replaced. */
 void table_add(struct table *table, const char *text);
 void table_add_format(struct table *table, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)
-#define SURVEY_MS 500 /* between two looks at the node's children */
+#define SURVEY_MS 500 /* between two checks of the node's children */
 #define ADVICE                                                                                     \
     "The drain remains active and continues once this is resolved. Run 'brood drain %s --force' "  \
     "to drain without waiting, or 'brood undrain %s' to cancel the drain"

@@ -40,8 +40,8 @@ bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_
 
 /* ---------------------------------------------------------------- its output */
 
-/* An index at which the epoch is over: from then on, "no output" is final. 0: it is not over, or no
- * server responds. */
+/* An index at which the epoch has ended. From then on, "no output" is final. Returns 0 if the epoch
+ * has not ended or no server responds. */
 static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 {
     g_auto(api_response) response = {0};

@@ -23,8 +23,8 @@ struct job {
     bool shows_output;  /* on stdout, as it comes */
 };
 
-/* Returns the exit code of the run (see job_exit_code); or why that is not known, one of enum
- * exit_code. What is not 0 has been explained on stderr. `response` has the child's last JSON. */
+/* Returns the exit code of the run (see job_exit_code); if that is unknown, an enum exit_code. Any
+ * failure has been reported on stderr. `response` has the child's last JSON. */
 int job_await(struct api *api, const struct job *job, struct api_response *response);
 
 /* Reads one run of a child into `response`. False, with the error there, if it is not kept. */

@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 #define LOG_POSITION_SIZE 48      /* "EPOCH.MS" */
-#define LOG_TAIL_ALL 1000000      /* the most that a server takes */
-#define LOG_RESUME_LIMIT_MS 30000 /* how long following goes on without any server */
+#define LOG_TAIL_ALL 1000000      /* the maximum that a server accepts */
+#define LOG_RESUME_LIMIT_MS 30000 /* how long to retry while no server responds */
 #define LOG_RESUME_PAUSE_MS 300
 
 struct log_follower {
@@ -19,9 +19,9 @@ struct log_follower {
     void (*on_text)(const char *bytes, size_t size, void *data);
     void *data;
     char position[LOG_POSITION_SIZE]; /* of the last line that was begun; "": of none */
-    unsigned lines;                   /* with that position, that were shown … */
-    unsigned again;                   /* … and that come once more */
-    char mark[LOG_POSITION_SIZE];     /* the part of a position that has come */
+    unsigned lines;                   /* lines printed with that position */
+    unsigned again;                   /* of those, how many are still to be skipped */
+    char mark[LOG_POSITION_SIZE];     /* the part of a position received so far */
     size_t mark_size;
     bool in_line, hidden;
 };
@@ -32,11 +32,12 @@ extern const char *const log_follower_headers[];
 
 /* Has it shown anything? */
 bool log_follower_has_begun(const struct log_follower *follower);
-/* The path of the next request: `path`, which has a query, and from where on. Newly allocated. */
+/* The path of the next request: `path`, which has a query, plus the resume position. Newly
+ * allocated. */
 char *log_follower_path(const struct log_follower *follower, const char *path);
 /* For api_stream; `data` is the follower. */
 void log_follower_feed(const char *bytes, size_t size, void *data);
-/* The response was cut, perhaps within a line: it comes again as a whole. */
+/* Call this when the response was interrupted. A partial line is received again in full. */
 void log_follower_begin_again(struct log_follower *follower);
 
 #endif

@@ -9,7 +9,7 @@
 /* Pure. The exit code for a deployment as the API shows it, or ROLLOUT_GOES_ON. `returns`: a
  * rollback is what the user has asked for, and so no failure. */
 int rollout_exit_code(const cJSON *deployment, bool returns);
-/* Pure. The exit code of two rollouts: one that stays broken matters most, then a clean return,
+/* Pure. Combines two exit codes. A failed rollout takes priority, then a completed rollback,
  * then a wait for promotion. */
 int rollout_worse(int first, int second);
 /* Pure. Its state for people: also "rolling back", "superseded" and "awaits promotion". Borrowed.
@@ -18,7 +18,7 @@ const char *rollout_state(const cJSON *deployment);
 /* Pure. "1/3": its steps that are done. While it rolls itself back, "undo 0/1" counts the steps
  * that have to be reversed. For g_free. */
 char *rollout_progress(const cJSON *deployment);
-/* Pure. The commands that go on with a paused deployment, or end it. For g_free. */
+/* Pure. The commands that resume or end a paused deployment. For g_free. */
 char *rollout_next_commands(const cJSON *deployment);
 /* Pure. Each failing child with its reason and its last lines, fit for a terminal. For g_free. */
 char *rollout_failures(const cJSON *deployment);

@@ -35,7 +35,7 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal)
         return ended || json_is(child, "state", "stopped") ? WAIT_REACHED : WAIT_ON;
     if (goal == WAIT_RUNNING && !stays_down && cJSON_IsObject(json_member(child, "schedule")))
         return WAIT_REACHED;                          /* its schedule is what runs */
-    if (json_number(child, "running_generation") > 0) /* not yet what its spec says */
+    if (json_number(child, "running_generation") > 0) /* it still runs an older spec */
         return json_is(child, "failure", "bad_artifact") ? WAIT_NEVER : WAIT_ON;
     if (goal == WAIT_MOVED && json_true(child, "move_waits")) return WAIT_ON;
     if (json_is(child, "state", "running") && !stays_down) {
@@ -87,7 +87,7 @@ bool wait_stays_down(const cJSON *child)
     return json_is(child, "desired", "stopped");
 }
 
-/* Why it will not get there; with the way out when somebody has stopped it. */
+/* Explains why the child will not reach the goal, with advice if it was stopped. */
 static char *describe_unreachable(const char *name, const cJSON *child, enum wait_goal goal)
 {
     if (!is_to_run(goal) || !wait_stays_down(child) || json_is(child, "state", "failed"))
@@ -167,7 +167,7 @@ static int64_t until_stable_ms(const cJSON *child, struct wait *wait, bool first
     return MAX(wait->seen.since_ms + wait->stable_ms - now_ms, 0);
 }
 
-/* Somebody has changed it since it was written, or removed it and made another one. */
+/* Whether the child was changed, or deleted and created again, since our write. */
 static bool is_another(const cJSON *child, const struct wait *wait)
 {
     return wait->index != 0 && child != NULL &&

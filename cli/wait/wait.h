@@ -14,7 +14,7 @@ struct wait_options {
 extern struct wait_options wait_options;
 
 enum wait_goal {
-    WAIT_RUNNING, /* or completed, which a child reaches that has done its work */
+    WAIT_RUNNING, /* or completed */
     WAIT_MOVED,   /* the same after a move, which may wait out a back-off */
     WAIT_STOPPED,
     WAIT_REMOVED,
@@ -23,7 +23,7 @@ enum wait_goal {
 enum wait_verdict {
     WAIT_ON,
     WAIT_REACHED,
-    WAIT_NEVER, /* it will not get there by itself */
+    WAIT_NEVER, /* the goal will not be reached without intervention */
 };
 /* Pure: what a child's JSON (NULL: there is none) says about the goal. */
 enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal);
@@ -31,13 +31,14 @@ enum wait_verdict wait_judge(const cJSON *child, enum wait_goal goal);
 /* Pure. Has somebody stopped it, so that it stays down until it is started? */
 bool wait_stays_down(const cJSON *child);
 
-/* Pure. Has no node been found for it, for a reason? */
+/* Pure. Is the child pending with a reason, or waiting for its data? */
 bool wait_is_unplaced(const cJSON *child);
 
 /* Pure. "web is pending: no node fits", with the reason where there is one. Newly allocated. */
 char *wait_describe(const char *name, const cJSON *child);
 
-/* Phases that the child's spec bounds; the default timeout does not expire during them. */
+/* Phases whose duration the child's spec limits; the default timeout does not expire during them.
+ */
 enum wait_own {
     WAIT_OWN_NONE,
     WAIT_OWN_STOP,  /* of what ran before, up to its shutdown_ms */
