@@ -258,7 +258,7 @@ START_TEST(an_address_that_makes_no_sense_is_an_error)
         g_autoptr(GError) error = NULL;
         struct agent_http_hooks hooks = {.knows = knows};
         ck_assert_ptr_null(agent_http_open(&loop, addresses[i], NULL, logs, &hooks, &error));
-        ck_assert(g_str_has_prefix(error->message, "listen for HTTP on '"));
+        ck_assert(g_str_has_prefix(error->message, "cannot listen for HTTP on '"));
     }
 }
 END_TEST

@@ -485,7 +485,7 @@ START_TEST(a_directory_that_cannot_be_made_is_an_error)
     g_autoptr(GError) error = NULL;
     g_autofree char *path = g_build_filename(directory, "agent-id", "below", NULL);
     ck_assert_ptr_null(store_open(path, NULL, &error));
-    ck_assert(g_str_has_prefix(error->message, "create directory"));
+    ck_assert(g_str_has_prefix(error->message, "cannot create directory"));
 }
 END_TEST
 
