@@ -243,7 +243,8 @@ static void publish_if_slow(struct backups *backups)
     uint64_t limit_ms = MIN(SLOW_MS, backups->options.every_ms);
     char error[sizeof backups->published.error];
     if (uv_now(backups->timer.loop) - backups->job_since_ms < limit_ms) return;
-    g_snprintf(error, sizeof error, "the disk of '%s' has not responded for more than %g s",
+    g_snprintf(error, sizeof error,
+               "the disk of '%s' has not responded or is too slow (more than %g s)",
                backups->options.folder, (double)limit_ms / 1000);
     publish(backups, error);
 }

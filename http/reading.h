@@ -12,7 +12,7 @@ void reading_begin(struct request *request);
 /* Calls `then` after `pause_ms`; sooner if the client disconnects, or events are missed. */
 void reading_pause(struct request *request, uint64_t pause_ms,
                    void (*then)(struct request *request, enum wake_reason reason));
-/* Calls its handler once this server has reached a revision, that the leader has reported. */
+/* Calls its handler once this server has reached a revision that the leader has reported. */
 void reading_reach(struct request *request, uint64_t revision);
 
 /* Was this index lost in a recovery (raft_fsm/era.h)? If so, responds with 409 `conflict`: the

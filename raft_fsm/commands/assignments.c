@@ -150,9 +150,10 @@ static void release_with_node(struct state *state, struct child_record *next,
                               enum release_reason why, const char *node,
                               struct consequence *consequence)
 {
-    g_autofree char *reason = g_strdup_printf(
-        why == RELEASE_NODE_LOST ? "its node '%s' was lost" : "its node '%s' has restarted or left",
-        node);
+    g_autofree char *reason =
+        g_strdup_printf(why == RELEASE_NODE_LOST ? "its node '%s' was lost"
+                                                 : "its node '%s' has restarted or is gone",
+                        node);
     next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
     if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         child_give_up(state, next, reason);
