@@ -88,7 +88,7 @@ class ClosedCluster(Cluster):
 
     def use_token(self, token):
         self.token = self.environment["BROOD_TOKEN"] = token
-        self._local.__dict__.clear()  # # open connections use the previous one
+        self._local.__dict__.clear()  # open connections use the previous one
 
     def url(self, server=1):
         return f"https://{self.address(server)}"

@@ -189,7 +189,7 @@ class Fleet:
         resource.setrlimit(
             resource.RLIMIT_NOFILE, resource.getrlimit(resource.RLIMIT_NOFILE)[1:] * 2
         )
-        self.context_of = context_of  # # a node's SSLContext, for a secured cluster
+        self.context_of = context_of  # a node's SSLContext, for a secured cluster
         self.leader = cluster.address(cluster.leader())
         self.addresses = sorted(cluster.addresses(), key=lambda address: address == self.leader)
         self.ran_out, self.longest_s, self.reported = set(), 0.0, 0
