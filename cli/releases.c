@@ -28,7 +28,7 @@ char **releases_to_undo(const cJSON *deployments, struct fault *fault)
             fault_set(
                 fault, FAULT_CONFLICT, "",
                 "cannot determine the latest release: several supervisors have deployments, and "
-                "the newest has no --git-sha; specify deployment IDs, or add --supervisor");
+                "the newest has no --git-sha; specify deployment ids, or add --supervisor");
             return NULL;
         }
         if (!json_is(one, "git_sha", commit)) continue;

@@ -124,9 +124,9 @@ bool target_number(const struct target *target, const char *name, uint64_t min, 
     const char *text = target_parameter(target, name);
     if (text != NULL && !g_ascii_string_to_unsigned(text, 10, min, max, value, NULL)) {
         g_autofree char *what =
-            max == UINT64_MAX ? g_strdup("must be a whole number")
-                              : g_strdup_printf("must be a whole number from %" G_GUINT64_FORMAT
-                                                " to %" G_GUINT64_FORMAT,
+            max == UINT64_MAX ? g_strdup("must be an integer")
+                              : g_strdup_printf("must be an integer between %" G_GUINT64_FORMAT
+                                                " and %" G_GUINT64_FORMAT,
                                                 min, max);
         return parameter_fault(fault, name, what);
     }

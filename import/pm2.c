@@ -215,7 +215,7 @@ static bool convert_cron(struct draft *child, const cJSON *app)
                    "cron_restart");
     draft_set_text(child, "schedule.overlap", "replace",
                    "pm2 restarts the app even if it is running");
-    draft_set_text(child, "schedule.missed", "skip", "pm2 does not catch up");
+    draft_set_text(child, "schedule.missed", "skip", "pm2 does not make up missed runs");
     draft_lose(child, LOSS_NOTE, "cron_restart",
                "the job first runs at its next scheduled time, while pm2 also runs it at startup");
     return true;

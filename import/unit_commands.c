@@ -232,7 +232,7 @@ static void convert_main(struct unit *unit, cJSON *commands, bool on_node)
     cJSON *codes = list_new(import);
     for (int code = 0; code <= 255; code++)
         cJSON_AddItemToArray(codes, cJSON_CreateNumber(code));
-    draft_set(child, "success_exit_codes", codes, "the prefix - of ExecStart=");
+    draft_set(child, "success_exit_codes", codes, "the '-' prefix of ExecStart=");
     draft_lose(child, LOSS_NOTE, "ExecStart",
                "the '-' prefix no longer ignores termination by a signal; see success_signals");
 }

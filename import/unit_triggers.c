@@ -224,7 +224,7 @@ static void make_job(struct draft *child)
                    LIMIT_RESTART_WAIT_MS / 1000);
     if (json_member(child->spec, "retries") != NULL) return;
     draft_withdraw_loss(child, "StartLimitBurst");
-    draft_set_number(child, "retries", 4, "Restart=, within systemd's default of 5 starts");
+    draft_set_number(child, "retries", 4, "Restart=, and systemd's default limit of 5 starts");
     draft_lose(child, LOSS_NOTE, "Restart", "a failed run is retried 4 times; see 'retries'");
 }
 

@@ -473,7 +473,7 @@ static bool may_fall_back(struct trial *trial, const char *name)
     message_free(fallback.update_before);
     if (allowed) return true;
     if (trial->fault != NULL)
-        g_strlcat(trial->fault->detail, " (a rollback would restore such a spec)",
+        g_strlcat(trial->fault->detail, " (needed to restore the previous spec in a rollback)",
                   sizeof trial->fault->detail);
     return blame(trial, "/update/on_failure");
 }

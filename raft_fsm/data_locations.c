@@ -45,7 +45,7 @@ const char *binding_refuses(const struct child_record *child, const struct node_
         return has_its_name && child->spec->follows == NULL ? "it is being moved off that node"
                                                             : NULL;
     if (!has_its_name) return "its data is on another node";
-    return data_is_on(binding, node) ? NULL : "reinstalled since it had the data";
+    return data_is_on(binding, node) ? NULL : "reinstalled after the data was written";
 }
 
 bool child_awaits_data(const struct child_record *child)
@@ -335,7 +335,7 @@ static bool audit_child(const struct child_record *child, void *data)
                  state->era.number == 1;
     if (child->spec->bound && stays &&
         !data_is_on(child->rare->data, state_node(state, child->node)))
-        audit->broken = "a bound child is on another node than its data";
+        audit->broken = "a bound child is not on the node that has its data";
     if (g_hash_table_contains(state->retained->by_name, child->name))
         audit->broken = "a child also has the data location of a removed child";
     audit->awaiting += child_awaits_data(child);

@@ -144,7 +144,7 @@ static void note_end(struct state *state, const struct stray *stray)
     const struct child_record *child = state_child(state, stray->name);
     if (child == NULL) return;
     g_autofree char *reason = g_strdup_printf(
-        "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", is dead on '%s'",
+        "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", has exited on '%s'",
         stray->epoch, stray->node);
     state_note_child(state, child, "stray_ended", reason);
 }

@@ -23,7 +23,7 @@ bool flapping_note_loss(struct node_record *next, uint64_t at_ms)
     g_free(next->aside_reason);
     next->aside_reason = g_strdup_printf(
         "it was lost %u times in quick succession: for %u min after its return it receives only "
-        "children that fit nowhere else ('brood uncordon %s' ends this)",
+        "children that no other node can run ('brood uncordon %s' ends this)",
         next->losses, (unsigned)(period_ms(next->losses) / MINUTE_MS), next->name);
     return true;
 }

@@ -35,7 +35,7 @@ const char *child_check_invariants(const struct child_record *child)
         return "a child that was given up has no node, and has not failed";
     if ((unsigned)child->rare->turn > TURN(STARTS) ||
         (child->rare->turn != TURN(NONE) && !child->ordered))
-        return "a child has a turn, but its supervisor does not order its children";
+        return "a child has a start turn, but its supervisor does not order its children";
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
     if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
@@ -51,13 +51,13 @@ const char *child_check_invariants(const struct child_record *child)
         return "a child that has no node or is already leaving is waiting to be moved";
     if (child->rare->pinned_node != NULL && child->node != NULL &&
         strcmp(child->rare->pinned_node, child->node) != 0)
-        return "a replica of a per-node service is on another node than its own";
+        return "a replica of a per-node service is not on its own node";
     if (child->no_node_fits && child->state != BROOD__CHILD_STATE__PENDING)
         return "no_node_fits is set for a child that is not pending";
     if (child->node == NULL) {
         if (child->want_down) return "a child is stopping but has no node";
         if (child->memory_bytes != 0 && !child_wants_to_run(child))
-            return "memory is reserved for a child that is not to run";
+            return "memory is reserved for a child that should not run";
         if (child->pid != 0) return "a child has a pid but no node";
         if (child->state == BROOD__CHILD_STATE__RUNNING ||
             child->state == BROOD__CHILD_STATE__STARTING ||
@@ -126,17 +126,17 @@ static bool audit_child(const struct child_record *child, void *data)
     } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
         audit->broken = "a child does not match its supervisor's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
-        audit->broken = "a child has a turn but no siblings restart";
+        audit->broken = "a child has a start turn, but its siblings are not restarting";
     } else if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
                supervisor->record->step == SIBLINGS_STARTING) {
         audit->broken = "a child has a node while it is waiting for its turn to start";
     } else if (child->rare->turn != TURN(NONE) && child->node == NULL &&
                (child->rare->ended_at_ms != 0 ||
                 child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
-        audit->broken = "a child that is not to run has a turn";
+        audit->broken = "a child that should not run has a start turn";
     } else if (child->rare->window != NULL &&
                child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS) {
-        audit->broken = "too many restarts of a child are remembered";
+        audit->broken = "a child's restart history is too long";
     } else if (child->modify_index > state->revision || child->epoch > state->revision ||
                child->wanted_index > state->revision || child->create_index > child->modify_index) {
         audit->broken = "a child is newer than the state";
@@ -253,7 +253,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);
     if (audit.broken != NULL) return audit.broken;
     if (g_hash_table_size(state->names) != state_child_count(state))
-        return "there are names without a child";
+        return "the name index has entries without a child";
     if (audit.assigned != 0 || audit.supervised != 0)
         return "the number of indexed children does not match the state";
     if (audit.overlapping != state->overlapping)

@@ -124,7 +124,7 @@ char *memory_shortage_text(struct node_memory memory, const struct child_record 
                     memory.node->name, size_text(memory_free_for(memory, child, needed)).text,
                     size_text(memory.node->registration->memory_bytes).text);
     if (reserved > 0)
-        g_string_append_printf(text, " (%s reserved for children that are expected there)",
+        g_string_append_printf(text, " (%s reserved for other children that will start there)",
                                size_text(reserved).text);
     return g_string_free(text, FALSE);
 }

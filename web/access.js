@@ -48,7 +48,7 @@ async function signIn() {
       return headers;
     }
     if (!headers.Authorization && response.status >= 500) throw new Error(body.detail);
-    const why = headers.Authorization ? body.detail ?? 'This token does not have the read right.'
+    const why = headers.Authorization ? body.detail ?? 'This token lacks the “read” right.'
                                       : history.state?.why;
     headers.Authorization = `Bearer ${await promptForToken(why ?? '')}`;
   }

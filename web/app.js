@@ -147,14 +147,14 @@ async function childAction(kind, name) {
     const {node: here, binding} = store.children.get(name) ?? {};
     const nodes = store.nodes.filter((node) => (node.name !== here || binding?.waits) &&
             node.state === 'ready' && node.eligible !== false);
-    const field = element('select', {}, element('option', {value: ''}, 'the best other node'),
+    const field = element('select', {}, element('option', {value: ''}, 'any other node'),
         ...nodes.map((node) => element('option', {}, node.name)));
     const confirmed = await confirmAction({
       title: `Move ${name}?`,
       confirm: binding ? 'Move without its data' : 'Move',
       danger: Boolean(binding),
-      text: binding ? `It is bound to its data on ${binding.node}, and brood moves no data. ` +
-              'It starts with whatever the chosen node has, which may be nothing.'
+      text: binding ? `It is bound to its data on ${binding.node}, and brood does not move data. ` +
+              'It will start with the data that is on the chosen node, if any.'
                     : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
               'under the same name.',
       field,
@@ -189,7 +189,7 @@ const node_actions = {
     question: (node) => ({
       title: `Drain ${node.name}?`,
       confirm: 'Drain',
-      text: `Its ${plural(node.children ?? 0, 'child', 'children')} are stopped here and started ` +
+      text: `Its children (${node.children ?? 0}) are stopped here and started ` +
           'on other nodes. Running jobs are left to finish. It accepts no children until it is ' +
           'undrained.'
     })

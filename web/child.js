@@ -238,7 +238,7 @@ export class ChildDrawer extends Drawer {
       const events = [...(body.items ?? body)].reverse();
       list.append(...events.map((event) => eventItem(event, {named: false})));
       this.parts.panel.replaceChildren(
-          events.length ? list : note('No events of this child are retained.'));
+          events.length ? list : note('This child has no recent events.'));
     } catch (error) {
       if (this.name === name && this.tab === 'timeline') {
         this.parts.panel.replaceChildren(note(error.message));
@@ -260,7 +260,8 @@ function describeCheck(check) {
   const path = check.type === 'http' ? `, path ${check.path}` : '';
   const command = check.command?.length ? `: ${commandText(check.command)}` : '';
   const often = check.interval_ms
-      ? `, every ${check.interval_ms} ms, ${check.failures} failures in a row restart it`
+      ? `, every ${check.interval_ms} ms, ` +
+          `restarted after ${plural(check.failures, 'failure')} in a row`
       : '';
   return `${check.type}${where}${path}${command}${often}`;
 }
@@ -300,12 +301,14 @@ function describeRestart(spec) {
   const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
   if (spec.restart === 'temporary') {
     if (!spec.retries) return `${spec.restart} (one attempt for each run)`;
-    return `${spec.restart} (up to ${spec.retries + 1} attempts for each run)`;
+    return `${spec.restart} (up to ${plural(spec.retries + 1, 'attempt')} for each run)`;
   }
-  const parts =
-      [restarts, `moved to another node after ${max} restarts in ${formatDuration(within)}`];
+  const parts = [
+    restarts, `moved to another node after ${plural(max, 'restart')} in ${formatDuration(within)}`
+  ];
   if (spec.backoff?.min_ms) parts.push(`waits at least ${formatDuration(spec.backoff.min_ms)}`);
-  if (Number.isInteger(spec.retries)) parts.push(`at most ${spec.retries} retries in a row`);
+  if (Number.isInteger(spec.retries))
+    parts.push(`at most ${plural(spec.retries, 'retry', 'retries')} in a row`);
   return parts.join('; ');
 }
 

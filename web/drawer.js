@@ -114,7 +114,7 @@ export class Drawer {
             element('div', {class: 'drawer-line'},
                 element('h2', {id: 'drawer-title', tabindex: '-1'}, this.name), this.parts.state,
                 close),
-            element('p', {class: 'drawer-away'}, 'Not current: the server does not respond.'),
+            element('p', {class: 'drawer-away'}, 'Out of date: the server is not responding.'),
             this.parts.reason, this.parts.buttons),
         this.parts.tabs, this.parts.panel);
     this.parts.tabs.addEventListener('keydown', (event) => {

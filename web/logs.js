@@ -83,7 +83,7 @@ export class LogView {
   }
 
   #showFollowing() {
-    setText(this.#status, this.#unreachable ? 'Its node does not respond' : 'Live');
+    setText(this.#status, this.#unreachable ? 'Its node is not responding' : 'Live');
   }
 
   // The latest output comes from one node. The events tell where the earlier output is.

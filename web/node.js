@@ -54,7 +54,7 @@ export class NodeDrawer extends Drawer {
     const node = this.#node;
     this.parts.panel.hidden = !node && this.tab === 'overview';
     if (!node) {
-      this.drawHead({reason: 'Node not found. It may have been forgotten.'});
+      this.drawHead({reason: 'Node not found. It may have been removed.'});
       return;
     }
     this.drawHead(node, buttonsOf(node), (action) => this.#perform(action, this.#node));
@@ -138,7 +138,7 @@ export class NodeDrawer extends Drawer {
       const events = text.split('\n').filter(Boolean).map((line) => JSON.parse(line)).reverse();
       const items = events.map((event) => eventItem(event, {named: false}));
       content = items.length ? element('ol', {class: 'events'}, ...items)
-                             : note('No events of this node are retained.');
+                             : note('This node has no recent events.');
     } catch (error) {
       content = note(error.message);
     }

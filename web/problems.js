@@ -9,7 +9,7 @@ const names_max = 3; // in one line
 const titles = {
   // of alarms and warnings; others are made from their code
   maintenance: 'Maintenance is on',
-  long_lease: 'A failover waits for an earlier lease',
+  long_lease: 'A failover is waiting for an earlier lease to expire',
   loopback_nodes: 'Nodes advertise a loopback address',
   two_servers: 'Only two servers',
   tokens_expiring: 'Tokens expire soon',
@@ -67,7 +67,7 @@ function awayProblem({connection, cluster, heardAt}) {
   ];
   return {
     key: 'away',
-    title: 'The server does not respond',
+    title: 'The server is not responding',
     reason: text.filter(Boolean).join(' '),
     action: {kind: 'reconnect', label: 'Try again now'}
   };
@@ -86,7 +86,7 @@ function serverProblems(store, now) {
   });
   return [
     store.leaderless && noLeaderProblem(store, now),
-    error && {key: 'unread', title: 'The problems cannot be read', reason: sentence(error)},
+    error && {key: 'unread', title: 'Cannot load the list of problems', reason: sentence(error)},
     ...items.filter((item) => !repeatsNoLeader(item)).map(lineOf), omitted > 0 && {
       key: 'omitted',
       title: plural(omitted, 'more problem'),

@@ -13,8 +13,8 @@ const actions = {
     right: 'deploy',
     fits: (service) => !service.per_node,
     done: 'is being scaled',
-    text: 'A lower count removes the replicas with the highest indexes. ' +
-        'The next apply sets the count to that of the manifest again.'
+    text: 'A lower count removes the replicas with the highest numbers. ' +
+        'The next apply resets the count to the value in the manifest.'
   },
   restart: {
     label: 'Restart…',
@@ -114,7 +114,7 @@ export class ServicesView {
   #button(kind, name, revision) {
     const onclick = () => this.act(kind, name, revision);
     return element('button', {type: 'button', class: 'button small', 'data-action': kind, onclick},
-        revision ? 'Roll back to this…' : actions[kind].label);
+        revision ? 'Roll back to this revision…' : actions[kind].label);
   }
 
   #revisionItem(service, {generation, at, deployment, spec, ran_well, returns_to}) {

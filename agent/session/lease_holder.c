@@ -222,7 +222,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     holder->stamp_ms = grant->stamp_ms;
     holder->stamp_received_ms = now_ms;
     lease_granted(&holder->lease, sent_ms, (uint64_t)grant->duration_ms);
-    if (holder->in_outage) g_message("a leader renews the lease again");
+    if (holder->in_outage) g_message("a leader is renewing the lease again");
     holder->in_outage = false;
     publish(holder);
     if (is_first) warden_send_granted(holder->options.warden);

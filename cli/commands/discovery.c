@@ -96,7 +96,7 @@ static const struct cli_option template_options[] = {
     {"interval", 0, OPTION_DURATION(&options.interval_ms),
      "Minimum time between two changes (default: 1s)"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
-     "Time limit for each command, and with --once also for the servers' response (default: 30s)"},
+     "Time limit for each command; with --once, also for the server request (default: 30s)"},
     {0},
 };
 

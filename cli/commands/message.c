@@ -55,7 +55,8 @@ static const struct column member_columns[] = {
 static void print_published(const struct api_response *response, const char *group)
 {
     const cJSON *failure = NULL;
-    printf("%s: sent to %.0f member(s)\n", group, json_number(response->json, "count"));
+    double count = json_number(response->json, "count");
+    printf("%s: sent to %.0f %s\n", group, count, count == 1 ? "member" : "members");
     cJSON_ArrayForEach(failure, json_member(response->json, "failed"))
     {
         g_autofree char *detail = text_for_terminal(json_string(failure, "detail"));

@@ -216,8 +216,8 @@ static int run(const struct invocation *call)
     g_autoptr(cJSON) spec = spec_from_options(call->arguments[0], call->rest);
     bool to_its_end = options.attach || options.wait == UNTIL_COMPLETED;
     if (has_schedule(spec) && to_its_end)
-        return command_fail(EXIT_USAGE, "a job with a schedule does not run now; 'brood trigger "
-                                        "NAME --attach' runs it and waits");
+        return command_fail(EXIT_USAGE, "cannot wait for a job with a schedule; run 'brood trigger "
+                                        "NAME --attach' to start it now and wait");
     if (has_schedule(spec)) return run_child(call->api, spec, false);
     if (to_its_end && json_string(spec, "restart") == NULL)
         cJSON_AddStringToObject(spec, "restart", "temporary");

@@ -66,7 +66,7 @@ static const struct cli_option server_options[] = {
     {"allow-host", 0, OPTION_TEXTS(&config.allow_hosts, "NAME"),
      "Another DNS name by which clients reach the API, such as a proxy's (repeatable)"},
     {"trusted-proxy", 0, OPTION_TEXTS(&config.trusted_proxies, "IP"),
-     "Take the client's address from X-Forwarded-For if this proxy sends it (repeatable)"},
+     "Trust the X-Forwarded-For header from this proxy (repeatable)"},
     {"tokens", 0, OPTION_SWITCH(&config.tokens),
      "Require tokens on a single server without TLS; TLS always requires them"},
     {"admin-token-file", 0, OPTION_TEXT(&config.admin_token_file, "FILE"),

@@ -189,7 +189,7 @@ static const struct cli_option create_options[] = {
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
-     "May save snapshots, which contain all specs, provided that all secrets are sealed"},
+     "May save snapshots (they contain all specs), unless a secret is unencrypted"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
      "System user that the token's children may run as (repeatable); root allows any"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),

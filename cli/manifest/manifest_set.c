@@ -23,7 +23,7 @@ const struct cli_option manifest_set_options[] = {
     {"meta", 0, OPTION_FIELD(&options.of_child, field_pairs, "meta", "KEY=VALUE"),
      "Metadata entry for every child (repeatable)"},
     {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
-     "Mark the children as belonging to these files, such as git:shop"},
+     "Owner to record on the children, such as git:shop"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
      "Remove unlisted children of the owner (if none is set, of the supervisor)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),

@@ -205,7 +205,7 @@ const struct cli_option spec_options[] = {
     {"forking", 0, SPEC(field_flag, "process.forking", NULL),
      "The command forks a daemon and then exits"},
     {"pid-file", 0, SPEC(field_text, "process.pid_file", "FILE"),
-     "File with the daemon's process ID, for --forking"},
+     "File with the daemon's process id, for --forking"},
     {"accept-main-pid", 0, SPEC(field_flag, "process.accept_main_pid", NULL),
      "Let the program report a new main process with MAINPID= on NOTIFY_SOCKET"},
     {"supplementary-group", 0, SPEC(field_texts, "process.supplementary_groups", "GROUP"),

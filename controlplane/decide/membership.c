@@ -208,7 +208,7 @@ bool membership_may_remove(const struct membership_view *view, uint64_t id, stru
     return fault_set(
         fault, FAULT_CONFLICT, "",
         "removing server %" G_GUINT64_FORMAT
-        " would lose the quorum: only %u of the %u remaining voters respond, and %u are required",
+        " would lose the quorum: only %u of %u remaining voters would be reachable (%u required)",
         id, live, voters, voters / 2 + 1);
 }
 

@@ -329,7 +329,7 @@ static void add_child(struct problem_search *search, const struct child_record *
             g_strdup_printf("%s: crashed %u times in a row", state, child->rare->streak);
     else problem->detail = state_and_reason(state, child->reason);
     if (child_awaits_data(child))
-        problem->advice = g_strdup("fix what prevents the child from starting; use --rebind only "
+        problem->advice = g_strdup("fix the cause of the failed start; use --rebind only "
                                    "if its data is lost or you have copied it");
     else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
              child->state == CHILD(STARTING))

@@ -286,7 +286,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
         const char *entry = g_hash_table_lookup(apart, node);
         if (entry == NULL) entry = apart_from_chosen(scheduler, child, spec->placement, node);
         if (entry != NULL) {
-            candidate->refusal = "it keeps apart from";
+            candidate->refusal = "conflicts with apart_from";
             candidate->constraint = entry;
         }
     }

@@ -37,7 +37,7 @@ static const struct {
     {"server_unreachable", "restart the server with the same options; if it is permanently lost, "
                            "run 'brood cluster replace OLD NEW'"},
     {"server_failed", "check the server's disk; the server restarts when the disk works again"},
-    {"disk_low", "free space on the disk that holds the server's data directory"},
+    {"disk_low", "free up space on the disk that holds the server's data directory"},
     {"certificate_expires", "replace the certificate file; the server reloads it automatically"},
     {"agent_certificate_expires",
      "run 'brood tls cert --agent NODE' and install the new files on the node"},
@@ -49,7 +49,7 @@ static const struct {
     {"secrets_key_missing", "restart the server with that key in --secrets-key-file; if no secret "
                             "needs the key any more, run 'brood secret reseal'"},
     {"secrets_keys_differ", "give all servers the same --secrets-key-file, and restart them"},
-    {"blobs_missing", "free space on the server's disk, or push the files again; 'brood blobs "
+    {"blobs_missing", "free up space on the server's disk, or push the files again; 'brood blobs "
                       "--missing' lists them"},
     {"snapshot_failed", "check the --snapshot-dir directory and its disk"},
     {"no_leader", "start the other servers; a majority must be able to reach each other"},
@@ -132,7 +132,7 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
     if (missing > 0) {
         raise_alarm(
             alarms, "blobs_missing",
-            "this server is missing %u blobs and cannot copy them; see its log for the cause",
+            "blobs that this server is missing and cannot copy: %u; see its log for the cause",
             missing);
     }
     if (status->leader_id == 0) raise_alarm(alarms, "no_leader", "no leader is known");
@@ -290,10 +290,11 @@ static void of_unconfirmed_leases(const struct alarms *alarms, const struct stat
     }
     if (count == 0) return;
     g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
-    raise_alarm(alarms, "lease_unconfirmed",
-                "the children on %s are not moved: too few witnesses reach the leader to rule out "
-                "that they still run. If a node is dead, run 'brood nodes confirm-dead %s'",
-                nodes, count == 1 ? names[0] : "NODE");
+    raise_alarm(
+        alarms, "lease_unconfirmed",
+        "the children on %s are not moved: they may still be running, because too few witnesses "
+        "can reach the leader. If a node is dead, run 'brood nodes confirm-dead %s'",
+        nodes, count == 1 ? names[0] : "NODE");
 }
 
 static void of_unsettled_era(const struct alarms *alarms, const struct state *state)
@@ -345,10 +346,11 @@ static void of_schedules(const struct alarms *alarms, const struct state *state)
     if (state_at_ms(state) > ahead.now_ms + SCHEDULE_AHEAD_MS)
         state_each_scheduled(state, count_schedule_ahead, &ahead);
     if (ahead.count > 0)
-        raise_alarm(alarms, "schedules_ahead",
-                    "%zu schedules are ahead of the leader's clock and start no runs; if that "
-                    "clock is correct, resume each job, for example with 'brood resume %s'",
-                    ahead.count, ahead.first_name);
+        raise_alarm(
+            alarms, "schedules_ahead",
+            "schedules that start no runs because they are ahead of the leader's clock: %zu; if "
+            "that clock is right, resume each job, for example with 'brood resume %s'",
+            ahead.count, ahead.first_name);
 }
 
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
@@ -371,7 +373,8 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
                     (status->moves_held_ms + 999) / 1000);
     }
     state_each_node(state, NULL, count_bad_node, &bad);
-    if (bad.lost > 0) raise_alarm(&alarms, "nodes_lost", "%u nodes are silent or lost", bad.lost);
+    if (bad.lost > 0)
+        raise_alarm(&alarms, "nodes_lost", "nodes that are silent or lost: %u", bad.lost);
     if (bad.aside > 0) {
         raise_alarm(&alarms, "nodes_set_aside", "nodes set aside: %u (first: %s: %s)", bad.aside,
                     bad.first_aside->name, bad.first_aside->aside_reason);

@@ -55,7 +55,7 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
     /* An id is also a valid name, which makes it safe to log. */
     if (!name_is_valid(claim->cluster_id))
         return fault_set(fault, FAULT_INVALID, "",
-                         FOREIGN_AGENTS_HEADER " is not a valid cluster ID");
+                         FOREIGN_AGENTS_HEADER " is not a valid cluster id");
     record(agents, claim, own_id, now_ms);
     return fault_set(fault, FAULT_WRONG_CLUSTER, "",
                      "the server belongs to cluster %s, and node %s to cluster %s", own_id,

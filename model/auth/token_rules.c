@@ -114,11 +114,11 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
         return rule_fault(fault, i, "scope",
                           "must be all, supervisor:NAME, group:NAME or prefix:TEXT");
     if (is_single_purpose(rule->right) && strcmp(rule->scope, "all") != 0)
-        return rule_fault(fault, i, "scope", "must be 'all' if the right is metrics or backup");
+        return rule_fault(fault, i, "scope", "must be 'all' for the 'metrics' and 'backup' rights");
     if (!token_rule_takes_users(rule) && rule->n_users > 0)
         return rule_fault(
             fault, i, "users",
-            "is allowed only with the right deploy, or with admin on a scope other than 'all'");
+            "requires the 'deploy' right, or the 'admin' right with a scope other than 'all'");
     if (rule->n_users > LIMIT_RULE_USERS)
         return rule_fault(fault, i, "users",
                           "must not exceed " G_STRINGIFY(LIMIT_RULE_USERS) " entries");
@@ -155,7 +155,7 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
                                  : "a join or node token cannot have rules");
     if (request->has_ttl_ms && (request->ttl_ms < 1 || request->ttl_ms > ttl_max_ms))
         return fault_set(fault, FAULT_INVALID, "/ttl_ms",
-                         "'ttl_ms' must be from 1 to %" G_GINT64_FORMAT, ttl_max_ms);
+                         "'ttl_ms' must be between 1 and %" G_GINT64_FORMAT, ttl_max_ms);
     if (!token_hash_is_valid(request->sha256))
         return fault_set(fault, FAULT_INVALID, "/sha256",
                          "'sha256' must be 64 lower-case hexadecimal digits");

@@ -46,10 +46,10 @@ static bool refuse_kind(const struct json_path *path, struct fault *fault, const
 static bool decode_integer(const cJSON *item, const struct json_path *path, double min, double max,
                            double *value, struct fault *fault)
 {
-    if (!cJSON_IsNumber(item)) return refuse_kind(path, fault, "a whole number", item);
+    if (!cJSON_IsNumber(item)) return refuse_kind(path, fault, "an integer", item);
     double number = item->valuedouble;
     if (!(number >= min && number <= max) || number != floor(number)) {
-        return json_path_refuse(path, fault, "%.15g is not a whole number between %.0f and %.0f",
+        return json_path_refuse(path, fault, "%.15g is not an integer between %.0f and %.0f",
                                 number, min, max);
     }
     *value = number;

@@ -164,7 +164,7 @@ static bool read_count(const cJSON *object, const struct json_path *path,
     if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
         return json_path_refuse_key(
             path, "count", fault,
-            "'count' must be a whole number between 0 and %d, or '" COUNT_PER_NODE_TEXT "'",
+            "'count' must be an integer between 0 and %d, or '" COUNT_PER_NODE_TEXT "'",
             LIMIT_MANIFEST_CHILDREN);
     }
     entry->count = (int32_t)number;
@@ -297,9 +297,9 @@ static bool read_children(struct reading *reading, const cJSON *object)
     for (const cJSON *child = children->child; child != NULL; child = child->next)
         if (!read_child(reading, child, position++)) return false;
     if (position == 0 && reading->manifest->prune && !reading->manifest->release->allow_empty) {
-        return fault_set(
-            reading->fault, FAULT_INVALID, "/children",
-            "prune with no children would delete them all: set allow_empty if that is intended");
+        return fault_set(reading->fault, FAULT_INVALID, "/children",
+                         "'prune' with an empty manifest would delete all existing children: set "
+                         "allow_empty if that is intended");
     }
     return check_replica_names(reading) &&
            manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,

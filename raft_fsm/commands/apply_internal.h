@@ -162,8 +162,8 @@ bool siblings_are_in_order(GArray *siblings);
 void siblings_set_order(struct state *state, char *const *names);
 
 /* ---- misplaced.c: running children whose placement forbids their node */
-/* "its placement forbids 'n1': constraint not met 'zone == b'". The first of `unmet`, `apart_from`
- * and `target` that is not NULL is the entry that forbids it. For g_free. */
+/* "its placement rules exclude node 'n1': constraint not met 'zone == b'". The first of `unmet`,
+ * `apart_from` and `target` that is not NULL is the entry that forbids it. For g_free. */
 char *place_refusal_text(const char *node, const char *unmet, const char *apart_from,
                          const char *target);
 /* After each command: updates `misplaced` of the children on the nodes marked by place_touch. */

@@ -473,7 +473,7 @@ static bool check_move_to(const struct state *state, const struct child_record *
     if (node == NULL) return fault_set(fault, FAULT_NOT_FOUND, "/node", "node '%s' not found", to);
     const char *refusal = state_node_refuses(node, spec, &constraint);
     if (refusal == NULL && g_hash_table_contains(apart, to)) {
-        refusal = "it keeps apart from";
+        refusal = "conflicts with apart_from";
         constraint = g_hash_table_lookup(apart, to);
     }
     if (refusal == NULL && state_memory_fits(state, node, child)) return true;

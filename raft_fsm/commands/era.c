@@ -81,7 +81,8 @@ void apply_settle_era(struct state *state, const Brood__SettleEra *command,
     /* The lost history may have used any lower version for other terms. */
     MESSAGE_SET(state->terms, version, state->revision);
     note_era(state, "era_settled",
-             "processes from before the recovery have been reported, or their leases have expired");
+             "all nodes have reported their processes from before the recovery, or their leases "
+             "have expired");
     result->changed = true;
 }
 

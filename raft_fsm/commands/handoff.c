@@ -118,9 +118,10 @@ static void apply_response(struct state *state, struct child_record *next,
         break;
     case BROOD__HANDOFF_RESPONSE__KIND__IGNORE:
         type = "handoff_ignored";
-        reason = state_node(state, next->node)->draining
-                     ? "the child declined to move, but its node is being drained"
-                     : "the child declined to move, but its placement forbids its node";
+        reason =
+            state_node(state, next->node)->draining
+                ? "the child declined to move, but its node is being drained"
+                : "the child declined to move, but its placement rules exclude its current node";
         break;
     default: break;
     }

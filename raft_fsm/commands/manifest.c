@@ -577,8 +577,8 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
     uint64_t id = plan_id_of(state, command, result);
     if (command->has_if_plan && command->if_plan != id)
         return fault_set(&result->fault, FAULT_PRECONDITION, "/if_plan",
-                         "this is not the plan that was reviewed: the manifest or the specs that "
-                         "it replaces have changed");
+                         "the plan has changed since it was reviewed: the manifest or the current "
+                         "specs are different");
     result->plan_id = id;
     result->changed = strcmp(result->supervisor_action, "none") != 0;
     for (guint i = 0; i < result->plan->len && !result->changed; i++)

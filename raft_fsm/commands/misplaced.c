@@ -13,9 +13,9 @@ char *place_refusal_text(const char *node, const char *unmet, const char *apart_
 {
     const char *entry = unmet != NULL ? unmet : apart_from != NULL ? apart_from : target;
     g_assert(entry != NULL);
-    return g_strdup_printf("its placement forbids '%s': %s '%s'", node,
+    return g_strdup_printf("its placement rules exclude node '%s': %s '%s'", node,
                            unmet != NULL        ? "constraint not met"
-                           : apart_from != NULL ? "it keeps apart from"
+                           : apart_from != NULL ? "conflicts with apart_from"
                                                 : REFUSAL_FOLLOWS,
                            entry);
 }

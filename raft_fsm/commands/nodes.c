@@ -5,8 +5,7 @@
 #include "raft_fsm/flapping.h"
 #include <string.h>
 
-#define REASON_CLAIMS                                                                              \
-    "its agent requests different labels or a different weight: see 'brood nodes set'"
+#define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood nodes set'"
 
 void node_settle_children(struct state *state, const char *node, bool newly_lost)
 {
@@ -66,16 +65,16 @@ static const char *relation_text(enum relation relation)
     case RELATION_SUCCESSOR:
     case RELATION_NONE: break;
     case RELATION_COPY:
-        return "another instance of this agent holds the name; it was started later, or from a "
-               "copy of the data directory";
+        return "another instance of this agent is using this node name; it was started later, or "
+               "from a copy of the data directory";
     case RELATION_CLONE:
-        return "this agent holds the name on another machine: the data directory was copied from "
-               "one machine to the other";
+        return "an agent with the same id is using this node name on another machine: the data "
+               "directory was copied between the machines";
     case RELATION_CLONE_OR_REBOOT:
-        return "this agent contacted the servers after this machine booted, so it may hold the "
-               "name on another machine";
+        return "an agent with the same id contacted the servers after this machine booted, so it "
+               "may be running on another machine";
     }
-    return "another agent holds the name";
+    return "another agent is using this node name";
 }
 
 bool check_register_node(const struct state *state, const Brood__RegisterNode *command,
@@ -445,7 +444,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     case BROOD__NODE_CHANGE__KIND__SILENT:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_SILENT,
                        command->reason != NULL ? command->reason
-                                               : "its agent has not renewed its lease for a while");
+                                               : "its agent has stopped renewing its lease");
         break;
     case BROOD__NODE_CHANGE__KIND__HEARD:
         node_set_state(state, next, BROOD__NODE_STATE__NODE_READY, "");

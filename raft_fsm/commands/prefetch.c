@@ -93,7 +93,7 @@ char *prefetch_reason(const struct child_record *child)
                            child->assigned_generation,
                            spec_is_job(child->prefetch->outgoing) ? "until it has finished"
                            : error != NULL         ? "because the new artifacts cannot be fetched: "
-                           : child->prefetch->done ? "until a rollout may stop it"
+                           : child->prefetch->done ? "until the rollout replaces it"
                                                    : "while the new artifacts are fetched",
                            error != NULL ? error : "");
 }

@@ -23,7 +23,7 @@ void rebalance_on_join(struct state *state)
 {
     if (state->rebalance == BROOD__REBALANCE_POLICY__ON_JOIN) start(state, "a node has joined");
     else if (state->outage_ms != 0 && state->at_ms - state->outage_ms < OUTAGE_MS)
-        start(state, "a node is back after all nodes were away");
+        start(state, "a node has returned after an outage of all nodes");
 }
 
 void apply_rebalance(struct state *state, const Brood__Rebalance *command,

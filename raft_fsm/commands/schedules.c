@@ -99,7 +99,7 @@ static void handle_newest(struct state *state, struct child_record *next, uint64
         omit_one(state, next, due_at_ms, RUN(MISSED), REASON_RECOVERED);
     } else if (has_run(next, due_at_ms)) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED),
-                 "it had already run while the leader's clock was ahead");
+                 "this run was already started earlier, when the leader's clock was ahead");
     } else if (suspension != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
     } else if (is_too_late(state, spec->schedule, due_at_ms)) {

@@ -73,7 +73,7 @@ static bool check_none_serves(const struct state *state, const struct spec *spec
         return fault_set(fault, FAULT_CONFLICT, plan->field,
                          "this would remove '%s' and leave '%s' without a running replica: %s",
                          child->name, spec->service,
-                         plan->wanted > 0 ? "the remaining replicas are stopped, so start one first"
+                         plan->wanted > 0 ? "the remaining replicas are stopped; start one first"
                                           : "no node meets its placement.require");
     }
     return true;

@@ -188,7 +188,7 @@ static const char *check_step(const struct state *state, const struct step *step
     if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
         return "a child that is not ready counts as stable";
     if (step->surge != SURGE_NONE && (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
-        return "a surge replica has outlived its step";
+        return "a surge replica still exists after its step ended";
     return NULL;
 }
 
@@ -204,7 +204,8 @@ const char *deployments_check_invariants(const struct state *state)
 {
     const struct deployments *store = state->deployments;
     size_t changes = 0, steps = 0;
-    if (g_tree_nnodes(store->touched) > 0) return "a deployment has not been advanced";
+    if (g_tree_nnodes(store->touched) > 0)
+        return "a deployment has a pending step that was not processed";
     for (GTreeNode *at = g_tree_node_first(store->all); at != NULL; at = g_tree_node_next(at)) {
         const struct deployment *deployment = g_tree_node_key(at);
         const Brood__Deployment *head = deployment->head;

@@ -203,7 +203,7 @@ char *child_condition(const struct child_record *child)
 {
     if (child->state == BROOD__CHILD_STATE__RUNNING && child->reason[0] == '\0' &&
         child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
-        return g_strdup("running: a temporary child is a job, and passes only by completing");
+        return g_strdup("running; waiting for it to complete (restart: temporary makes it a job)");
     return g_strconcat(json_enum_name(&brood__child_state__descriptor, (int)child->state),
                        child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
 }

@@ -86,7 +86,7 @@ bool supervisor_step_conflict(struct supervisor *supervisor, const struct superv
     if (child == NULL || child->live_epoch != event->epoch || child->state == CHILD_DISOWNED)
         return supervisor_refuse(error, ERROR_NOT_FOUND, event->name, "not found");
     Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
-    nothing.reason = (char *)"the older instance was not running";
+    nothing.reason = (char *)"the older process was not running";
     child->conflict = true;
     if (child_has_conflict_response(child)) {
         supervisor_add_effect(supervisor, child, EFFECT_REPORT);

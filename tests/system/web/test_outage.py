@@ -23,7 +23,7 @@ def outage(cluster, screenshots=None):
         shows(".log-status", "Live")
 
         cluster.kill_node("n1")
-        shows(".log-status", "Its node does not respond")
+        shows(".log-status", "Its node is not responding")
         trial.go("#/children")
         shows('#problem-list [data-key="node/n1"] .problem-title', "Node n1 is")
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")

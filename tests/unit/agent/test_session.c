@@ -58,7 +58,8 @@ static bool refuses(struct control_plane *p, unsigned status)
 static struct fake_response register_node(struct control_plane *p)
 {
     if (refuses(p, p->register_status))
-        return respond_with(p->register_status, "{\"detail\":\"another agent holds the name\"}");
+        return respond_with(p->register_status,
+                            "{\"detail\":\"another agent is using this node name\"}");
     p->registrations += 1;
     p->session += 10;
     return respond_with(200,

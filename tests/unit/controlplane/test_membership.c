@@ -142,8 +142,8 @@ END_TEST
 START_TEST(a_live_one_stays_when_too_few_would_answer)
 {
     peers[2].reachable = false;
-    refuse_remove(2, false, "only 1 of the 2 remaining voters respond");
-    refuse_remove(1, false, "only 1 of the 2 remaining voters respond");
+    refuse_remove(2, false, "only 1 of 2 remaining voters would be reachable");
+    refuse_remove(1, false, "only 1 of 2 remaining voters would be reachable");
 }
 END_TEST
 

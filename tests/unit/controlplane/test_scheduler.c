@@ -188,7 +188,7 @@ START_TEST(those_that_keep_apart_are_on_different_nodes_and_say_why_they_wait)
         FAULT_CONFLICT);
     put_placed("third", BROOD__PLACEMENT__STRATEGY__SPREAD, NULL, "group:db");
     ck_assert_ptr_null(choose("third", reason));
-    ck_assert_str_eq(reason, "no node fits: 2 of 2: it keeps apart from 'group:db'");
+    ck_assert_str_eq(reason, "no node fits: 2 of 2: conflicts with apart_from 'group:db'");
     put_placed("fourth", BROOD__PLACEMENT__STRATEGY__SPREAD, NULL, "c-0");
     ck_assert_str_eq(choose("fourth", reason), "n2");
 }

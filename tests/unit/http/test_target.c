@@ -82,7 +82,7 @@ START_TEST(flags_and_numbers_are_checked)
     ck_assert(!target_number(&target, "e", 0, 9, &number, &fault));
     ck_assert(!target_number(&target, "f", 0, UINT64_MAX, &number, &fault));
     ck_assert(!target_number(&target, "g", 1, 10, &number, &fault));
-    ck_assert_str_eq(fault.detail, "query parameter 'g' must be a whole number from 1 to 10");
+    ck_assert_str_eq(fault.detail, "query parameter 'g' must be an integer between 1 and 10");
 }
 END_TEST
 

@@ -117,7 +117,7 @@ START_TEST(wrong_types_are_refused_with_their_field)
         {"{'spec':{'env':[]}}", "/spec/env", "must be an object, not an array"},
         {"{'spec':{'env':{'a/b~c':1}}}", "/spec/env/a~1b~0c", "must be a string"},
         {"{'spec':{'env':{'A':null}}}", "/spec/env/A", "must be a string, not null"},
-        {"{'spec':{'ports':{'http':'80'}}}", "/spec/ports/http", "must be a whole number"},
+        {"{'spec':{'ports':{'http':'80'}}}", "/spec/ports/http", "must be an integer"},
         {"{'spec':{'backoff':{'max_ms':true}}}", "/spec/backoff/max_ms", "not true"},
         {"{'spec':{'backoff':{'factor':'2'}}}", "/spec/backoff/factor", "must be a number"},
         {"{'spec':{'health':{'port':0}}}", "/spec/health/port", "0"},
@@ -136,16 +136,16 @@ END_TEST
 START_TEST(numbers_that_do_not_fit_are_refused)
 {
     static const struct refusal refusals[] = {
-        {"{'pid':1.5}", "/pid", "1.5 is not a whole number between -2147483648 and 2147483647"},
-        {"{'pid':2147483648}", "/pid", "2147483648 is not a whole number"},
-        {"{'pid':-2147483649}", "/pid", "whole number"},
-        {"{'restarts':-1}", "/restarts", "-1 is not a whole number between 0 and 4294967295"},
-        {"{'restarts':4294967296}", "/restarts", "whole number"},
+        {"{'pid':1.5}", "/pid", "1.5 is not an integer between -2147483648 and 2147483647"},
+        {"{'pid':2147483648}", "/pid", "2147483648 is not an integer"},
+        {"{'pid':-2147483649}", "/pid", "an integer"},
+        {"{'restarts':-1}", "/restarts", "-1 is not an integer between 0 and 4294967295"},
+        {"{'restarts':4294967296}", "/restarts", "an integer"},
         {"{'epoch':-1}", "/epoch", "between 0 and 9007199254740992"},
         {"{'epoch':9007199254740994}", "/epoch", "between 0 and 9007199254740992"},
-        {"{'epoch':1e300}", "/epoch", "whole number"},
-        {"{'spec':{'shutdown_ms':-9007199254740994}}", "/spec/shutdown_ms", "whole number"},
-        {"{'spec':{'shutdown_ms':0.1}}", "/spec/shutdown_ms", "whole number"},
+        {"{'epoch':1e300}", "/epoch", "an integer"},
+        {"{'spec':{'shutdown_ms':-9007199254740994}}", "/spec/shutdown_ms", "an integer"},
+        {"{'spec':{'shutdown_ms':0.1}}", "/spec/shutdown_ms", "an integer"},
         {"{'spec':{'success_exit_codes':[0,1e10]}}", "/spec/success_exit_codes/1", "whole"},
         {"{'spec':{'backoff':{'factor':1e999}}}", "/spec/backoff/factor", "too large"},
     };

@@ -175,7 +175,9 @@ START_TEST(those_that_keep_apart_from_now_on_go_apart_as_far_as_there_is_room)
     const Brood__PlanStep *first = g_ptr_array_index(result.plan, 0);
     const Brood__PlanStep *second = g_ptr_array_index(result.plan, 1);
     ck_assert(first->moves && !second->moves && !second->restarts);
-    ck_assert_str_eq(first->reason, "its placement forbids 'n1': it keeps apart from 'group:web'");
+    ck_assert_str_eq(
+        first->reason,
+        "its placement rules exclude node 'n1': conflicts with apart_from 'group:web'");
     ck_assert_ptr_nonnull(strstr(second->reason, "no other node fits, so it is not moved"));
     apply_result_clear(&result);
     ck_assert(state_child(state, "web-0")->want_down);
@@ -200,8 +202,9 @@ START_TEST(a_node_that_gets_other_labels_stops_nobody_and_its_children_say_so)
     add_node("n1", "c");
     const struct child_record *web = state_child(state, "web");
     ck_assert_int_eq((int)web->state, BROOD__CHILD_STATE__RUNNING);
-    ck_assert_str_eq(web->reason, "its placement forbids 'n1': constraint not met 'zone == a'; "
-                                  "run 'brood move web' to move it");
+    ck_assert_str_eq(web->reason,
+                     "its placement rules exclude node 'n1': constraint not met 'zone == a'; "
+                     "run 'brood move web' to move it");
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);

@@ -33,7 +33,7 @@ def a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
         )
         wait_until(
             "and is told why it is refused",
-            lambda: "another agent holds the name" in copies[0].log_text(),
+            lambda: "another agent is using this node name" in copies[0].log_text(),
             10 * cluster.slow,
         )
         wait_until(

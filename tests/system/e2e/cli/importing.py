@@ -112,7 +112,7 @@ def a_daemon_that_is_imported_as_temporary_is_told_so_at_each_step(cluster):
     db = write_unit(cluster, "db", "ExecStart=/bin/sleep 1000")
     web = write_unit(cluster, "web", "ExecStart=/bin/sleep 1000\n[Unit]\nAfter=db.service")
     done = apply(db, more=f"update: {{deadline_ms: {int(1500 * cluster.slow)}}}\n")
-    expect(done.returncode != 0 and "passes only by completing" in done.stderr, done)
+    expect(done.returncode != 0 and "waiting for it to complete" in done.stderr, done)
     done = apply(db)
     expect(done.returncode == 0 and "not be restarted or moved" in done.stdout, done)
     done = apply("--strict", "--permanent", web, db, more="update: {stable_ms: 0}\n")

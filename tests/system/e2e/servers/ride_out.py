@@ -11,7 +11,7 @@ from harness import assert_stays, call, expect, expect_equal, process_alive, sce
 from programs import fetch
 from security.tls import shifted
 
-EXTENDED, RENEWED = "witnesses extend it", "a leader renews the lease again"
+EXTENDED, RENEWED = "witnesses extend it", "a leader is renewing the lease again"
 
 
 def lease_s(cluster):
