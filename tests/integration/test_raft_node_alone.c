@@ -186,7 +186,7 @@ START_TEST(a_directory_belongs_to_one_server)
     close_alone(&loop, node);
 
     ck_assert_ptr_null(open_alone(&loop, directory, 8, address, NULL, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "belongs to server 7, not to 8"));
+    ck_assert_ptr_nonnull(strstr(error->message, "belongs to server 7, not to server 8"));
     g_clear_error(&error);
     ck_assert_ptr_null(open_alone(&loop, directory, 7, "127.0.0.1:1", NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "cannot be started as 127.0.0.1:1"));

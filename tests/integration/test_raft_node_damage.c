@@ -362,7 +362,7 @@ START_TEST(the_size_of_a_snapshots_content_is_checked)
     ck_assert_pstr_eq(raft_snapshot_data_check((uint8_t *)bytes, size), NULL);
     bytes[9] += 1; /* the header now declares more than there is */
     ck_assert_pstr_eq(raft_snapshot_data_check((uint8_t *)bytes, size),
-                      "uncompressed content has the wrong size");
+                      "the uncompressed content has the wrong size");
 }
 END_TEST
 

@@ -193,7 +193,7 @@ START_TEST(two_servers_with_one_address_are_refused)
     prepare_all();
     settle();
     ck_assert_uint_eq(count_started(), 0);
-    check_refused(server_at(0), "--raft is 10.0.0.2:4701");
+    check_refused(server_at(0), "the same --raft address, 10.0.0.2:4701");
 }
 END_TEST
 
