@@ -31,6 +31,7 @@ http_libhttp_a_SOURCES = \
 	http/api/messages.c \
 	http/api/names.c \
 	http/api/nodes.c \
+	http/api/peer_limits.h \
 	http/api/problems.c http/api/problems.h \
 	http/api/runs.c \
 	http/api/secrets.c \

@@ -7,6 +7,7 @@
 #include "http/api/alarms.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/peer_limits.h"
 #include "http/api/problems.h"
 #include "http/api/services.h"
 #include "http/auth/audit.h"
@@ -18,8 +19,6 @@
 #include "raft_fsm/schedules.h"
 
 #include <string.h>
-
-#define PEERS_MAX 16
 
 static const uint64_t bounds_us[METRICS_BUCKETS] = {50,   100,   250,   500,    1000,    2500,
                                                     5000, 10000, 50000, 250000, 1000000, 5000000};

@@ -4,6 +4,7 @@
 #include "blobs/blob_upkeep.h"
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/tolerance.h"
+#include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "model/json/json.h"
 #include "model/lease_terms.h"
@@ -15,9 +16,7 @@
 #include <string.h>
 #include <time.h>
 
-#define PEERS_MAX 16
-#define CONTACT_MAX_MS 5000 /* a longer silence of the leader raises an alarm */
-#define WAITED_MIN_MS 3000  /* an agent that is blocked for longer raises an alarm */
+#define WAITED_MIN_MS 3000 /* an agent that is blocked for longer raises an alarm */
 
 struct alarms {
     struct http_thread *thread;

@@ -7,6 +7,7 @@
 #include "http/api/blobs/server_removal.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
@@ -15,7 +16,6 @@
 
 #include <string.h>
 
-#define PEERS_MAX 16
 #define VERSION_MAX 64
 
 bool cluster_interest(struct request *request, struct waiter_interest *interest)

@@ -1,13 +1,12 @@
 /* health.c — the liveness and readiness checks. */
 #include "http/api/handlers.h"
+#include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "model/auth/secret_sealing.h"
 #include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>
-
-#define CONTACT_MAX_MS 5000
 
 void health_live(struct request *request)
 {
