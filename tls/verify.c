@@ -163,6 +163,17 @@ char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_d
     return text;
 }
 
+/* Describes the faults in the words of GnuTLS. Returns false. */
+static bool fail_with_status(unsigned faults, GError **error)
+{
+    gnutls_datum_t text = {0};
+    if (gnutls_certificate_verification_status_print(faults, GNUTLS_CRT_X509, &text, 0) != 0)
+        return error_set(error, ERROR_FAILED, "has an invalid certificate (status %#x)", faults);
+    error_set(error, ERROR_FAILED, "has an invalid certificate: %s", g_strchomp((char *)text.data));
+    gnutls_free(text.data);
+    return false;
+}
+
 static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities,
                        gnutls_x509_crt_t *chain, unsigned count, GError **error)
 {
@@ -189,8 +200,7 @@ static bool verify_for(const char *purpose, gnutls_x509_trust_list_t authorities
     if ((faults & GNUTLS_CERT_SIGNER_NOT_FOUND) != 0)
         return error_set(error, ERROR_FAILED,
                          "has a certificate that is not signed by a CA in --tls-ca");
-    return faults == 0 ||
-           error_set(error, ERROR_FAILED, "has a certificate whose signature is not valid");
+    return faults == 0 || fail_with_status(faults, error);
 }
 
 bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,

@@ -185,6 +185,20 @@ def check_abandoned_write(cluster):
     cluster.api("GET", "/v1/children/abandoned?consistent", status=404)
 
 
+def issue_by_client(cluster):
+    """A chain whose first certificate has a correct signature of a client, which is no CA."""
+    signer, signer_key = cluster.authority.issue("client", "signer")
+    files = [os.path.join(cluster.directory, f"by-client.{kind}") for kind in ("pem", "key")]
+    call(
+        *"openssl req -x509 -noenc -newkey ec -pkeyopt ec_paramgen_curve:P-256".split(),
+        *("-subj", "/CN=server-1.brood", "-out", files[0], "-keyout", files[1]),
+        *("-CA", signer, "-CAkey", signer_key),
+    )
+    with open(files[0], "a", encoding="ascii") as file:
+        file.write(pathlib.Path(signer).read_text())
+    return files
+
+
 def check_client_certificates(cluster, foreign):
     authority = cluster.authority
     long_chain = authority.issue("client", "long")
@@ -199,6 +213,7 @@ def check_client_certificates(cluster, foreign):
         (foreign.issue("server", 1), 401, 401, "not signed by a CA"),
         (issue_shifted(cluster, -YEAR_S, "old"), 401, 401, "has expired: valid from"),
         (issue_shifted(cluster, YEAR_S, "early"), 401, 401, "not valid yet"),
+        (issue_by_client(cluster), 401, 401, "violates the signer's constraints"),
         (long_chain, 401, 401, "more than 8"),
     ):
         context = authority.context(*files)
