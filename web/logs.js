@@ -128,6 +128,8 @@ export class LogView {
       this.#output.removeAttribute('data-read');
       setText(this.#status,
           error instanceof TypeError ? 'This server cannot be reached' : error.message);
+      // The output of that epoch is gone, so a retry would get the same response.
+      if (epoch && (error.status === 404 || error.status === 409)) return;
     }
     this.#following = false;
     this.#timer = setTimeout(() => this.#open(), retry_ms);
