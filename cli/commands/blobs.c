@@ -107,6 +107,9 @@ static int run_blobs_remove(const struct invocation *call)
         if (!api_send(call->api, &(struct api_request){.method = "DELETE", .path = path},
                       &response))
             exit_code = api_fail(&response);
+        else if (global_options.output == OUTPUT_JSON)
+            printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", call->arguments[i]);
+        else if (global_options.output == OUTPUT_NAME) puts(call->arguments[i]);
     }
     return exit_code;
 }

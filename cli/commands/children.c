@@ -116,7 +116,11 @@ static int check_stop(struct api *api, const char *name, uint64_t since)
     g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
     const cJSON *event = NULL;
-    api_get(api, path, &response); /* not found: there is no event */
+    /* 404: the child was removed, and has no events after `since`. */
+    if (!api_get(api, path, &response) && response.status != 404) {
+        exit_code = api_fail(&response);
+        return command_fail(exit_code, "%s: cannot check whether a process was killed", name);
+    }
     const cJSON *items = json_member(response.json, "items");
     cJSON_ArrayForEach(event, items)
     {
@@ -342,6 +346,7 @@ static int run_signal(const struct invocation *call)
     struct api_request request = {.method = "POST", .path = path, .body = text};
     if (!api_send(call->api, &request, &response)) exit_code = api_fail(&response);
     else if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
     else printf("%s: %s sent\n", name, signal);
     return exit_code;
 }

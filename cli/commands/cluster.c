@@ -111,13 +111,14 @@ static int upgrade_cluster(struct api *api)
     if (!api_get_cluster(api, false, &response)) return api_fail(&response);
     unsigned format = response.cluster->known_format;
     if (format <= response.cluster->format) {
-        printf("format %u is in use; no newer format is supported by all servers\n", format);
+        if (output_is_for_people())
+            printf("format %u is in use; no newer format is supported by all servers\n", format);
         return EXIT_DONE;
     }
     g_autofree char *body = g_strdup_printf("{\"format\":%u}", format);
     struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
     if (!api_send(api, &request, &response)) return api_fail(&response);
-    printf("format %u is in use\n", format);
+    if (output_is_for_people()) printf("format %u is in use\n", format);
     return EXIT_DONE;
 }
 
@@ -156,7 +157,7 @@ static int await_server(struct api *api, unsigned id, bool voter, int64_t deadli
         bool responded = api_get_cluster(api, false, &response);
         const Brood__ClusterServer *server = responded ? find_server(response.cluster, id) : NULL;
         if (responded && (voter ? is_voter(server) : server == NULL)) {
-            printf("server %u: %s\n", id, voter ? "voter" : "removed");
+            if (output_is_for_people()) printf("server %u: %s\n", id, voter ? "voter" : "removed");
             return EXIT_DONE;
         }
         if (monotonic_ms() >= deadline_ms)
@@ -300,9 +301,10 @@ static int change_servers(struct api *api, const struct invocation *call)
 static int run_cluster(const struct invocation *call)
 {
     if (call->count == 0) return show_cluster(call->api);
-    if (call->count == 1 && strcmp(call->arguments[0], "upgrade") == 0)
-        return upgrade_cluster(call->api);
-    return change_servers(call->api, call);
+    bool upgrades = call->count == 1 && strcmp(call->arguments[0], "upgrade") == 0;
+    int exit_code = upgrades ? upgrade_cluster(call->api) : change_servers(call->api, call);
+    if (exit_code != EXIT_DONE || global_options.output != OUTPUT_JSON) return exit_code;
+    return show_cluster(call->api);
 }
 
 const struct command cluster_command = {
@@ -310,7 +312,8 @@ const struct command cluster_command = {
     .summary = "List, add, remove or replace servers",
     .usage = "[add ID | remove ID | replace OLD NEW | upgrade] [OPTION...]",
     .description = "Lists the servers and the leader, or adds, removes or replaces a server.\n"
-                   "'upgrade' enables the features of a new release once all servers run it.\n\n"
+                   "'upgrade' enables the features of a new release once all servers run it.\n"
+                   "With -o json, each of these prints the cluster after the change.\n\n"
                    "  brood cluster replace 3 4 --raft 10.0.0.4:4701 --http 10.0.0.4:4700\n\n"
                    "Start the new server separately: brood server --id 4 … --join A,B,C",
     .arguments = {0, 3},

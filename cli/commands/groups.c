@@ -16,16 +16,26 @@ static const struct column member_columns[] = {
     {"ADDRESS", "address", cell_text}, {"PORTS", "ports", cell_pairs}, {0},
 };
 
-static int change(struct api *api, const char *method, const char *group, const char *name)
+static void print_change(bool joins, const char *group, const char *name)
 {
-    int exit_code = EXIT_DONE;
+    g_autoptr(cJSON) json = cJSON_CreateObject();
+    cJSON_AddStringToObject(json, "group", group);
+    cJSON_AddStringToObject(json, "name", name);
+    cJSON_AddStringToObject(json, "action", joins ? "join" : "leave");
+    if (global_options.output == OUTPUT_JSON) show_json(json);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
+    else printf("%s %s %s\n", name, joins ? "is in" : "has left", group);
+}
+
+static int change(struct api *api, bool joins, const char *group, const char *name)
+{
     g_auto(api_response) response = {0};
     g_autofree char *group_text = url_encode(group), *name_text = url_encode(name);
     g_autofree char *path = g_strdup_printf("/v1/groups/%s/members/%s", group_text, name_text);
-    struct api_request request = {.method = method, .path = path};
-    if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
-    else printf("%s %s %s\n", name, strcmp(method, "PUT") == 0 ? "is in" : "has left", group);
-    return exit_code;
+    struct api_request request = {.method = joins ? "PUT" : "DELETE", .path = path};
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    print_change(joins, group, name);
+    return EXIT_DONE;
 }
 
 static int run_groups(const struct invocation *call)
@@ -38,8 +48,7 @@ static int run_groups(const struct invocation *call)
             EXIT_USAGE,
             "invalid arguments: expected a group name, 'join GROUP NAME' or 'leave GROUP NAME'");
     }
-    if (joins || leaves)
-        return change(call->api, joins ? "PUT" : "DELETE", call->arguments[1], call->arguments[2]);
+    if (joins || leaves) return change(call->api, joins, call->arguments[1], call->arguments[2]);
     if (word == NULL)
         return show_list(call->api,
                          &(struct listing){.path = "/v1/groups", .columns = group_columns});

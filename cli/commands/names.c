@@ -67,6 +67,8 @@ static int send_and_print(struct api *api, const char *method, const char *name,
     struct api_request request = {.method = method, .path = path, .body = body, .headers = headers};
     g_auto(api_response) response = {0};
     if (!api_send(api, &request, &response)) exit_code = api_fail(&response);
+    else if (body == NULL && global_options.output == OUTPUT_JSON)
+        printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
     else if (body == NULL || global_options.output == OUTPUT_NAME) printf("%s\n", name);
     else if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
     else show_place(response.json);

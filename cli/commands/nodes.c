@@ -86,6 +86,7 @@ static void print_node(const char *name, const struct api_response *response)
 {
     const char *state = json_string(response->json, "state");
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
     else printf("%s: %s\n", name, state == NULL ? "accepted" : state);
 }
 
@@ -213,13 +214,16 @@ const struct command undrain_command = {
 
 static int run_nodes_remove(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
+    const char *name = call->arguments[0];
+    g_autofree char *path = api_path("/v1/nodes/", name, "");
     g_auto(api_response) response = {0};
     if (!api_send(call->api, &(struct api_request){.method = "DELETE", .path = path}, &response))
-        exit_code = api_fail(&response);
-    else if (global_options.output == OUTPUT_TABLE) printf("%s: removed\n", call->arguments[0]);
-    return exit_code;
+        return api_fail(&response);
+    if (global_options.output == OUTPUT_JSON)
+        printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
+    else printf("%s: removed\n", name);
+    return EXIT_DONE;
 }
 
 const struct command nodes_remove_command = {
@@ -254,6 +258,7 @@ static int run_nodes_confirm_dead(const struct invocation *call)
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
     /* A witness that a recovered state has no record of is confirmed without a body. */
     if (global_options.output == OUTPUT_JSON) puts(response.json != NULL ? response.body : "{}");
+    else if (global_options.output == OUTPUT_NAME) puts(name);
     else printf("%s: confirmed dead\n", name);
     return EXIT_DONE;
 }
@@ -333,6 +338,7 @@ static int set_eligible(const struct invocation *call, bool eligible)
     g_auto(api_response) response = {0};
     if (!api_send(call->api, &request, &response)) return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
     else printf("%s: %s\n", name, eligible ? "uncordoned" : "cordoned");
     return EXIT_DONE;
 }

@@ -346,6 +346,7 @@ static int print_revoked(const char *name)
 {
     if (global_options.output == OUTPUT_JSON)
         printf("{\"name\":\"%s\",\"action\":\"revoke\"}\n", name);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
     else printf("%s: revoked\n", name);
     return EXIT_DONE;
 }

@@ -401,7 +401,10 @@ def a_name_is_registered_and_given_up_by_the_command_line(cluster):
     expect_equal(
         cluster.run("register", "mail", "10.0.0.8", "--create").returncode, 4, "register --create"
     )
-    expect_equal(cluster.run("unregister", "mail").returncode, 0, "unregister")
+    done = cluster.run("unregister", "mail", "-o", "json")
+    expect_equal(
+        (done.returncode, done.stdout), (0, '{"name":"mail","action":"delete"}\n'), "unregister"
+    )
     expect_equal(cluster.run("whereis", "mail").returncode, 3, "whereis of what has gone")
     expect_equal(cluster.run("unregister", "mail").returncode, 3, "unregister of what has gone")
     cluster.put({"name": "web", "command": ["/bin/sleep", "100000"]})

@@ -1,6 +1,7 @@
 """Group memberships, from specs or joined at run time, survive a crash, a move and a restart of the
 whole cluster."""
 
+import json
 import os
 import signal
 
@@ -60,7 +61,11 @@ def a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
         ["alone", "w-1"],
         "brood groups night",
     )
-    cluster.run("groups", "leave", "night", "w-1")
+    expect_equal(
+        json.loads(cluster.run("groups", "-o", "json", "leave", "night", "w-1").stdout),
+        {"group": "night", "name": "w-1", "action": "leave"},
+        "brood groups leave -o json",
+    )
     expect_equal(members(cluster, "night"), ["alone"], "'night' after w-1 has left it")
     expect_equal(
         cluster.run("groups", "leave", "web", "w-1").returncode, 4, "leaving a group of one's spec"

@@ -65,7 +65,9 @@ def status_says_what_is_wrong_and_what_to_do(cluster):
         any("n2" in note for note in status["notes"]),
         f"no note tells of the node that has left: {status}",
     )
-    expect_equal(cluster.run("nodes", "rm", "n2").returncode, DONE, "exit code of nodes rm")
+    removed = cluster.run("nodes", "rm", "n2", "-o", "json")
+    expect_equal(removed.returncode, DONE, "exit code of nodes rm")
+    expect_equal(json.loads(removed.stdout), {"name": "n2", "action": "delete"}, "its output")
     expect_equal([node["name"] for node in cluster.nodes()], ["n1"], "nodes after one was removed")
 
     os.kill(cluster.pid("server-1"), signal.SIGSTOP)

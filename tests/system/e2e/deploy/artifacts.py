@@ -5,6 +5,7 @@ import concurrent.futures
 import hashlib
 import http.server
 import io
+import json
 import os
 import pathlib
 import ssl
@@ -594,8 +595,9 @@ def blobs_outlive_the_replacement_of_their_server(cluster):
     new.stop()
     blob_file(cluster, 2).unlink()
     cluster.start()
-    done = cluster.run("cluster", "replace", "1", "2", server=2)
+    done = cluster.run("cluster", "replace", "1", "2", "-o", "json", server=2)
     expect_equal(done.returncode, 0, f"brood cluster replace: {done.stderr}")
+    expect_equal([each["id"] for each in json.loads(done.stdout)["servers"]], [2], "its output")
     expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
     expect_equal(
         cluster.programs.pop("server-1").process.wait(30 * cluster.slow),
