@@ -432,7 +432,7 @@ static int run_dev(const struct invocation *call)
                                     .restarts = !options.no_restart};
     int exit_code = dev_run(&settings, program);
     if (temporary && !folder_remove(directory, &error))
-        command_fail(EXIT_FAILED, "%s", error->message);
+        return command_fail(exit_code != EXIT_DONE ? exit_code : EXIT_FAILED, "%s", error->message);
     return exit_code;
 }
 

@@ -17,7 +17,7 @@ static const struct cli_option events_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow), "Keep printing new events"},
     {"after", 0, OPTION_TEXT(&options.after, "INDEX"), "Show only events after this index"},
     {"topic", 0, OPTION_TEXT(&options.topic, "TOPIC[,TOPIC]"),
-     "Filter by topic: child, node, cluster, supervisor, deployment, name, token or blob"},
+     "Filter by topic: child, service, node, cluster, supervisor, deployment, name, token or blob"},
     {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Filter by child or node name"},
     {0},
 };

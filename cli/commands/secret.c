@@ -170,7 +170,9 @@ static int run_secret_key(const struct invocation *call)
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || !new_file_write_all(fd, text, strlen(text)) || fsync(fd) != 0)
         exit_code = command_fail(EXIT_FAILED, "cannot create '%s': %s", path, g_strerror(errno));
-    if (fd >= 0) close(fd);
+    if (fd < 0) return exit_code;
+    close(fd);
+    if (exit_code != EXIT_DONE) unlink(path); /* a partial key would make the retry fail */
     return exit_code;
 }
 

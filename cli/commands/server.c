@@ -119,10 +119,12 @@ const struct command server_command = {
 
 /* ---------------------------------------------------------------- check */
 
+#define NO_INDEX G_MININT64
+
 static struct {
     char *data_dir;
     int64_t index;
-} check;
+} check = {.index = NO_INDEX};
 
 static const struct cli_option check_options[] = {
     {"data-dir", 0, OPTION_TEXT(&check.data_dir, "DIR"), "Data directory of a stopped server"},
@@ -151,8 +153,10 @@ static int run_server_check(const struct invocation *call)
     g_autoptr(GError) error = NULL;
     struct raft_inspect report;
     if (check.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
-    if (check.index < 0) return command_fail(EXIT_USAGE, "--index must be at least 1");
-    if (!raft_inspect_directory(check.data_dir, (uint64_t)check.index, &report, &error))
+    if (check.index != NO_INDEX && check.index < 1)
+        return command_fail(EXIT_USAGE, "--index must be at least 1");
+    uint64_t index = check.index == NO_INDEX ? 0 : (uint64_t)check.index; /* 0: the last */
+    if (!raft_inspect_directory(check.data_dir, index, &report, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     print_inspection(&report);
     return EXIT_DONE;

@@ -297,7 +297,7 @@ static void show_schedule(const cJSON *schedule, const cJSON *status)
     field("policies", "overlap %s, missed %s", json_string_or(schedule, "overlap", ""),
           json_string_or(schedule, "missed", ""));
     field("next due", "%s", json_string_or(status, "next_due_at", ""));
-    field("next due", "%s", json_string_or(status, "error", ""));
+    field("error", "%s", json_string_or(status, "error", ""));
     field("last due", "%s", json_string_or(status, "last_due_at", ""));
     field("due times", "%.0f started, %.0f skipped, %.0f missed", json_number(status, "started"),
           json_number(status, "skipped"), json_number(status, "missed"));

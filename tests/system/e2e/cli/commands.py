@@ -143,6 +143,18 @@ def exit_codes_say_what_went_wrong(cluster):
     check(cluster, USAGE, "ps", "--no-such-flag")
     check(cluster, USAGE, "show")
     check(cluster, USAGE, "apply")
+    key = os.path.join(cluster.directory, "secrets.key")
+    for code, command in (
+        (USAGE, 'exec "$0" server check --data-dir "$1" --index 0'),
+        (FAILED, 'trap "" XFSZ; ulimit -f 0; exec "$0" secret key "$1"'),
+        (DONE, 'exec "$0" secret key "$1"'),  # the failed write has left no file
+        (FAILED, 'exec "$0" secret key "$1"'),
+    ):
+        done = subprocess.run(
+            ["sh", "-c", command, cluster.brood, key], capture_output=True, timeout=60, check=False
+        )
+        expect_equal(done.returncode, code, f"exit code of {command}: {done.stderr}")
+    expect(os.path.getsize(key) > 0, "a refusal to overwrite the key has emptied it")
     for command in (
         ("show", "nobody"),
         ("stop", "nobody"),
