@@ -277,13 +277,16 @@ static bool data_directory_make(const char *path, const struct warden_start *sta
         give_empty_directory(path, start);
     }
     there = (there || stat(path, &status) == 0) && S_ISDIR(status.st_mode);
-    bool is_own = there && status.st_uid == start->uid && status.st_gid == start->gid;
+    if (!there) {
+        *failure =
+            start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s': %s", path,
+                             g_strerror(cause));
+        return false;
+    }
+    bool is_own = status.st_uid == start->uid && status.st_gid == start->gid;
     if (start->set_user && !is_own && chown(path, start->uid, start->gid) != 0 && errno != EPERM)
         return fail_directory(path, failure);
-    if (there) return true;
-    *failure = start_failure_of(BAD_DIRECTORY, true, "cannot create the data directory '%s': %s",
-                                path, g_strerror(cause));
-    return false;
+    return true;
 }
 
 /* ---------------------------------------------------------------- the launch order */

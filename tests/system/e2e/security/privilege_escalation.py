@@ -79,6 +79,8 @@ def a_stolen_node_attracts_no_secret_and_harms_no_server(cluster):
     wait_until("an admin's labels count", has_secret)
     node = cluster.node("n1")
     expect_equal((node["weight"], node["reason"], node["address"]), (3, "", None), "the node")
+    output(cluster, "nodes", "set", "n1", "--weight", "4")
+    expect_equal(cluster.node("n1")["labels"], {"zone": "vault"}, "labels after a new weight")
     expect(
         '"n1"' in all_answers(cluster, ["ledger", "n1"])["/v1/children/ledger"],
         "a child on a node without an address",
@@ -145,12 +147,23 @@ def no_user_inherits_the_data_directory_of_another(cluster):
     job("next", None, "cat planted", "files of another user")
     os.chown(agent / "data/next", 0, 0)
     job("next", None, "cat planted")
+    (agent / "data/link").symlink_to("nowhere")  # mkdir fails, and so would chown
+    job("link", "nobody", "true", "cannot create the data directory")
     locks = list(agent.glob("*lock"))
     expect_equal(
         {lock.stat().st_mode & 0o777 for lock in locks},
         {0o600},
         f"who could hold {locks} against the next agent",
     )
+
+
+@scenario(closed=True, servers=1, agents=1)
+def a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
+    """After the removal, the child's name no longer belongs to the supervisor."""
+    token = holder(cluster, "ci", "deploy supervisor:default")["Authorization"].split()[1]
+    cluster.put({"name": "web", "user": "nobody", "command": ["/bin/sleep", "600"]}, wait=None)
+    done = cluster.run("rm", "web", "--token", token)
+    expect_equal(done.returncode, 0, f"exit code of brood rm: {done.stderr}")
 
 
 def check_leaderless_journal(cluster):
