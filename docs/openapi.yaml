@@ -78,7 +78,7 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409":
-          description: "Another agent holds the name, and its lease may still be valid"
+          description: "Another agent is registered under this node name, and its lease may still be valid"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/lease:

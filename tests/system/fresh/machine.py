@@ -18,7 +18,7 @@ from isolation import Cgroups
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLONE_NEWNET, PR_SET_PDEATHSIG = 0x40000000, 1
-NPM_REGISTRY, NPM_RELAY = "registry.npmjs.org", "127.0.4.43"
+NPM_RELAY = "127.0.4.43"
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -175,8 +175,12 @@ class Machine:
         )
 
     def reach_npm(self):
-        """Opens the way to npm's registry. Node.js there trusts the authorities that it was given
-        here, as behind a proxy."""
+        """Lets the machine reach the registry that npm uses on the host, and trust the same extra
+        certificate authorities. Does nothing if the host has no npm."""
+        if shutil.which("npm") is None:
+            return
+        url = subprocess.check_output(["npm", "config", "get", "registry"], text=True).strip()
+        registry = urllib.parse.urlsplit(url).hostname
         with open("/proc/self/ns/net", encoding="utf-8") as own, open(
             f"/proc/{self.first}/ns/net", encoding="utf-8"
         ) as its:
@@ -188,8 +192,8 @@ class Machine:
                 listener = socket.create_server((NPM_RELAY, 443))
             finally:
                 libc.setns(own.fileno(), CLONE_NEWNET)
-        threading.Thread(target=relay, args=(listener, (NPM_REGISTRY, 443)), daemon=True).start()
-        self.run("root", f"echo {NPM_RELAY} {NPM_REGISTRY} >>/etc/hosts").check_returncode()
+        threading.Thread(target=relay, args=(listener, (registry, 443)), daemon=True).start()
+        self.run("root", f"echo {NPM_RELAY} {registry} >>/etc/hosts").check_returncode()
         if authorities := os.environ.get("NODE_EXTRA_CA_CERTS"):
             with open(authorities, "rb") as file:
                 self.run(

@@ -120,7 +120,7 @@ def check_stalled_agent(cluster):
     expect(first["error"] is None and first["memory_bytes"] > 0, f"n1: {first}")
     expect("did not respond" in second["error"] and second["memory_bytes"] is None, f"n2: {second}")
     expect_equal({child["node"] for child in report["children"]}, {"n1"}, "nodes with children")
-    expect(wide.returncode == 0 and "node n2 is unknown" in wide.stderr, f"ps -o wide: {wide}")
+    expect(wide.returncode == 0 and "usage of node n2" in wide.stderr, f"ps -o wide: {wide}")
 
 
 @scenario(kind=MixedCluster, servers=1, agents=2, lease_ms=30000, seconds=120)

@@ -105,7 +105,7 @@ def a_late_clean_up_has_the_user_and_sandbox_and_its_faults_are_reported(cluster
     once = {"restart": "temporary"}
     blocker = pathlib.Path(cluster.data, "agent-n1/cleanups")
     blocker.touch()
-    start(cluster, "unrecorded", **once).becomes("failed", "cannot write clean-up record")
+    start(cluster, "unrecorded", **once).becomes("failed", "cannot record the clean-up")
     blocker.unlink()
 
     doomed = start(cluster, "doomed", f"{NOTE}; kill -KILL $PPID", **once)

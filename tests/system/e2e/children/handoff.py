@@ -106,7 +106,7 @@ def a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
         if name == "ignore":
             expect_equal(after["pid"], before["pid"], "the pid of one that stays")
             expect(
-                "stay" in after["handoff_reason"],
+                "declined" in after["handoff_reason"],
                 f"why it was not moved: {after['handoff_reason']!r}",
             )
         if name == "leave":
@@ -212,7 +212,7 @@ def a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(
         "the timeline of one that stays",
     )
     expect(
-        "stay" in now["aloof"]["handoff_reason"],
+        "declined" in now["aloof"]["handoff_reason"],
         f"why it was not moved: {now['aloof']['handoff_reason']!r}",
     )
     remark(f"{' and '.join(moved)} have their states")

@@ -454,7 +454,7 @@ def a_template_is_checked_written_through_a_link_and_read_again_on_sighup(cluste
     written("api-0,web-0.")
     hang_up("refused", "is unchanged")
     expect_equal(file.read_text(), "api-0,web-0.", "the file after a failed check")
-    hang_up("{{#services}}{{service}} {{/services}}", "again")
+    hang_up("{{#services}}{{service}} {{/services}}", "reloaded")
     cluster.api("DELETE", "/v1/services/api", status=202)
     written("web ")
     expect_equal(writer.stop(), 0, "its exit code")

@@ -79,7 +79,8 @@ def an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
         20 * cluster.slow,
     )
     expect(
-        "not checked: good: the cluster has" in cluster.run("import", "--check", good).stderr,
+        "not checked: good: a child with this name"
+        in cluster.run("import", "--check", good).stderr,
         "a second one was started",
     )
 

@@ -112,7 +112,7 @@ def tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluster):
     server.wrapper = shifted(cluster, 0)
     cluster.start()
     wait_until("it warns", lambda: stolen in warning(cluster, "tokens_unconfirmed"))
-    expect("made: 4." in warning(cluster, "tokens_unconfirmed", reader), "a reader gets a count")
+    expect("taken: 4." in warning(cluster, "tokens_unconfirmed", reader), "a reader gets a count")
     output(cluster, "token", "revoke", stolen)
     output(cluster, "token", "confirm")
     expect_equal(warning(cluster, "tokens_unconfirmed"), "", "after the confirmation")
