@@ -89,7 +89,7 @@ CASES = {
     "dnsmasq": Case(DNS),
     "docker-registry": Case(http(5000)),
     "dovecot-core": Case(shell("doveadm service status", "name: anvil"), "dovecot"),
-    "dropbear": Case(SSH, ends_cleanly=False, remark="1 is its answer to SIGTERM"),
+    "dropbear": Case(SSH, ends_cleanly=False, remark="it exits with 1 on SIGTERM"),
     "ejabberd": Case(
         XMPP,
         outcome="no start",
@@ -136,7 +136,7 @@ CASES = {
         runs_without=("ready",),
         setup="printf '%s\n' 'vrrp_instance a {' 'interface eth0' 'virtual_router_id 1' "
         "'virtual_ipaddress {' 10.0.0.9 } } >/etc/keepalived/keepalived.conf",
-        remark="given an address. It says `READY=1` only to systemd; runs without `ready`",
+        remark="given an address. It sends `READY=1` only to systemd; runs without `ready`",
     ),
     "knot": Case(shell("knotc status", "Running")),
     "lighttpd": Case(http(80)),
@@ -178,7 +178,7 @@ CASES = {
     "prometheus": Case(http(9090, "/-/ready")),
     "prometheus-alertmanager": Case(http(9093, "/-/ready")),
     "prometheus-node-exporter": Case(
-        http(9100), reloads=False, remark="its unit's reload ends it: remove `reload`"
+        http(9100), reloads=False, remark="a reload terminates it; remove `reload`"
     ),
     "prometheus-blackbox-exporter": Case(http(9115)),
     "prosody": Case(XMPP),
@@ -213,7 +213,7 @@ CASES = {
         shell("syslog-ng-ctl stats", "processed"),
         "syslog-ng",
         "mkdir -p /run/systemd/system",
-        "given `/run/systemd/system`, without which it says no `READY=1`",
+        "given `/run/systemd/system`, without which it sends no `READY=1`",
     ),
     "tgt": Case(shell("tgtadm --op show --mode sys", "State: ready")),
     "tinyproxy": Case(http(8888, "http://tinyproxy.stats/")),
@@ -229,7 +229,7 @@ CASES = {
     "varnish": Case(
         http(6081, pattern="X-Varnish"),
         ends_cleanly=False,
-        remark="0 or 64, since its unit has the worker signalled too",
+        remark="0 or 64, because its unit also signals the worker",
     ),
     "vsftpd": Case(FTP),
     "zabbix-agent": Case(tcp(10050, "ZBXD\1\x0a\0\0\0\0\0\0\0agent.ping", "^ZBXD.{9}1")),
