@@ -85,8 +85,8 @@ char **releases_to_restore(const cJSON *deployments, const char *id, struct faul
         const cJSON *part = find_part(deployments, target, supervisor);
         if (part == NULL) {
             fault_set(fault, FAULT_CONFLICT, "",
-                      "supervisor '%s' has a release after %s, but none with that deployment's "
-                      "--git-sha; roll back one supervisor at a time with --supervisor",
+                      "supervisor '%s' has no release with the same --git-sha as %s to return to; "
+                      "roll back one supervisor at a time with --supervisor",
                       supervisor, id);
             return NULL;
         }

@@ -81,7 +81,8 @@ static const char *step_name(enum membership_action action)
         [MEMBERSHIP_ADD] = "adding as a spare",
         [MEMBERSHIP_CATCH_UP] = "replicating the log as a standby",
         [MEMBERSHIP_PROMOTE] = "promoting to voter",
-        [MEMBERSHIP_HAND_OVER] = "taking over leadership, because this server is being removed",
+        [MEMBERSHIP_HAND_OVER] =
+            "transferring leadership to it, because the current leader is being removed",
         [MEMBERSHIP_REMOVE] = "removing from the Raft configuration",
         [MEMBERSHIP_FORGET] = "removal complete",
     };

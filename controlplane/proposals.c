@@ -263,11 +263,11 @@ static bool decide_trial(const struct proposals *proposals, struct operation *tr
     uint64_t awaited = membership_loop_awaited_voter(proposals->node, id, trial->raft_index);
     if (awaited == 0) return true;
     if (clock_boot_ms() < trial->queued_ms + TRIAL_TIMEOUT_MS) return false;
-    fault_set(&trial->result.fault, FAULT_CONFLICT, "",
-              "without server %" G_GUINT64_FORMAT " the cluster would depend on server "
-              "%" G_GUINT64_FORMAT
-              ", which is down or still catching up; try again when it is ready",
-              id, awaited);
+    fault_set(
+        &trial->result.fault, FAULT_CONFLICT, "",
+        "cannot remove server %" G_GUINT64_FORMAT " yet: the quorum would then require server "
+        "%" G_GUINT64_FORMAT ", which is down or still catching up; try again when it is ready",
+        id, awaited);
     trial->result.fault.retryable = true;
     return true;
 }

@@ -144,7 +144,7 @@ static void place(struct order *order, struct draft *child)
             !g_ptr_array_find(order->sorted, first, NULL)
                 ? "the dependencies form a cycle; remove one of them"
             : json_member(first->spec, "schedule") != NULL
-                ? "a scheduled job cannot be a dependency; make sure that the runs do not overlap"
+                ? "it is a scheduled job; if the two must not overlap, schedule them apart"
             : order->has_temporary_daemon ? "with 'after', daemons that have restart: temporary "
                                             "would be treated as jobs; use --permanent"
                                           : NULL;

@@ -96,9 +96,10 @@ static size_t expand_name(const struct section *section, const char *key, const 
     const char *value = parts == NULL ? NULL : json_string(section->names, parts[1]);
     if (value == NULL) {
         refuse(section, key,
-               parts == NULL ? "a % must be doubled unless it begins %(name)s"
-                             : text_format(import, "%s is not set; --env NAME=VALUE sets ENV_NAME",
-                                           parts[1]));
+               parts == NULL
+                   ? "a % must be doubled unless it begins %(name)s"
+                   : text_format(import, "%s is not set; to set ENV_NAME, pass --env NAME=VALUE",
+                                 parts[1]));
         return 1;
     }
     int width = (int)g_ascii_strtoll(parts[3], NULL, 10);
@@ -245,7 +246,7 @@ static void require_variables(const struct section *global)
         if (json_member(global->names, key) == NULL) list_append(missing, key);
     }
     if (missing->child != NULL)
-        import_fail(import, "%s %s not set; --env NAME=VALUE sets ENV_NAME",
+        import_fail(import, "%s %s not set; to set ENV_NAME, pass --env NAME=VALUE",
                     list_join(import, missing, ", "), missing->child->next ? "are" : "is");
 }
 

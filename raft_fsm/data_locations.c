@@ -313,8 +313,8 @@ void data_follow_stray(struct state *state, const char *node, const Brood__LiveC
     locate(next, record, MIN(live->epoch, state->revision), false);
     string_set(&next->rare->move_to, NULL);
     state_store_child(state, next, NULL);
-    g_autofree char *reason = g_strdup_printf(
-        "its newest process from before the recovery is on '%s', and so is its data", node);
+    g_autofree char *reason =
+        g_strdup_printf("its data is on '%s', where it last ran before the recovery", node);
     state_note_child(state, next, "rebound", reason);
 }
 

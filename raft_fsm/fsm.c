@@ -91,10 +91,9 @@ static bool is_timely(const struct state *state, const Brood__Command *command, 
 {
     if (!command->has_received_revision || command->received_revision >= state->forgotten_revision)
         return true;
-    return fault_set(
-        fault, FAULT_UNAVAILABLE, "",
-        "this request was not applied: it was delayed between two servers for so long that the "
-        "record of an earlier request with its Idempotency-Key may have expired");
+    return fault_set(fault, FAULT_UNAVAILABLE, "",
+                     "this request was not applied: it was delayed between two servers for too "
+                     "long to check whether its Idempotency-Key was already used");
 }
 
 /* True if the key was, or may have been, used before. `result` then holds the response. */
@@ -257,13 +256,13 @@ bool check_condition(const Brood__Condition *condition, uint64_t modify_index, s
 {
     if (condition == NULL) return true;
     if (condition->absent && modify_index != 0) {
-        return fault_set(
-            fault, FAULT_PRECONDITION, "",
-            "the resource already exists, but the request requires that it does not exist");
+        return fault_set(fault, FAULT_PRECONDITION, "",
+                         "the resource already exists, and this request may only create it");
     }
     if (condition->present && modify_index == 0) {
-        return fault_set(fault, FAULT_PRECONDITION, "",
-                         "the resource does not exist, but the request requires that it exists");
+        return fault_set(
+            fault, FAULT_PRECONDITION, "",
+            "the resource does not exist, and this request applies only to an existing one");
     }
     if (condition->has_modify_index && condition->modify_index != modify_index) {
         return modify_index == 0

@@ -12,7 +12,7 @@ static const char *schedule_check_invariants(const struct child_record *child)
 {
     const Brood__ScheduleRecord *record = child->rare->schedule;
     if ((record != NULL) != child->spec->scheduled)
-        return "only one of a child's spec and its record has a schedule";
+        return "a child's spec and its record disagree on whether it has a schedule";
     if (child->state == BROOD__CHILD_STATE__SCHEDULED &&
         (record == NULL || child->node != NULL || child->rare->ended_at_ms == 0))
         return "a child waits for a due time without a schedule, or during a run";
@@ -32,7 +32,7 @@ const char *child_check_invariants(const struct child_record *child)
     if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
         return "a child that is being removed has the desired state running";
     if (child->rare->given_up != NULL && child->node == NULL)
-        return "a child that was given up has no node, and has not failed";
+        return "a child that will not be restarted has no node, but is not marked as failed";
     if ((unsigned)child->rare->turn > TURN(STARTS) ||
         (child->rare->turn != TURN(NONE) && !child->ordered))
         return "a child has a start turn, but its supervisor does not order its children";
@@ -166,7 +166,8 @@ static bool audit_node(const struct node_record *node, void *data)
     if (node->session > audit->state->revision)
         audit->broken = "a node's session is newer than the state";
     if (node_is_flapping(node) && (node->aside_reason == NULL || node->losses == 0))
-        audit->broken = "a node is set aside for losses without a loss or a reason";
+        audit->broken =
+            "a node is marked as repeatedly lost, but its loss count or reason is missing";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
         state_node_child_count(audit->state, node->name) > 0) {
         audit->broken = "a node that has left holds children";

@@ -193,7 +193,7 @@ static const struct cli_option create_options[] = {
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
      "System user that the token's children may run as (repeatable); root allows any"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
-     "Instead of --user: may register names, but not write service or child specs"},
+     "May register names, but not write service or child specs (instead of --user)"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until it expires (default: never)"},
     {0},
 };

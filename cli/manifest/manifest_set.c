@@ -25,7 +25,7 @@ const struct cli_option manifest_set_options[] = {
     {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
      "Owner to record on the children, such as git:shop"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
-     "Remove unlisted children of the owner (if none is set, of the supervisor)"},
+     "Remove the owner's unlisted children (without an owner, the supervisor's)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
      "Prune even if a manifest lists no children"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),

@@ -138,8 +138,8 @@ static enum bootstrap_decision find_loss(const Brood__ServerSelf *self, bool wri
     if (other->id == self->id) return BOOTSTRAP_WAIT;
     if (known && (!written || (initialised && self->n_members == 0))) {
         return refuse(reason, size,
-                      "server %" G_GUINT64_FORMAT " already knows server %" G_GUINT64_FORMAT
-                      ", but the data of that server is missing from this data directory; a server "
+                      "server %" G_GUINT64_FORMAT " lists this server (id %" G_GUINT64_FORMAT
+                      ") as a member, but this server's data is missing; a server "
                       "that has lost its data must not rejoin under its old id",
                       other->id, self->id);
     }

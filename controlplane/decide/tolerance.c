@@ -154,10 +154,11 @@ static char *describe(const Brood__Tolerance *tolerance, int64_t max_outage_ms)
         g_string_append(text, " Children would survive an outage of the servers");
         if (max_outage_ms < SHORT_OUTAGE_MS)
             g_string_append_printf(text, " of less than %d s", (int)((max_outage_ms + 999) / 1000));
-        g_string_append(text, tolerance->shares_machines
-                                  ? ", but not a loss of quorum caused by failed machines, because "
-                                    "those also host witnesses."
-                                  : ".");
+        g_string_append(
+            text,
+            tolerance->shares_machines
+                ? ", unless the servers' machines fail, because those machines also host witnesses."
+                : ".");
     } else {
         g_string_append(text, " An outage of the servers would stop children");
         if (nodes > 0) g_string_append_printf(text, " on %u node%s", nodes, nodes == 1 ? "" : "s");

@@ -17,7 +17,7 @@ static const char *const texts[PEER_REFUSALS] = {
     [PEER_REFUSED_OTHER_ID] = "expects a server with a different id at this address",
     [PEER_REFUSED_ADDRESS] =
         "advertises an address that differs from the one registered for its id",
-    [PEER_REFUSED_MODE] = "does not match its peer in the use of --peer-secret-file (set it on all "
+    [PEER_REFUSED_MODE] = "has a different --peer-secret-file setting than its peer (set it on all "
                           "servers or on none)",
     [PEER_REFUSED_PROOF] = "does not have the cluster's peer secret",
     [PEER_REFUSED_TLS] = "failed the TLS handshake",
@@ -27,7 +27,7 @@ static const char *const texts[PEER_REFUSALS] = {
     [PEER_REFUSED_CROWD] = "exceeds the limit on unauthenticated or incoming connections",
     [PEER_REFUSED_FRAME] = "sent an invalid Raft message",
     [PEER_REFUSED_STUCK] = "has stopped reading from the connection",
-    [PEER_REFUSED_TLS_MODE] = "does not match its peer in the use of TLS (set --tls-cert, "
+    [PEER_REFUSED_TLS_MODE] = "has a different TLS setting than its peer (set --tls-cert, "
                               "--tls-key and --tls-ca on all servers or on none)",
     [PEER_REFUSED_AUTHORITY] = "has a certificate that is not signed by a CA in --tls-ca",
     [PEER_REFUSED_EXPIRED] = "has a certificate or CA that has expired or is not valid yet",

@@ -83,7 +83,7 @@ static void compare_fencing_token(struct request *request, struct operation *ope
         response_message(request, MHD_HTTP_OK, &response.base);
     } else if (is_external(request)) {
         response_problem(request, FAULT_CONFLICT, "",
-                         "'%s' is an external name, so it has no fence", name);
+                         "'%s' is an external name, so it has no fencing token", name);
     } else {
         names_respond_not_found(request);
     }

@@ -129,8 +129,9 @@ static bool may_bootstrap(struct request *request, const char *hash, struct faul
     /* Otherwise a local user could bootstrap between the election and the server's own request. */
     const char *chosen = request->thread->server->options.admin_token_hash;
     if (!may || !token_hash_is_valid(chosen) || strcmp(hash, chosen) == 0) return may;
-    return fault_set(fault, FAULT_CONFLICT, "",
-                     "the first admin token is the one in this server's --admin-token-file");
+    return fault_set(
+        fault, FAULT_CONFLICT, "",
+        "cannot create the first admin token: this server's --admin-token-file already defines it");
 }
 
 /* The secret stays in this request: only its hash is proposed. */

@@ -127,10 +127,10 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
     for (size_t i = 0; i < spec->n_env; i++) {
         const Brood__Secret *secret = secrets_find(spec, spec->env[i]->key);
         if (secret == NULL || !secret->set) continue;
-        return json_path_refuse_key(
-            &env, spec->env[i]->key, fault,
-            "'%.64s' is also a secret of '%s'; set it to null in 'secrets' to remove the secret",
-            spec->env[i]->key, spec->name);
+        return json_path_refuse_key(&env, spec->env[i]->key, fault,
+                                    "'%.64s' is also a secret of '%s'; remove it from 'env', or "
+                                    "delete the secret by setting it to null in 'secrets'",
+                                    spec->env[i]->key, spec->name);
     }
     return check_count(spec->n_env + spec->n_secrets, LIMIT_EXEC_STRINGS, "variables and secrets",
                        "secrets", at, fault);

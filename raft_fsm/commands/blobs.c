@@ -14,7 +14,7 @@ bool check_put_blob(const struct state *state, const Brood__PutBlob *command,
     /* The removed blob may have been this one, in which case the servers are deleting its files. */
     if (command->asked_index < state->blobs->removed_index) {
         return fault_set(&result->fault, FAULT_UNAVAILABLE, "",
-                         "blobs were removed while this one was copied: push it again");
+                         "this blob may have been deleted during the upload: push it again");
     }
     if (g_tree_nnodes(state->blobs->records) < LIMIT_BLOBS) return true;
     return fault_set(&result->fault, FAULT_LIMIT, "",

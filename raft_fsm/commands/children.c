@@ -178,8 +178,8 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
     if (command->begins_run && !creates && !check_no_run(old, spec, fault)) return false;
     if (command->begins_run && spec->schedule != NULL)
         return fault_set(fault, FAULT_INVALID, "/schedule",
-                         "a job with a schedule cannot be run this way: create it with PUT, and "
-                         "run it with /trigger");
+                         "this request does not accept a job with a schedule: create the job with "
+                         "PUT, then start it with /trigger");
     if (spec->service != NULL)
         return fault_set(
             fault, FAULT_INVALID, "/service",
@@ -548,7 +548,7 @@ static bool check_move(const struct state *state, const struct child_record *chi
             state_node_refuses(at.node, spec, NULL) == NULL &&
             state_memory_fits(state, at.node, child))
             return true;
-    return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' fits '%s'", from,
+    return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
                      child->name);
 }
 

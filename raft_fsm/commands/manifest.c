@@ -327,10 +327,11 @@ static void warn_of_renames(const struct checking *checking)
             const char *old = g_hash_table_lookup(pruned, directory->path);
             if (old == NULL || directory->type != BROOD__DIRECTORY__TYPE__STATE) continue;
             step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
-            step->warnings[step->n_warnings++] = g_strdup_printf(
-                "it is not bound to the data that '%s' has in the state directory '%s'; to use "
-                "that data, remove '%s' first, and specify its node in placement.require",
-                old, directory->path, old);
+            step->warnings[step->n_warnings++] =
+                g_strdup_printf("it may start on a node without the data that '%s' keeps in the "
+                                "state directory '%s'; to use that data, remove '%s' first, and "
+                                "specify that child's node in placement.require",
+                                old, directory->path, old);
         }
     }
 }
@@ -477,8 +478,8 @@ static bool check_bound_followers(const struct checking *checking)
                                                     : strcmp(later->name, target) == 0;
             if (is_target && strcmp(later->supervisor, spec->supervisor) == 0)
                 return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
-                                 "'%s' is bound to its data, so it cannot start before '%s', its "
-                                 "placement.same_node_as: list it after '%s'",
+                                 "'%s' is bound to its data and must run on the same node as '%s', "
+                                 "so it cannot start first: list it after '%s'",
                                  spec->name, target, later->name);
         }
     }

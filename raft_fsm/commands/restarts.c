@@ -186,8 +186,8 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     if (too_many) {
         g_autofree char *last = last_end(next);
         g_autofree char *reason =
-            all ? g_strdup_printf("children of '%s' exited more often than its max_restarts allows "
-                                  "(%u within %u s); last exit: '%s': %s",
+            all ? g_strdup_printf("the children of supervisor '%s' exited more often than "
+                                  "max_restarts allows (%u within %u s); the last was '%s': %s",
                                   supervisor->name, supervisor->spec->max_restarts,
                                   supervisor->spec->max_seconds, next->name, last)
                 : g_strdup_printf("exited more often than its supervisor's max_restarts allows (%u "

@@ -51,7 +51,7 @@ START_TEST(no_secret_is_refused)
     peer_files_clear(&two.options);
     open_both();
     connect_to(&two, 1, &one);
-    expect_refusal("in the use of --peer-secret-file");
+    expect_refusal("different --peer-secret-file setting");
 }
 END_TEST
 

@@ -331,8 +331,8 @@ static void try_stop_all(const char *strategy, const char *stops)
     g_string_truncate(rig->log, 0);
     rig_end(rig, "c", 1, 0);
     static const char why[] =
-        "children of 'shop' exited more often than its max_restarts allows (2 "
-        "within 60 s); last exit: 'c': exited with code 1";
+        "the children of supervisor 'shop' exited more often than max_restarts allows (2 "
+        "within 60 s); the last was 'c': exited with code 1";
     if (stops != NULL) rig_expect(rig, stops);
     for (const char *const *name = (const char *const[]){"a", "b", "c", NULL}; *name != NULL;
          name++) {

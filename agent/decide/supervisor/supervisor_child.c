@@ -355,7 +355,7 @@ void child_note_failed_check(struct child *child)
 void child_note_given_up(struct child *child)
 {
     g_autofree char *last = g_steal_pointer(&child->why);
-    child_set_why(child, "no retries are left (%u allowed); last: %s",
+    child_set_why(child, "no retries are left (%u allowed); last failure: %s",
                   child->assignment->spec->retries, last);
 }
 
