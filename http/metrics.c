@@ -158,9 +158,10 @@ static void append_alarms(GString *out, struct request *request)
     request_read_unlock(request);
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
                  request->shown_index);
-    append_value(out, "brood_stops_killed_total", "counter",
-                 "Stops that killed a child because it did not exit within its shutdown_ms.",
-                 kills);
+    append_value(
+        out, "brood_stops_killed_total", "counter",
+        "Times that a stopping child was killed because it did not exit within shutdown_ms.",
+        kills);
     append_by_code(out, "brood_alarms",
                    "Alarms as in GET /v1/cluster, by code; a follower reports only its own.",
                    alarms);
@@ -298,9 +299,10 @@ static void append_raft(GString *out, const struct server_status *status)
                  status->disk.free_bytes);
     append_value(out, "brood_disk_reserve_bytes", "gauge",
                  "Free space below which writes are refused.", status->disk.reserve_bytes);
-    append_value(out, "brood_disk_low", "gauge",
-                 "1 when writes are refused for lack of disk space, 2 when nearly all changes are.",
-                 (uint64_t)status->disk.level);
+    append_value(
+        out, "brood_disk_low", "gauge",
+        "1 when writes are refused for lack of disk space, 2 when nearly all changes are refused.",
+        (uint64_t)status->disk.level);
     append_certificate(out, status);
     append_value(out, "brood_raft_term", "gauge", "Raft's term.", status->term);
     append_value(out, "brood_raft_commit_index", "gauge", "Raft's commit index.",
@@ -393,8 +395,8 @@ static const struct {
     {"brood_service_replicas_wanted", "Replicas that a service should run; 0 while it is stopped."},
     {"brood_service_replicas_ready", "Replicas of a service that are ready."},
     {"brood_service_replicas_outdated", "Replicas that have an earlier revision of their service."},
-    {"brood_service_mixed",
-     "1 when a service has outdated or surplus replicas, and no deployment is changing that."},
+    {"brood_service_mixed", "1 when a service has outdated or surplus replicas, and no deployment "
+                            "is updating the service."},
 };
 
 /* `data` has a GString for each gauge, because a metric's lines must be contiguous. */

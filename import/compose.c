@@ -10,7 +10,8 @@ static const struct loss_rule rules[] = {
     {"volumes tmpfs devices", LOSS_LOST,
      "nothing is mounted, so the program uses the node's file system; see --docker"},
     {"networks links", LOSS_LOST,
-     "services cannot reach each other by these names; see 'brood dns'"},
+     "compose's networks and links are not created, so services cannot reach each other by their "
+     "compose names; see 'brood dns'"},
     {"secrets configs", LOSS_LOST,
      "these files are not created; use the spec's secrets or artifacts"},
     {"read_only cap_drop security_opt", LOSS_UNCONFINED,
@@ -283,7 +284,8 @@ static void convert_container(struct service *service, const cJSON *env)
     draft_set(child, "hooks.before_start", hooks,
               "removes a container that a killed 'docker run' left behind");
     draft_set(child, "hooks.after_stop", hooks, "also removes the container after a stop");
-    draft_set_text(child, "partition", "hold", "the fence cannot stop a container");
+    draft_set_text(child, "partition", "hold",
+                   "brood cannot kill a container when the node's lease expires");
     draft_lose(child, LOSS_LOST, "image",
                "the container runs outside brood's cgroup and compose's network; keep the child on "
                "one node, and add --network if it connects to other services by name");

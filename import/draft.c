@@ -88,7 +88,7 @@ void draft_set_retries(struct draft *child, double retries, double early_ms, con
                    "brood restarts the child at least once before giving up");
     draft_set_number(child, "retries", MAX(retries, 1), why);
     draft_set_number(child, "backoff.reset_after_ms", ceil(early_ms),
-                     "a run of this length resets the retry count");
+                     "the retry count is reset once the child has run this long");
 }
 
 static const char *rlimit_text(struct import *import, double value)
@@ -197,7 +197,7 @@ void draft_note_taken_for_job(struct draft *child, const char *key)
 {
     draft_lose(
         child, LOSS_NOTE, key,
-        "imported as a job, even with --permanent, so it is not restarted after a node reboot and "
+        "imported as a job, even with --permanent. A job is not restarted after a node reboot, and "
         "a rollout waits for it to complete; for a daemon, set restart: permanent");
 }
 

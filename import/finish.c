@@ -60,8 +60,8 @@ static void judge_restart(struct draft *child)
         return;
     }
     draft_lose(child, LOSS_NOTE, "restart",
-               "a temporary child is also not restarted after a node reboot, a drain or a lease "
-               "expiry, and a rollout waits for it to complete; for a daemon, use --permanent");
+               "a temporary child is not restarted, even after a node reboot, a drain or a lease "
+               "expiry. A rollout waits for it to complete; for a daemon, use --permanent");
 }
 
 /* Validates the serialised spec, because an escape can put any byte into a string. */
@@ -145,8 +145,8 @@ static void place(struct order *order, struct draft *child)
                 ? "the dependencies form a cycle; remove one of them"
             : json_member(first->spec, "schedule") != NULL
                 ? "it is a scheduled job; if the two must not overlap, schedule them apart"
-            : order->has_temporary_daemon ? "with 'after', daemons that have restart: temporary "
-                                            "would be treated as jobs; use --permanent"
+            : order->has_temporary_daemon ? "setting 'after' would cause daemons with restart: "
+                                            "temporary to be treated as jobs; use --permanent"
                                           : NULL;
         if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
         else

@@ -15,8 +15,8 @@ static const struct loss_rule rules[] = {
      "process.send is not available without pm2; call it only if it is defined, and set ready.type "
      "to tcp or http"},
     {"max_memory_restart", LOSS_LOST,
-     "pm2 checks memory every 30s and then restarts the app; use limits.memory_bytes with a higher "
-     "value, because that limit kills immediately"},
+     "not imported; set limits.memory_bytes to a higher value, because that limit kills the app "
+     "immediately, while pm2 checks memory only every 30s"},
     {"watch", LOSS_LOST, "brood does not watch files; run 'brood restart' after a change"},
     {"out output out_file out_log err error err_file error_file err_log error_log log log_file "
      "log_type log_date_format merge_logs combine_logs disable_logs time",

@@ -289,11 +289,11 @@ static void of_unconfirmed_leases(const struct alarms *alarms, const struct stat
     }
     if (count == 0) return;
     g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
-    raise_alarm(
-        alarms, "lease_unconfirmed",
-        "the children on %s are not moved: they may still be running, because too few witnesses "
-        "can reach the leader. If a node is dead, run 'brood nodes confirm-dead %s'",
-        nodes, count == 1 ? names[0] : "NODE");
+    raise_alarm(alarms, "lease_unconfirmed",
+                "the children on %s are not moved, because they may still be running: too few "
+                "witnesses can reach the leader to confirm that the lease has expired. If a node "
+                "is dead, run 'brood nodes confirm-dead %s'",
+                nodes, count == 1 ? names[0] : "NODE");
 }
 
 static void of_unsettled_era(const struct alarms *alarms, const struct state *state)
@@ -347,8 +347,8 @@ static void of_schedules(const struct alarms *alarms, const struct state *state)
     if (ahead.count > 0)
         raise_alarm(
             alarms, "schedules_ahead",
-            "schedules that start no runs because they are ahead of the leader's clock: %zu; if "
-            "that clock is right, resume each job, for example with 'brood resume %s'",
+            "schedules that are ahead of the leader's clock: %zu. These schedules start no runs. "
+            "If the leader's clock is right, resume each job, for example with 'brood resume %s'",
             ahead.count, ahead.first_name);
 }
 
@@ -418,9 +418,9 @@ static void of_long_leases(const struct alarms *warnings, const struct state *st
 static void of_recovered_window(const struct alarms *warnings, const struct state *state)
 {
     raise_alarm(warnings, "long_lease",
-                "the cluster was recovered from a state with a maintenance window, and nodes may "
-                "still hold its leases: nothing is started for %" G_GINT64_FORMAT " s after the "
-                "leader's election",
+                "the cluster was recovered from a state with a maintenance window, so nodes may "
+                "still hold long maintenance leases: nothing is started for %" G_GINT64_FORMAT
+                " s after the leader's election",
                 (state_lease_terms(state)->longest->maintenance_ms + 999) / 1000);
 }
 
@@ -443,11 +443,12 @@ static void of_tokens(const struct alarms *warnings, const struct state *state,
     }
     if (unconfirmed->len > 0) {
         g_autofree char *names = tokens_describe(unconfirmed, viewer);
-        raise_alarm(warnings, "tokens_unconfirmed",
-                    "these tokens predate the recovery, and are valid even if they were revoked "
-                    "after the backup was taken: %s. Review 'brood token', repeat the revocations "
-                    "of tokens and nodes, and run 'brood token confirm'",
-                    names);
+        raise_alarm(
+            warnings, "tokens_unconfirmed",
+            "these tokens predate the recovery, and are valid even if they were revoked "
+            "after the backup was taken: %s. Review the list in 'brood token', revoke again any "
+            "tokens and nodes that were revoked after the backup, and run 'brood token confirm'",
+            names);
     }
 }
 

@@ -101,8 +101,9 @@ static void warn_of_uncompared(Brood__ApplyResponse *response, GHashTable *with_
         if (strcmp(step->action, "create") == 0 || !g_hash_table_contains(with_values, step->name))
             continue;
         step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
-        step->warnings[step->n_warnings++] = g_strdup(
-            "the values of its secrets were not compared, because the token may not deploy");
+        step->warnings[step->n_warnings++] =
+            g_strdup("the values of its secrets were not compared, because the token lacks the "
+                     "right 'deploy'");
     }
 }
 

@@ -418,8 +418,8 @@ static void learn_token(struct request *request, bool leads, bool bootstrapped)
     } else if (age_ms >= LEARN_MS || request->thread->closing ||
                (request->forwarded && !is_expected)) {
         response_problem(request, FAULT_NO_LEADER, "",
-                         "cannot verify the token: this server does not know it, and no leader has "
-                         "confirmed it");
+                         "cannot verify the token: it is unknown to this server, and no leader has "
+                         "confirmed that it is valid");
     } else if (is_expected || request->caller.confirmed ||
                !forward_verify_token(request, LEARN_MS - age_ms, on_leader_response)) {
         wait_ms(request, POLL_MS, resolve_token);
