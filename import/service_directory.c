@@ -20,7 +20,8 @@ static const struct loss_rule s6_rules[] = {
      "dependencies.d consumer-for pipeline-name",
      LOSS_NONE, NULL},
     {"notification-fd", LOSS_LOST,
-     "brood does not open this descriptor; remove its use from the run script, and set 'ready'"},
+     "brood does not open this descriptor; change the run script so that it does not use the "
+     "descriptor, and set 'ready'"},
     {"producer-for", LOSS_NOTE,
      "brood stores the output in its own log; run 'brood logs' to read it"},
     {"max-death-tally", LOSS_NOTE, "not imported, because this setting has no effect by itself"},
@@ -109,8 +110,8 @@ static void convert_finish(struct draft *child, bool is_s6)
         !g_utf8_validate(file->str, (gssize)file->len, NULL) ||
         text_matches(file->str, controls_supervisor)) {
         draft_lose(child, LOSS_LOST, "finish",
-                   "this script is not run, because it may control its supervisor or the machine; "
-                   "move its clean-up steps to hooks.after_stop");
+                   "this script is not run, because it may contain commands that control its "
+                   "supervisor or the machine; move its clean-up steps to hooks.after_stop");
         return;
     }
     cJSON *hooks = list_new(import), *hook = cJSON_CreateObject();
@@ -123,7 +124,7 @@ static void convert_finish(struct draft *child, bool is_s6)
     else
         draft_lose(child, LOSS_NOTE, "finish",
                    "brood kills this script after 90s; to change that, set the hook's timeout_ms");
-    draft_set(child, "hooks.after_stop", hooks, "finish, with its arguments");
+    draft_set(child, "hooks.after_stop", hooks, "the finish script, with its arguments");
 }
 
 static void convert_daemon(struct draft *child, const char *run, bool is_s6)

@@ -97,7 +97,8 @@ static size_t expand_name(const struct section *section, const char *key, const 
     if (value == NULL) {
         refuse(section, key,
                parts == NULL
-                   ? "a % must be doubled unless it begins %(name)s"
+                   ? "a literal % must be doubled (%%); a single % must begin an expansion such as "
+                     "%(name)s"
                    : text_format(import, "%s is not set; to set ENV_NAME, pass --env NAME=VALUE",
                                  parts[1]));
         return 1;
@@ -105,7 +106,8 @@ static size_t expand_name(const struct section *section, const char *key, const 
     int width = (int)g_ascii_strtoll(parts[3], NULL, 10);
     bool number = *parts[4] != 's';
     if (number && !text_among(parts[1], "process_num numprocs"))
-        refuse(section, key, "only process_num and numprocs are numbers");
+        refuse(section, key,
+               "only process_num and numprocs can be formatted as numbers; use %(name)s");
     char *padded = text_format(import, "%*s", *parts[2] == '-' ? -width : width, value);
     g_string_append(result, number && *parts[2] == '0' ? g_strdelimit(padded, " ", '0') : padded);
     return strlen(parts[0]);
@@ -303,7 +305,7 @@ static void convert_retries(struct draft *child, const struct section *program, 
     if (child->is_job) {
         if (retries > 0)
             draft_lose(child, raw(program, key) != NULL ? LOSS_LOST : LOSS_NOTE, key,
-                       "the job now runs only once, while supervisord retries a job that exits "
+                       "brood runs the job only once, while supervisord retries a job that exits "
                        "within startsecs");
         return;
     }
@@ -380,7 +382,7 @@ static struct draft *read_process(const struct section *program, const struct se
     if (command == NULL)
         refuse(program, "command", "unterminated quote; note that ' ;' and ' #' begin a comment");
     if (words->child == NULL) refuse(program, "command", "a value is required");
-    draft_set(child, "command", words, "command=, split without a shell");
+    draft_set(child, "command", words, "command=, split into arguments without a shell");
     if (import->options->defaults) {
         map_set(env, "SUPERVISOR_PROCESS_NAME", name);
         map_set(env, "SUPERVISOR_GROUP_NAME", json_string(program->names, "group_name"));

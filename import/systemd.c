@@ -373,7 +373,7 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
         draft_set_text(child, "health.type", "notify", watchdog.why);
         draft_set_number(child, "health.interval_ms", watchdog.number, watchdog.why);
         draft_set_number(child, "health.failures", 1,
-                         "systemd acts on the first missed notification");
+                         "in systemd, one missed watchdog notification is a failure");
     }
 }
 
@@ -438,7 +438,9 @@ static void convert_start_limit(struct unit *unit, bool restarts, double delay_m
             "systemd gives up after 5 starts in 10s, while brood keeps restarting with backoff"))
         return;
     draft_set_retries(unit->child, burst.number - 1, early_ms,
-                      text_format(unit->import, "%s, minus the first start", burst.why));
+                      text_format(unit->import,
+                                  "%s, minus 1 because the first start is not a restart",
+                                  burst.why));
 }
 
 static void convert_restart(struct unit *unit)

@@ -234,7 +234,8 @@ static void convert_main(struct unit *unit, cJSON *commands, bool on_node)
         cJSON_AddItemToArray(codes, cJSON_CreateNumber(code));
     draft_set(child, "success_exit_codes", codes, "the '-' prefix of ExecStart=");
     draft_lose(child, LOSS_NOTE, "ExecStart",
-               "the '-' prefix no longer ignores termination by a signal; see success_signals");
+               "brood treats termination by a signal as a failure, despite the '-' prefix; see "
+               "success_signals");
 }
 
 static bool check_starts(struct unit *unit, cJSON *all)
@@ -256,8 +257,8 @@ static bool check_starts(struct unit *unit, cJSON *all)
     }
     if (json_member(all, "ExecCondition")->child != NULL) {
         draft_lose(child, LOSS_LOST, "ExecCondition",
-                   "if this command fails, the start now fails instead of being skipped; see "
-                   "placement.require");
+                   "if this command fails, brood treats the start as failed, while systemd skips "
+                   "the start; see placement.require");
     }
     if (child->is_job && json_member(all, "ExecStop")->child != NULL &&
         !unit_flag(unit, "RemainAfterExit")) {
@@ -290,7 +291,8 @@ void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms,
             resolve(unit, list->string, command, on_node ? NULL : variables);
     convert_main(unit, json_member(all, "ExecStart"), on_node);
     if (on_node)
-        draft_set_true(child, "process.expand_variables", "the values are known only on the node");
+        draft_set_true(child, "process.expand_variables",
+                       "the variables' values are known only on the node");
     convert_hooks(unit, all, "hooks.before_start", "ExecCondition ExecStartPre ExecStart",
                   start_ms);
     convert_hooks(unit, all, "hooks.after_start", "ExecStartPost", start_ms);

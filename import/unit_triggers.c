@@ -117,7 +117,7 @@ static void add_calendar(struct timing *timing, struct unit *timer, const struct
         timing->calendar = line;
         timing->event = event;
     } else if (obstacle == NULL && !calendar_event_merge(&timing->event, &event)) {
-        obstacle = "it cannot be combined with the earlier times in one cron expression";
+        obstacle = "one cron expression cannot cover both this time and the times listed before it";
     }
     if (obstacle != NULL)
         draft_lose(
@@ -185,7 +185,7 @@ static void convert_interval(const struct timing *timing)
         draft_lose(child, LOSS_LOST, line->key,
                    "brood measures the interval from start to start, not from the end of a run");
     draft_lose(child, LOSS_NOTE, (timing->boot ?: line)->key,
-               "the job runs at each multiple of the interval since 1970, regardless of boot time");
+               "brood counts the intervals from a fixed time (1970-01-01), not from boot");
 }
 
 /* `timers` are the names of those that were added to `timing`. */
@@ -217,7 +217,7 @@ static void make_job(struct draft *child)
 {
     child->is_job = true;
     if (!json_is(child->spec, "restart", "transient")) return;
-    draft_set_text(child, "restart", "temporary", "a trigger starts it");
+    draft_set_text(child, "restart", "temporary", "a timer or path unit starts the service");
     if (json_number(json_member(child->spec, "backoff"), "min_ms") > LIMIT_RESTART_WAIT_MS)
         draft_lose(child, LOSS_LOST, "RestartSec",
                    "the delay before a job is retried is limited to %ds",
@@ -249,8 +249,8 @@ void unit_convert_triggers(struct unit *service)
             draft_lose(child, LOSS_NOTE, name, "not imported, because the unit is not enabled");
         } else if (is_daemon) {
             draft_lose(child, LOSS_LOST, name,
-                       "ignored, because Restart= makes the service a daemon, which brood starts "
-                       "when the manifest is applied");
+                       "this unit is ignored, because Restart= makes the service a daemon; brood "
+                       "starts the daemon when the manifest is applied");
         } else if (g_str_has_suffix(name, ".path") && starts_at_boot) {
             draft_lose(
                 child, LOSS_LOST, name,

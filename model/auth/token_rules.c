@@ -124,9 +124,8 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
                           "must not exceed " G_STRINGIFY(LIMIT_RULE_USERS) " entries");
     for (size_t k = 0; k < rule->n_users; k++)
         if (!user_is_valid(rule->users[k]))
-            return rule_fault(
-                fault, i, "users",
-                "must list users in the form of a spec's 'user' field, without patterns");
+            return rule_fault(fault, i, "users",
+                              "must contain only USER or USER:GROUP entries, without patterns");
     return true;
 }
 

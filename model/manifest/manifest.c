@@ -158,7 +158,8 @@ static bool read_count(const cJSON *object, const struct json_path *path,
                 path, "placement", fault,
                 "'count: per_node' and 'same_node_as' cannot be used together");
         return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
-               json_path_refuse_key(path, "restart", fault, "a per-node service must be permanent");
+               json_path_refuse_key(path, "restart", fault,
+                                    "a per-node service must be permanent (restart: permanent)");
     }
     double number = cJSON_IsNumber(item) ? item->valuedouble : -1;
     if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {

@@ -138,8 +138,10 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
         return json_path_refuse(&path, fault, "'%s' is permanent, so it never completes",
                                 item->string);
     if (entry->spec->schedule != NULL)
-        return json_path_refuse(&path, fault, "'%s' has a schedule, so an apply does not run it",
-                                item->string);
+        return json_path_refuse(
+            &path, fault,
+            "cannot wait for '%s': it has a schedule, so applying the manifest does not run it",
+            item->string);
     if (reading->visits[other] == BEING_READ)
         return json_path_refuse(&path, fault, "dependency cycle: '%s' would wait for itself",
                                 item->string);

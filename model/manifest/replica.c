@@ -49,10 +49,11 @@ const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
     for (size_t i = 0; i < spec->n_ports; i++)
         if (spec->ports[i]->value != 0) return "it has a fixed port";
     if (spec_has_state_directory(spec)) return "both would write to its state directory";
-    if (spec_is_bound(spec)) return "it is bound to its data";
+    if (spec_is_bound(spec)) return "the child is bound to its data on one node";
     if (spec->process != NULL && spec->process->pid_file != NULL)
         return "both would write to its pid file";
-    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return "it is temporary";
+    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return "the child is temporary (restart: temporary)";
     if (strlen(name) + strlen(SURGE_SUFFIX) > LIMIT_NAME_SIZE)
         return "its name is too long for the suffix '" SURGE_SUFFIX "'";
     return NULL;

@@ -226,14 +226,13 @@ static bool check_days(const struct cron *cron, char *const words[CRON_FIELDS], 
                        struct fault *fault)
 {
     if (strcmp(words[CRON_DAY], "*") != 0 && strcmp(words[CRON_WEEKDAY], "*") != 0)
-        return fault_set(fault, FAULT_INVALID, pointer,
-                         "both the day of the month and the day of the week are restricted, and "
-                         "schedulers disagree on whether one or both must match; to match either, "
-                         "use two jobs, '%s %s %s %s *' and '%s %s * %s %s'; to match both, use "
-                         "one of these and test the date in the command",
-                         words[CRON_MINUTE], words[CRON_HOUR], words[CRON_DAY], words[CRON_MONTH],
-                         words[CRON_MINUTE], words[CRON_HOUR], words[CRON_MONTH],
-                         words[CRON_WEEKDAY]);
+        return fault_set(
+            fault, FAULT_INVALID, pointer,
+            "ambiguous schedule: both the day of the month and the day of the week are restricted; "
+            "to run when either matches, use two jobs, '%s %s %s %s *' and '%s %s * %s %s'; to run "
+            "only when both match, use one of these schedules and test the date in the command",
+            words[CRON_MINUTE], words[CRON_HOUR], words[CRON_DAY], words[CRON_MONTH],
+            words[CRON_MINUTE], words[CRON_HOUR], words[CRON_MONTH], words[CRON_WEEKDAY]);
     if (!has_a_date(cron))
         return fault_set(fault, FAULT_INVALID, pointer,
                          "the schedule is never due: month '%s' has no day '%s'", words[CRON_MONTH],
