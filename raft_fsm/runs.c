@@ -380,7 +380,7 @@ void runs_follow_child(const struct state *state, struct child_record *next)
     Brood__Run *run;
     if (!has_runs) {
         while ((run = find_open(next, 0)) != NULL)
-            end_run(state, next, run, RUN(STOPPED), "the child has become permanent");
+            end_run(state, next, run, RUN(STOPPED), "the restart policy was changed to permanent");
     } else if (child_wants_to_run(next) && next->spec->scheduled && find_open(next, 0) == NULL) {
         /* Whatever made the child pending, only a due time or a trigger begins a run. */
         if (next->node == NULL) schedule_set_idle(state, next);

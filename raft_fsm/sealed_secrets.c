@@ -171,6 +171,6 @@ bool state_check_sealed(const struct state *state, const Brood__Command *command
     }
     return fault_set(fault, FAULT_CONFLICT, "",
                      "the leader has no secrets key, and would store a secret in plain text: "
-                     "restart %s with a --secrets-key-file that has the cluster's key %s",
+                     "restart %s with a --secrets-key-file that contains the cluster's key %s",
                      keyless->len > 0 ? keyless->str : "the leader", key);
 }

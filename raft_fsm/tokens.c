@@ -89,8 +89,8 @@ bool state_check_certificate(const struct state *state, const char *node, uint64
     if (record == NULL || !record->token->has_revoked_at || issued_ms > record->token->revoked_at)
         return true;
     return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                     "node '%s' was revoked after its certificate became valid: it needs a join "
-                     "token or a later certificate",
+                     "node '%s' was revoked, and its certificate predates the revocation: use a "
+                     "join token or a new certificate",
                      node);
 }
 

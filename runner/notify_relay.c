@@ -59,7 +59,8 @@ static void follow(struct runner *runner, pid_t pid)
 {
     if (pid == runner->main.pid || runner->stop_signal != 0) return;
     if (pid == runner->hook.pid || !is_descendant(pid) || !runner_adopt(runner, pid)) {
-        exec_context_log("ignoring MAINPID=%d: not a process of the program", pid);
+        exec_context_log("ignoring MAINPID=%d: the process does not belong to the child's program",
+                         pid);
         return;
     }
     MESSAGE_SET(&runner->report, main_pid, pid);

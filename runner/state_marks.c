@@ -140,8 +140,8 @@ char *state_marks_find_missing(const struct exec_context *context)
         g_autofree char *shown = g_utf8_make_valid(path, (gssize)strnlen(path, 200));
         const char *node = g_hash_table_lookup(context->variables, "BROOD_NODE");
         return g_strdup_printf(
-            "data is missing: the %s directory '%s' %s; the child starts when the data is back (is "
-            "a disk not mounted?); to start it without the data, run 'brood move %s %s --rebind'",
+            "data is missing: the %s directory '%s' %s (is a disk not mounted?). The child starts "
+            "when the data is back. To start it without the data, run 'brood move %s %s --rebind'",
             place->state != NULL ? "state" : "data", shown, what, context->spec->name,
             node != NULL ? node : "NODE");
     }

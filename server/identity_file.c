@@ -57,8 +57,8 @@ static void apply_options(Brood__ServerSelf *self, const struct server_identity_
 /* ---- a running server */
 
 #define OTHER_ADDRESS                                                                              \
-    "to change the address, join again with an empty data directory and a new id, or, if all "     \
-    "other servers are permanently lost, run 'brood server recover'"
+    "to change the address, join again with an empty data directory and a new id. If all other "   \
+    "servers are permanently lost, run 'brood server recover' instead"
 
 static char *other_http(const char *known, const char *given)
 {

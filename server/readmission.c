@@ -76,8 +76,8 @@ static void report_waiting(struct readmission *readmission, const char *why)
     }
     readmission->logged_ms = now;
     g_warning("server %" G_GUINT64_FORMAT
-              " cannot participate in the cluster: %s. The files stay unchanged until the cluster "
-              "readmits this server under a new id: %s",
+              " cannot participate in the cluster: %s. Its files stay unchanged until the cluster "
+              "readmits it under a new id. Still waiting: %s",
               readmission->self->id, readmission->damage, why);
 }
 
@@ -194,11 +194,12 @@ enum readmission_outcome readmission_wait(const struct server_identity *identity
     server_status_fail(board, damage);
     g_auto(GStrv) addresses = server_identity_other_addresses(identity);
     if (addresses[0] == NULL) {
-        error_set(error, ERROR_FAILED,
-                  "%s. No other server is known to recover from (see --join), and nothing was "
-                  "changed. Restore the data directory from a backup, or run 'brood server recover "
-                  "--data-dir %s --show' to see how much of the log is readable",
-                  damage, identity->data_dir);
+        error_set(
+            error, ERROR_FAILED,
+            "%s. This server knows no other server to copy the data from (see --join). Nothing was "
+            "changed. Restore the data directory from a backup, or run 'brood server recover "
+            "--data-dir %s --show' to see how much of the log is readable",
+            damage, identity->data_dir);
         return READMISSION_FAILED;
     }
     message_autofree Brood__Rejoin *kept =

@@ -111,7 +111,7 @@ void stop_rest(struct process *process)
     }
     name_left(process);
     if (process->end->left > 0)
-        log_info("%s: processes remain after the main process exited (%u): %s",
+        log_info("%s: the main process exited and left %u other process(es) running: %s",
                  process->identity.name, process->end->left, process->end->left_names);
     if (process->end->sent_signal != 0) {
         if (!process->rest_signalled) signal_rest(process);

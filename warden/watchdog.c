@@ -91,9 +91,10 @@ void watchdog_on_tick(uint64_t now_ms, bool starve)
     if (watchdog.device < 0) return;
     if (starve != watchdog.starved) {
         if (starve)
-            log_error("the watchdog is no longer fed, because processes are still running after "
-                      "the lease expired; the machine will be reset unless they exit");
-        else log_info("the watchdog is fed again");
+            log_error(
+                "stopped sending keep-alives to the watchdog, because processes are still "
+                "running after the lease expired; the machine will be reset unless they exit");
+        else log_info("resumed sending keep-alives to the watchdog");
         watchdog.starved = starve;
         watchdog.next_ms = now_ms;
         notify_agent();
@@ -102,7 +103,7 @@ void watchdog_on_tick(uint64_t now_ms, bool starve)
         watchdog.next_ms = now_ms + FEED_MS;
         /* Any byte but V, the magic close character. */
         if (!starve && write(watchdog.device, "", 1) != 1)
-            log_warning("cannot feed the watchdog: %s", log_why(errno));
+            log_warning("cannot send a keep-alive to the watchdog: %s", log_why(errno));
     }
     loop_wake_at(watchdog.next_ms);
 }

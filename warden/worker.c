@@ -104,7 +104,8 @@ static void run_kept(int kept)
         (stat(worker.arguments[0], &installed) == 0 && held.st_dev == installed.st_dev &&
          held.st_ino == installed.st_ino))
         return;
-    log_info("%s has changed: the agent runs the previous program until a reload succeeds",
+    log_info("%s has changed on disk: the agent keeps using the previous version until a reload "
+             "succeeds",
              worker.arguments[0]);
     fexecve(kept, worker.arguments, environ);
 }

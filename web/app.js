@@ -153,8 +153,8 @@ async function childAction(kind, name) {
       title: `Move ${name}?`,
       confirm: binding ? 'Move without its data' : 'Move',
       danger: Boolean(binding),
-      text: binding ? `It is bound to its data on ${binding.node}, and brood does not move data. ` +
-              'It will start with the data that is on the chosen node, if any.'
+      text: binding ? `The child is bound to its data on ${binding.node}, and brood does not ` +
+              'move data. It will start with the data that is on the chosen node, if any.'
                     : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
               'under the same name.',
       field,
@@ -199,8 +199,8 @@ const node_actions = {
     question: (node) => ({
       title: `Is ${node.name} dead?`,
       confirm: 'It is dead',
-      text: 'Confirm only if the machine is off or none of its children is running. They are ' +
-          'started elsewhere at once; a child that is still running there would run twice.'
+      text: 'Confirm only if the machine is off or none of its children is running. The ' +
+          'children start on other nodes at once, so a child that is still running would run twice.'
     })
   },
   forget: {

@@ -32,8 +32,8 @@ const actions = {
     done: 'is being rolled back',
     fits: (one) => one.kind !== 'restart' && one.state !== 'rolled_back' && !one.rolling_back &&
         !one.superseded_by,
-    warning: 'Its children return to the specs that they had before, and those that it has ' +
-        'created are removed. The effects of its jobs are not undone.'
+    warning: 'The children return to their previous specs. Children that the deployment created ' +
+        'are removed. The effects of its jobs are not undone.'
   },
 };
 

@@ -13,8 +13,8 @@ const titles = {
   loopback_nodes: 'Nodes advertise a loopback address',
   two_servers: 'Only two servers',
   tokens_expiring: 'Tokens expire soon',
-  tokens_unconfirmed: 'Tokens from before the recovery are valid',
-  nodes_at_risk: 'An outage would stop children',
+  tokens_unconfirmed: 'Tokens from before the recovery are still valid',
+  nodes_at_risk: 'A server outage would stop children',
   foreign_agents: 'Agents of another cluster are refused',
   lease_option_ignored: 'A server’s --lease-ms is ignored',
 };
@@ -103,8 +103,8 @@ function noLeaderProblem({cluster, leaderlessSince}, now) {
     key: 'no-leader',
     title: `No leader${lasts > 0 ? ` for ${formatDuration(lasts)}` : ''}`,
     reason: `${Math.floor(voters / 2) + 1} of ${plural(voters, 'server')} must reach each other ` +
-        'to elect one. Children keep running on nodes that reach enough witnesses; nothing can ' +
-        'be changed or moved meanwhile. The page may be out of date.',
+        'to elect a leader. Until then, nothing can be changed or moved. Children keep running ' +
+        'on nodes that can reach enough witnesses. The page may be out of date.',
     action: {kind: 'retry', label: 'Try again now'}
   };
 }
@@ -256,7 +256,7 @@ export function healthOf(store, lines) {
   if (store.leaderless) return {level: 'bad', word: 'No leader'};
   for (const [level, noun] of [['bad', 'problem'], ['warn', 'warning']])
     if (countOf(lines, level) > 0) return {level, word: plural(countOf(lines, level), noun)};
-  if (store.nodes.length === 0) return {level: 'quiet', word: 'Ready for its first node'};
+  if (store.nodes.length === 0) return {level: 'quiet', word: 'No nodes yet'};
   return {level: 'good', word: 'Healthy'};
 }
 

@@ -29,7 +29,7 @@ const actions = {
     fits: (service) => service.revision > 1,
     done: 'is being rolled back',
     text: 'All replicas return to the previous revision that ran well. ' +
-        'If a release is in progress, that whole deployment is rolled back.'
+        'If a deployment is in progress, the whole deployment is rolled back.'
   },
   stop: {
     label: 'Stop…',

@@ -228,8 +228,9 @@ void cgroup_open(void)
     if (base.directory < 0) goto weak;
     if (try_out(&what)) return;
 weak:
-    log_warning("containment is weak (sessions, not cgroups): cannot %s %s: %s", what,
-                base.path[0] == '\0' ? "cgroup v2" : base.path, log_why(errno));
+    log_warning("containment is weak (processes are tracked by session instead of by cgroup): "
+                "cannot %s %s: %s",
+                what, base.path[0] == '\0' ? "cgroup v2" : base.path, log_why(errno));
     cgroup_close();
 }
 

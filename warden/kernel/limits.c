@@ -81,7 +81,7 @@ static void reserve_memory(void)
         log_warning("no memory is reserved for the system: cannot write %s: %s", path,
                     log_why(errno));
     else
-        log_info("the children may use %llu MiB of memory together",
+        log_info("the total memory of all children is limited to %llu MiB",
                  (unsigned long long)bytes >> 20);
 }
 
