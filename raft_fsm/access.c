@@ -676,8 +676,8 @@ static bool may_revoke(struct trial *trial, const char *id)
     return may_administer(trial, record->token->rules, record->token->n_rules) &&
            (token_outlasts(trial->token, record->token) ||
             fault_set(trial->fault, FAULT_FORBIDDEN, "",
-                      "permission denied: the token '%s' cannot revoke a token that expires later "
-                      "than itself",
+                      "permission denied: the token '%s' cannot revoke another token that expires "
+                      "after it does",
                       trial->token->name));
 }
 
@@ -689,8 +689,8 @@ static bool may_confirm_tokens(struct trial *trial)
         if (token_revision(other->token) < state_era(trial->state).index &&
             !token_outlasts(trial->token, other->token))
             return fault_set(trial->fault, FAULT_FORBIDDEN, "/confirm_tokens",
-                             "permission denied: the token '%s' cannot confirm a token that "
-                             "expires later than itself",
+                             "permission denied: the token '%s' cannot confirm another token that "
+                             "expires after it does",
                              trial->token->name);
     }
     return true;

@@ -75,8 +75,8 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
     g_autofree char *remedy =
         node == NULL ? g_strdup("")
         : node->draining && !node_is_gone(node)
-            ? g_strdup_printf(" run 'brood undrain %s' to start it;", node->name)
-            : g_strdup(" it starts once that is resolved;");
+            ? g_strdup_printf(" run 'brood undrain %s' to start it there, or", node->name)
+            : g_strdup(" wait until that node is available, or");
     return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood move %s "
                            "--rebind' to start it on another node without that data",
                            binding->node, refusal, remedy, child->name);

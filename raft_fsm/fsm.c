@@ -92,8 +92,8 @@ static bool is_timely(const struct state *state, const Brood__Command *command, 
     if (!command->has_received_revision || command->received_revision >= state->forgotten_revision)
         return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
-                     "this request was not applied: it was delayed between two servers for too "
-                     "long to check whether its Idempotency-Key was already used");
+                     "this request was not applied: it took so long to reach the leader that the "
+                     "leader can no longer check whether its Idempotency-Key was already used");
 }
 
 /* True if the key was, or may have been, used before. `result` then holds the response. */

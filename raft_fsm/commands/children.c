@@ -174,7 +174,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         return false;
     if (command->begins_run && spec->restart == BROOD__RESTART_POLICY__PERMANENT)
         return fault_set(fault, FAULT_INVALID, "/restart",
-                         "a permanent child has no runs: set 'restart' to 'temporary'");
+                         "cannot start a run of a permanent child: set 'restart' to 'temporary'");
     if (command->begins_run && !creates && !check_no_run(old, spec, fault)) return false;
     if (command->begins_run && spec->schedule != NULL)
         return fault_set(fault, FAULT_INVALID, "/schedule",

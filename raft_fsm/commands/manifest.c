@@ -226,10 +226,10 @@ static bool check_predecessors(const struct checking *checking)
         for (size_t j = 0; rule != NULL && j < rule->n_after; j++) {
             const char *other = rule->after[j]->name;
             if (strcmp(step->action, "none") != 0 && is_stopped(checking->state, other))
-                return fault_set(
-                    &checking->result->fault, FAULT_CONFLICT, "/children",
-                    "'%s' is deployed after '%s', which is stopped: start or remove '%s' first",
-                    step->name, other, other);
+                return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
+                                 "'%s' must be deployed after '%s', which is stopped: start or "
+                                 "remove '%s' first",
+                                 step->name, other, other);
         }
     }
     return true;
@@ -479,7 +479,7 @@ static bool check_bound_followers(const struct checking *checking)
             if (is_target && strcmp(later->supervisor, spec->supervisor) == 0)
                 return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
                                  "'%s' is bound to its data and must run on the same node as '%s', "
-                                 "so it cannot start first: list it after '%s'",
+                                 "so it cannot start before that child: list it after '%s'",
                                  spec->name, target, later->name);
         }
     }

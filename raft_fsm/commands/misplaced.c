@@ -78,12 +78,16 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
         const uint8_t kind[] = {unmet != NULL, stays, tied, child->spec->bound};
         const char *subject = unmet != NULL ? unmet : entry != NULL ? entry : target;
         *cause = hash_string(hash_bytes(HASH_INIT, kind, sizeof kind), subject) | 1;
-        reason = pinned  ? g_strdup_printf("%s; not moved because it belongs to this node", why)
-                 : stays ? g_strdup_printf("%s; not moved because it is temporary", why)
-                 : child->spec->bound
-                     ? g_strdup_printf("%s; not moved because it is bound to its data", why)
-                 : tied ? g_strdup_printf("%s; not moved because it follows another child", why)
-                        : g_strdup_printf("%s; run 'brood move %s' to move it", why, child->name);
+        reason =
+            pinned
+                ? g_strdup_printf(
+                      "%s; not moved because it is this node's replica of a per-node service", why)
+            : stays ? g_strdup_printf("%s; not moved because it is temporary", why)
+            : child->spec->bound
+                ? g_strdup_printf("%s; not moved because it is bound to its data", why)
+            : tied ? g_strdup_printf(
+                         "%s; not moved because it follows another child (same_node_as)", why)
+                   : g_strdup_printf("%s; run 'brood move %s' to move it", why, child->name);
     }
     arena_end(&arena);
     return reason;

@@ -305,7 +305,8 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     switch (command->kind) {
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         if (!gone && node->state != BROOD__NODE_STATE__NODE_SILENT) {
-            return fault_set(&result->fault, FAULT_CONFLICT, "", "node '%s' is alive: it is %s",
+            return fault_set(&result->fault, FAULT_CONFLICT, "",
+                             "cannot confirm that node '%s' is dead: it is %s, not silent or lost",
                              node->name, state_node_state_name(state, node));
         }
         return true;

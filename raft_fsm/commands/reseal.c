@@ -33,10 +33,11 @@ bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets 
         const char *first = server->n_secrets_keys > 0 ? server->secrets_keys[0] : NULL;
         if (!server_keys_are_known(server) || g_strcmp0(first, command->key) == 0) continue;
         g_autofree char *keys = server_describe_keys(server);
-        return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "the leader seals with %s, but server %" G_GUINT64_FORMAT " has %s: "
-                         "restart the servers with the same first key in --secrets-key-file",
-                         command->key != NULL ? command->key : "no key", server->id, keys);
+        return fault_set(
+            &result->fault, FAULT_CONFLICT, "",
+            "the leader encrypts secrets with %s, but server %" G_GUINT64_FORMAT
+            " has %s: restart the servers with the same first key in --secrets-key-file",
+            command->key != NULL ? command->key : "no key", server->id, keys);
     }
     return true;
 }

@@ -63,7 +63,7 @@ static void handle_older(struct state *state, struct child_record *next,
 {
     struct omission omission = {RUN(MISSED), item->older_first_at, item->older_last_at,
                                 item->older_count,
-                                "no leader started the run before the next due time"};
+                                "the leader did not start the run before the next run was due"};
     if (item->older_first_at <= next->rare->schedule->unknown_until_at) {
         omission.reason = REASON_RECOVERED;
     } else if (suspension_of(next) != NULL) {
@@ -104,7 +104,7 @@ static void handle_newest(struct state *state, struct child_record *next, uint64
         omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
     } else if (is_too_late(state, spec->schedule, due_at_ms)) {
         omit_one(state, next, due_at_ms, RUN(MISSED),
-                 "no leader started the run before its deadline");
+                 "the leader did not start the run before its deadline");
     } else if (overlap != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), overlap);
     } else {

@@ -20,9 +20,10 @@ bool check_not_managed(const struct child_record *child, const char *field, stru
                          "'%s' is a replica of the service '%s', and cannot be changed or removed "
                          "on its own: change, scale or remove '%s'",
                          child->name, child->spec->service, child->spec->service);
-    return !child->rare->surge ||
-           fault_set(fault, FAULT_CONFLICT, field,
-                     "'%s' is a surge replica, which belongs to a rollout", child->name);
+    return !child->rare->surge || fault_set(fault, FAULT_CONFLICT, field,
+                                            "'%s' is a surge replica (an extra replica during a "
+                                            "rollout) and cannot be changed or removed on its own",
+                                            child->name);
 }
 
 struct planning {
@@ -373,12 +374,13 @@ static bool refuse_name(const struct state *state, const char *name, struct faul
     if (child == NULL || child->removing)
         return fault_set(fault, FAULT_NOT_FOUND, "", "service '%s' not found", name);
     if (child->spec->service != NULL)
-        return fault_set(fault, FAULT_NOT_FOUND, "",
-                         "service '%s' not found: it is a replica of the service '%s'", name,
-                         child->spec->service);
+        return fault_set(
+            fault, FAULT_NOT_FOUND, "",
+            "service '%s' not found: that is the name of a replica of the service '%s'", name,
+            child->spec->service);
     return fault_set(fault, FAULT_NOT_FOUND, "",
-                     "service '%s' not found: it is a single child; set 'count' in its manifest to "
-                     "make it a service",
+                     "service '%s' not found: that is the name of a single child; set 'count' in "
+                     "its manifest to make it a service",
                      name);
 }
 

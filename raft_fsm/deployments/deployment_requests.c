@@ -76,7 +76,8 @@ static bool check_active(const Brood__Deployment *head, Brood__DeploymentRequest
                          head->id);
     if (kind == REQUEST(RESUME) && head->awaits_promotion)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "the canaries of %s have passed: promote it, or roll it back", head->id);
+                         "the canaries of %s have passed: promote the deployment, or roll it back",
+                         head->id);
     if (kind == REQUEST(PROMOTE) && !head->awaits_promotion)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "cannot promote %s: it is not waiting for promotion", head->id);

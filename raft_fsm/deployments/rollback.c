@@ -257,8 +257,8 @@ struct deployment *rollback_to_deployment(const struct state *state, const struc
     const Brood__Deployment *head = ended->head;
     if (head->owner == NULL && head->supervisor == NULL) {
         fault_set(fault, FAULT_CONFLICT, "",
-                  "the manifest of %s has neither an owner nor a supervisor, so it is not known "
-                  "which later deployments belong to it",
+                  "cannot return to %s: its manifest has neither an owner nor a supervisor, so "
+                  "brood cannot determine which later deployments to undo",
                   head->id);
         return NULL;
     }
@@ -299,8 +299,9 @@ choose_generation(const GArray *list, const Brood__ServiceRequest *request, stru
                   request->revision, request->name, request->name);
     } else if (chosen == NULL && rolled_back_revision(list) != 0) {
         fault_set(fault, FAULT_CONFLICT, "",
-                  "the earlier revisions of '%s' that ran successfully have been rolled back; run "
-                  "'brood rollback %s --to %" G_GUINT64_FORMAT "' to return to the last of them",
+                  "every earlier revision of '%s' that ran successfully was later undone by a "
+                  "rollback; run 'brood rollback %s --to %" G_GUINT64_FORMAT
+                  "' to return to the last of them",
                   request->name, request->name, rolled_back_revision(list));
     } else if (chosen == NULL) {
         fault_set(fault, FAULT_CONFLICT, "",

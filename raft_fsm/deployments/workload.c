@@ -56,9 +56,9 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
     g_autoptr(GPtrArray) children = workload_children(state, name);
     const char *node = children->len == 1 ? child_bound_node(children->pdata[0]) : NULL;
     return fault_set(fault, FAULT_CONFLICT, field,
-                     "'%s' is bound to its data, which this change of 'count' would leave behind; "
-                     "run 'brood rm %s', which keeps its state directories, then apply the "
-                     "manifest with placement.require 'node == %s'",
+                     "'%s' is bound to its data, and this change of 'count' would leave the data "
+                     "behind; to keep using the data, run 'brood rm %s' (state directories are not "
+                     "deleted), then apply the manifest with placement.require 'node == %s'",
                      name, name, node != NULL ? node : "NODE");
 }
 
