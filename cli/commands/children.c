@@ -18,7 +18,7 @@ static const struct cli_option move_options[] = {
     {"to", 0, OPTION_TEXT(&options.node, "NODE"), "Target node (default: any other node)"},
     {"node", 0, OPTION_TEXT(&options.node, "NODE"), NULL},
     {"rebind", 0, OPTION_FLAG(&options.rebind),
-     "Bind the child to the data on the target node; its current data is not moved"},
+     "Use the data that is on the target node; the child's data is not copied"},
     {0},
 };
 
@@ -134,7 +134,9 @@ static int check_stop(struct api *api, const char *name, uint64_t since)
 static void show_next_start(const char *name, const cJSON *binding)
 {
     if (json_true(binding, "rebind"))
-        printf("%s: stopped; 'brood start %s' rebinds it\n", name, name);
+        printf(
+            "%s: stopped; 'brood start %s' starts it and binds it to the data on the target node\n",
+            name, name);
     else
         printf("%s: stopped; it stays bound to its data on %s, and 'brood start %s' starts it "
                "there\n",

@@ -78,8 +78,8 @@ static void print_cluster(const struct api_response *response)
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
            cluster->index);
     if (cluster->settling)
-        puts("recovered from an older copy of the state: no child is started until the old leases "
-             "have expired");
+        puts("the cluster was recovered from an older copy of the state; no child will start until "
+             "the old leases have expired");
     print_servers(cluster);
     print_leases(cluster);
     if (cluster->known_format > cluster->format) {
@@ -139,7 +139,7 @@ static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *w
     const Brood__ClusterServer *server = find_server(cluster, id);
     command_fail(EXIT_TIMED_OUT, "timed out waiting for server %u to %s: it is %s", id, what,
                  server == NULL    ? "not a cluster member"
-                 : server->awaited ? "announced, but has not been started"
+                 : server->awaited ? "being added, but has not been started"
                                    : server->role);
     for (size_t i = 0; i < cluster->n_alarms; i++) {
         g_autofree char *detail = text_for_terminal(cluster->alarms[i]->detail);

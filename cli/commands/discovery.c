@@ -23,7 +23,7 @@
 #define RENDER_PAUSE_MAX_MS (VIEW_IDLE_MS / 2) /* rendering keeps the watches in use */
 #define LINKS_MAX 40                           /* as in the kernel */
 #define TOO_MANY                                                                                   \
-    "the template needs more than " G_STRINGIFY(LIMIT_WATCHES) " names, groups and services"
+    "the template refers to more than " G_STRINGIFY(LIMIT_WATCHES) " names, groups and services"
 #define MAX_STALE_DEFAULT_MS LIMIT_OUTAGE_MAX_MS /* as long as children can survive an outage */
 
 static struct {

@@ -76,8 +76,9 @@ const struct command export_command = {
     .usage = "[NAME...]",
     .description =
         "Prints the named services and children, or everything, as manifests for 'brood\n"
-        "apply -f': in YAML, or in JSON with -o json. Current nodes and groups joined at\n"
-        "run time are left out; 'brood snapshot save' saves the whole state.",
+        "apply -f': in YAML, or in JSON with -o json. The output does not include where\n"
+        "children run, or the groups that they joined at run time. To save the whole\n"
+        "state, use 'brood snapshot save'.",
     .arguments = {0, UNLIMITED},
     .run = run_export,
 };

@@ -32,7 +32,7 @@ static int get_generations(struct api *api, struct resource *resource,
     const char *service = replica_service(newest(response));
     if (resource->service != NULL || service == NULL) return EXIT_DONE;
     return command_fail(EXIT_CONFLICT,
-                        "'%s' is a replica; use its service '%s' to see the revisions",
+                        "'%s' is a replica; to see the revisions, specify its service '%s'",
                         resource->name, service);
 }
 

@@ -25,28 +25,28 @@ static const struct cli_option import_options[] = {
      "Read the named units, or all running services, from systemd"},
     {"strict", 0, OPTION_FLAG(&options.strict), "Fail if any setting is lost in the conversion"},
     {"check", 0, OPTION_FLAG(&options.check),
-     "Start and stop each child once under another name, where that is safe"},
+     "Test each child, if safe, by starting and stopping it under a temporary name"},
     {"report", 0, OPTION_TEXT(&options.report, "FILE"),
      "Also write the list of lost settings to FILE as JSON"},
     {"defaults", 0, OPTION_FLAG(&chosen.defaults),
-     "Also keep the source's minor defaults, such as its start rate limit"},
+     "Also import the original supervisor's minor defaults, such as its start rate limit"},
     {"permanent", 0, OPTION_FLAG(&chosen.permanent),
-     "Make daemons permanent even if their former supervisor does not restart them"},
+     "Always restart daemons, even if the original supervisor does not"},
     {"all", 0, OPTION_FLAG(&chosen.all),
-     "Also import services that their former supervisor does not start"},
+     "Also import services that the original supervisor does not start"},
     {"format", 0, OPTION_TEXT(&chosen.format, "NAME"),
      "systemd, crontab, cron.d, supervisord, procfile, honcho, runit, s6, daemontools, pm2, "
      "compose"},
     {"name", 0, OPTION_TEXT(&chosen.name, "NAME"),
      "Name of the unit or service directory, or a crontab's owner (default: from its path)"},
     {"env", 'e', OPTION_TEXTS(&chosen.env, "NAME[=VALUE]"),
-     "Environment variable of the former supervisor (repeatable)"},
+     "Variable that was set in the original supervisor's environment (repeatable)"},
     {"require", 0, OPTION_TEXTS(&chosen.require, "CONSTRAINT"),
      "Placement constraint for every child (repeatable)"},
     {"profile", 0, OPTION_TEXTS(&chosen.profile, "NAME"),
-     "A profile of compose, or env_NAME of pm2 (repeatable)"},
+     "Select a compose profile, or the env_NAME section of a pm2 file (repeatable)"},
     {"formation", 0, OPTION_TEXT(&chosen.formation, "LIST"),
-     "Procfile: processes of each type, such as all=1,web=2"},
+     "Procfile: number of processes of each type, such as all=1,web=2"},
     {"evaluate", 0, OPTION_FLAG(&options.evaluate),
      "pm2: run a JavaScript ecosystem file with node"},
     {"docker", 0, OPTION_FLAG(&chosen.docker), "compose: wrap each service in docker run"},
@@ -213,8 +213,9 @@ static const char *reason_not_to_try(const struct draft *child, const struct api
                        json_member(response->json, "state") == NULL);
     if (response->status != 404 && !is_stopped)
         return "a child with this name already exists in the cluster";
-    return may_run_here(child) ? "it or its supervisor is running on this machine; stop it first"
-                               : NULL;
+    return may_run_here(child)
+               ? "the program or its original supervisor is running on this machine; stop it first"
+               : NULL;
 }
 
 /* Creates the test child. It starts only once and joins no group, so that no client finds it. */

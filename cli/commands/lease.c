@@ -75,8 +75,9 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
     for (int64_t deadline_ms = monotonic_ms() + options.timeout_ms;; g_usleep(POLL_MS * 1000)) {
         bool responded = api_get_cluster(api, false, &response);
         if (responded && !is_in_effect(patch, response.cluster)) {
-            return command_fail(EXIT_CONFLICT, "the setting has expired or was changed again "
-                                               "before all nodes had applied it");
+            return command_fail(EXIT_CONFLICT,
+                                "the setting was changed again, or the maintenance window expired, "
+                                "before all nodes had applied the change");
         }
         if (responded && response.cluster->lease_settled) return show(&response, print);
         if (monotonic_ms() >= deadline_ms)

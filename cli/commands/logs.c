@@ -23,10 +23,10 @@ static const struct cli_option logs_options[] = {
     {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
-     "Show only this epoch, from the node where it ran"},
+     "Show only the output of epoch N (one assignment of the child to a node)"},
     {"run", 0, OPTION_NUMBER(&options.run, "N"), "Show only the last attempt of this run of a job"},
     {"previous", 'p', OPTION_FLAG(&options.previous),
-     "Show the epoch before the latest, such as a release that was rolled back"},
+     "Show the output of the previous epoch, such as that of a rolled-back release"},
     {0},
 };
 
@@ -36,7 +36,8 @@ static int report_failure(const struct api_response *response)
     if (options.run == ANY_RUN || response->status != 404 ||
         !json_is(response->json, "field", "/epoch"))
         return api_fail(response);
-    fputs("brood: the run wrote no output, or its node no longer has it\n", stderr);
+    fputs("brood: the run wrote no output, or the output is no longer stored on its node\n",
+          stderr);
     return EXIT_DONE;
 }
 
@@ -169,7 +170,8 @@ static int find_run_epoch(struct api *api, const char *name)
     if (!job_get_run(api, name, options.run, &run)) return api_fail(&run);
     options.epoch = (uint64_t)json_number(run.json, "epoch");
     if (options.epoch != 0) return EXIT_DONE;
-    return command_fail(EXIT_NOT_FOUND, "run %" G_GUINT64_FORMAT " of '%s' has no output: it is %s",
+    return command_fail(EXIT_NOT_FOUND,
+                        "run %" G_GUINT64_FORMAT " of '%s' has no output: its state is %s",
                         options.run, name, json_string_or_empty(run.json, "state"));
 }
 

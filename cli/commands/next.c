@@ -16,11 +16,12 @@ static struct {
 } options = {.count = 5};
 
 static const struct cli_option next_options[] = {
-    {"count", 'n', OPTION_NUMBER(&options.count, "N"), "Number of due times (default: 5)"},
+    {"count", 'n', OPTION_NUMBER(&options.count, "N"),
+     "Number of scheduled times to show (default: 5)"},
     {"time-zone", 0, OPTION_TEXT(&options.time_zone, "ZONE"),
      "Time zone of the expression, such as Europe/Berlin (default: UTC)"},
     {"after", 0, OPTION_TEXT(&options.after, "TIME"),
-     "Begin after this time, such as 2027-03-27T12:00:00Z (default: now)"},
+     "Show only times after this one, such as 2027-03-27T12:00:00Z (default: now)"},
     {0},
 };
 
@@ -106,7 +107,8 @@ static int show_due_times_of_job(const char *name)
     if (expression == NULL && every_ms == 0)
         return command_fail(EXIT_FAILED, "%s has no schedule", name);
     if (json_string(status, "error") != NULL)
-        return command_fail(EXIT_FAILED, "%s is never due: %s", name, json_string(status, "error"));
+        return command_fail(EXIT_FAILED, "%s is never due to run: %s", name,
+                            json_string(status, "error"));
     if (json_true(status, "paused") || json_is(response.json, "desired", "stopped"))
         fprintf(stderr, "%s is %s, and will not run at these times\n", name,
                 json_true(status, "paused") ? "paused" : "stopped");

@@ -166,8 +166,8 @@ static int run_drain(const struct invocation *call)
     int exit_code = name_unplaced(api, pages_items(&children));
     if (jobs.were_stopped) return command_fail(EXIT_FAILED, "the drain stopped a running job");
     if (jobs.are_unknown && has_job(pages_items(&children)))
-        return command_fail(EXIT_FAILED, "cannot read the events of the drain, which may have "
-                                         "stopped a job; run 'brood status'");
+        return command_fail(EXIT_FAILED, "the drain may have stopped a job: cannot read the events "
+                                         "to check; run 'brood status'");
     return exit_code;
 }
 
@@ -269,7 +269,7 @@ const struct command nodes_confirm_dead_command = {
     .usage = "NODE [OPTION...]",
     .description = "Declares that no child is running on an unreachable or lost node, so that\n"
                    "its children start elsewhere at once. Check first that the machine is off:\n"
-                   "if you are wrong, a name may run twice.",
+                   "if you are wrong, a child may run on two nodes at the same time.",
     .arguments = {1, 1},
     .options = {confirm_dead_options},
     .run = run_nodes_confirm_dead,

@@ -33,7 +33,7 @@ static const struct cli_option notify_options[] = {
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "Time limit for one delivery (default: 10s)"},
     {"state", 0, OPTION_TEXT(&options.state, "NAME"),
-     "The registered name that stores what was reported "
+     "Registered name under which to record the problems already reported "
      "(default: $BROOD_NAME-state; required outside a child)"},
     {0},
 };
@@ -145,10 +145,10 @@ static bool observe(struct follower *follower)
         if (!follower->is_blind) g_warning("cannot read the problems: %s", response.error);
         add_read_failure(problems, &response);
     } else if (follower->store_error != NULL) {
-        notifier_add_own_problem(problems, "notifier/store", "notifier_cannot_store",
-                                 follower->store_error,
-                                 "Check the token of brood notify. After a restart it will repeat "
-                                 "messages, and will not report some problems as resolved.");
+        notifier_add_own_problem(
+            problems, "notifier/store", "notifier_cannot_store", follower->store_error,
+            "Check the token of brood notify. If brood notify restarts before this is fixed, it "
+            "will repeat messages, and will not report some problems as resolved.");
     }
     follower->is_blind = !complete;
     notifier_observe(follower->notifier, problems,

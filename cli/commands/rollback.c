@@ -11,7 +11,7 @@ static struct {
 
 static const struct cli_option rollback_options[] = {
     {"to", 0, OPTION_TEXT(&options.to, "REVISION|DEPLOYMENT"),
-     "Rollback target: a revision of NAME, or a deployment of --owner or --supervisor"},
+     "Revision to return to; with --owner or --supervisor, the deployment to return to"},
     {"owner", 0, OPTION_TEXT(&options.owner, "OWNER"), "Roll back the manifests of this owner"},
     {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"),
      "Roll back the manifest of this supervisor"},
@@ -49,7 +49,8 @@ static int check_independent(struct api *api, char **ids)
         g_hash_table_insert(manifests, manifest, *ids);
         if (other == NULL) continue;
         return command_fail(EXIT_USAGE,
-                            "%s and %s have the same supervisor and owner; to go back several "
+                            "cannot roll back %s and %s together: they have the same supervisor "
+                            "and owner; to go back several "
                             "releases, use --owner or --supervisor with --to DEPLOYMENT",
                             other, *ids);
     }
@@ -108,12 +109,12 @@ const struct command rollback_command = {
     .description =
         "Rolls out an earlier revision, and exits with 0 once every replica runs it. A\n"
         "service or child returns to the previous revision that ran well, or to the one\n"
-        "given by --to. The number of replicas and newer secrets are kept.\n\n"
+        "given by --to. Later changes to the replica count and to secrets are kept.\n\n"
         "  brood rollback web\n"
         "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"
-        "A deployment is undone, whether it is in progress or has finished. --owner\n"
-        "and --supervisor undo their latest release, or with --to all releases after\n"
-        "that one.\n\n"
+        "With DEPLOYMENT, undoes that deployment, even if it is still in progress.\n"
+        "With --owner or --supervisor, undoes the latest release of that owner or\n"
+        "supervisor. Add --to to undo all releases after the given deployment.\n\n"
         "  brood rollback d-46\n"
         "  brood rollback --owner git:shop --to d-31",
     .arguments = {0, UNLIMITED},
