@@ -19,9 +19,10 @@ static const struct cli_option run_options[] = {
      "Fail if the name is taken, instead of updating the child"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Validate the spec without changing anything"},
     {"wait", 'w', OPTION_WAIT(&options.wait),
-     "Wait until the child is ready (default); for a job or with --wait=completed, until it exits"},
+     "Wait until the child is ready (default), or until it exits if it is a job or "
+     "--wait=completed is given"},
     {"attach", 'a', OPTION_FLAG(&options.attach),
-     "Run it as a job: print its output, and exit with its exit code"},
+     "Run the command as a job, print its output, and exit with its exit code"},
     {"follow", 'f', OPTION_FLAG(&options.attach), "Same as --attach"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the spec is accepted"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
@@ -140,8 +141,8 @@ static void warn_of_lost_schedule(struct api *api, const char *name,
             has_schedule(json_member(item, "spec")) && has_updated(api, name, written->index))
             fprintf(stderr,
                     "warning: this command removed the schedule of %s; 'brood rollback %s --to "
-                    "%" G_GUINT64_FORMAT "' restores it, and 'brood trigger' runs a scheduled job "
-                    "now\n",
+                    "%" G_GUINT64_FORMAT
+                    "' restores it. To run a scheduled job now, use 'brood trigger'\n",
                     name, name, previous);
     }
 }

@@ -89,9 +89,10 @@ const struct command resume_command = {
     .name = "resume",
     .summary = "Resume the schedule of a job",
     .usage = "NAME",
-    .description = "The job runs again at its next due time. Skipped runs are not run later. If\n"
-                   "an incorrect clock has moved a schedule that is not paused into the future,\n"
-                   "this command resets it to the current time.",
+    .description = "The job runs again at its next due time. Skipped runs are not run later.\n\n"
+                   "An incorrect clock can leave a job's next due time far in the future. If the\n"
+                   "schedule is not paused, this command recalculates that due time from the\n"
+                   "current time.",
     .arguments = {1, 1},
     .run = run_resume,
 };

@@ -244,8 +244,9 @@ static int report_reseal(struct api_response *response)
         if (!is_json && cJSON_GetArraySize(uses) == 0) puts("The cluster stores no secrets.");
         else if (!is_json) printf("All secrets are sealed with the key %s.\n", key);
         if (!is_json)
-            puts("Earlier backups, and the servers' logs and snapshots until they are replaced,\n"
-                 "still hold secrets as they were stored before.");
+            puts(
+                "Earlier backups still hold the secrets in their old form (unencrypted, or sealed\n"
+                "with an old key). So do the servers' logs and snapshots until they are replaced.");
         return EXIT_DONE;
     }
     if (key == NULL)
@@ -278,12 +279,13 @@ const struct command secret_reseal_command = {
     .name = "secret reseal",
     .summary = "Seal all secrets with the servers' first key",
     .usage = "[OPTION...]",
-    .description = "Seals all stored secrets with the first key of the servers'\n"
-                   "--secrets-key-file, including those of earlier generations and of\n"
-                   "deployments. No child is restarted. Lists the keys in use, and exits with\n"
-                   "code 0 only if the cluster's state needs no other key. Earlier backups still\n"
-                   "need their keys.\n\n"
-                   "  brood secret reseal",
+    .description =
+        "Seals (encrypts) all stored secrets with the first key in the servers'\n"
+        "--secrets-key-file. This includes the secrets in earlier versions of specs and\n"
+        "in deployment records. No child is restarted. The command lists the keys in\n"
+        "use, and exits with code 0 only if the cluster's state needs no other key.\n"
+        "Earlier backups still need the keys that they were sealed with.\n\n"
+        "  brood secret reseal",
     .options = {reseal_options},
     .run = run_secret_reseal,
 };

@@ -57,10 +57,11 @@ static void print_risk(void)
 {
     printf("\nNothing has been changed. With --yes this server becomes the only member of its\n"
            "cluster, and its log becomes authoritative. Do that only if\n"
-           "- a majority of servers is permanently lost: if you can restart them, do that;\n"
+           "- a majority of servers is permanently lost: if you can, restart them instead;\n"
            "- no surviving server has a newer log: compare 'last entry' by term, then by\n"
-           "  index. Acknowledged writes beyond this log are lost;\n"
-           "- no other server will ever start with its old directory: empty those first.\n"
+           "  index. Writes that are not in this log are lost, even if acknowledged;\n"
+           "- no other server will ever start with its old directory: empty the data\n"
+           "  directories of the other servers first.\n"
            "This command cannot check these conditions.\n");
 }
 
@@ -81,8 +82,9 @@ static int recover(const struct raft_files *found)
     if (!raft_node_recover(options.data_dir, options.raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     printf("\nThis server is now the only member of its cluster. Agents will register again.\n"
-           "Running children that this server knows keep running; the rest are placed after\n"
-           "one lease. Start the server %s.\n"
+           "Running children that are recorded on this server keep running. Other children\n"
+           "are placed on nodes after one lease period.\n"
+           "Start the server %s.\n"
            "Start other servers with empty directories, new ids, and --join to this server.\n"
            "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"

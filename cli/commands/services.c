@@ -85,9 +85,9 @@ const struct command scale_command = {
     .summary = "Change the number of a service's replicas",
     .usage = "SERVICE COUNT [OPTION...]",
     .description = "Adds or removes replicas: brood scale web 5\n\n"
-                   "The replicas with the highest numbers are removed, as the availability\n"
-                   "budget allows. The next 'brood apply' resets the count to the value in the\n"
-                   "manifest.",
+                   "Scaling down removes the replicas with the highest numbers, as fast as the\n"
+                   "service's limit on unavailable replicas (its availability budget) allows. The\n"
+                   "next 'brood apply' resets the count to the value in the manifest.",
     .arguments = {2, 2},
     .options = {pace_options, rollout_wait_options},
     .run = run_scale,

@@ -109,9 +109,12 @@ const struct command tls_ca_command = {
 /* ---------------------------------------------------------------- cert */
 
 static const struct cli_option cert_options[] = {
-    {"server", 0, OPTION_TEXT(&options.server, "ID"), "For the server with this id"},
-    {"agent", 0, OPTION_TEXT(&options.agent, "NAME"), "For the agent of this node"},
-    {"client", 0, OPTION_TEXT(&options.client, "NAME"), "For a person or a program"},
+    {"server", 0, OPTION_TEXT(&options.server, "ID"),
+     "Create a certificate for the server with this id"},
+    {"agent", 0, OPTION_TEXT(&options.agent, "NAME"),
+     "Create a certificate for the agent of this node"},
+    {"client", 0, OPTION_TEXT(&options.client, "NAME"),
+     "Create a certificate for a person or a program"},
     {"host", 0, OPTION_TEXTS(&options.hosts, "HOST"),
      "Address or DNS name at which the server is reached, besides localhost (repeatable)"},
     {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),

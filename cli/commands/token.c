@@ -181,19 +181,19 @@ static const struct cli_option create_options[] = {
     {"read", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__READ], "SCOPE"),
      "May see specs, states, events and output, and compare manifests"},
     {"operate", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__OPERATE], "SCOPE"),
-     "May also start, stop, restart, move, signal and call"},
+     "Like --read, and may start, stop, restart, move, signal and call children"},
     {"deploy", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__DEPLOY], "SCOPE"),
-     "May also write and remove specs, and push files"},
+     "Like --operate, and may write and remove specs, and push files"},
     {"admin", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__ADMIN], "SCOPE"),
-     "May also manage tokens; with 'all', do anything"},
+     "Like --deploy, and may manage tokens; the scope 'all' grants full access"},
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
-     "May save snapshots (they contain all specs), unless a secret is unencrypted"},
+     "May save snapshots, which contain all specs; refused while any stored secret is unencrypted"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
      "System user that the token's children may run as (repeatable); root allows any"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
-     "May register names, but not write service or child specs (instead of --user)"},
+     "Instead of --user: the token may register names, but may not write service or child specs"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until it expires (default: never)"},
     {0},
 };
@@ -208,11 +208,13 @@ static int run_token_create(const struct invocation *call)
     if (options.no_programs && options.users != NULL)
         return command_fail(EXIT_USAGE, "--no-programs and --user cannot be used together");
     if (takes_users != (options.users != NULL || options.no_programs)) {
-        return command_fail(EXIT_USAGE,
-                            takes_users ? "a token that may deploy can run programs on the nodes: "
-                                          "specify their user with --user, or use --no-programs"
-                                        : "--user and --no-programs require --deploy, or --admin "
-                                          "with a scope other than 'all'");
+        return command_fail(
+            EXIT_USAGE,
+            takes_users
+                ? "a token that may deploy can run programs on the nodes: "
+                  "specify the system user that they may run as with --user, or use --no-programs"
+                : "--user and --no-programs require --deploy, or --admin "
+                  "with a scope other than 'all'");
     }
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
     request.name = call->arguments[0];
@@ -279,9 +281,10 @@ const struct command token_bootstrap_command = {
     .name = "token bootstrap",
     .summary = "Create a cluster's first admin token",
     .usage = "[OPTION...]",
-    .description = "Creates the cluster's first admin token. This works only once. Run it on the\n"
-                   "machine of the server that it connects to, or use a client certificate\n"
-                   "(--cert, --key).",
+    .description =
+        "Creates the cluster's first admin token. This works only once. Run this command\n"
+        "on a server's machine and connect to that server, or use a client certificate\n"
+        "(--cert, --key).",
     .options = {file_options},
     .api = API_ON_DEMAND,
     .run = run_token_bootstrap,
@@ -330,11 +333,11 @@ static int run_server_recover_token(const struct invocation *call)
 
 const struct command server_recover_token_command = {
     .name = "server recover-token",
-    .summary = "Create an admin token when all are lost",
+    .summary = "Create an admin token if all admin tokens are lost",
     .usage = "--data-dir DIR [OPTION...]",
-    .description =
-        "Creates an admin token when all are lost. Run it as root on the machine of any\n"
-        "running server. Nothing is restarted, and other tokens stay valid.",
+    .description = "Creates an admin token if all admin tokens are lost. Run this command as root\n"
+                   "on the machine of any running server. Nothing is restarted, and other tokens\n"
+                   "stay valid.",
     .options = {recover_options, file_options},
     .api = API_ON_DEMAND,
     .run = run_server_recover_token,

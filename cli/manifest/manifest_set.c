@@ -25,7 +25,8 @@ const struct cli_option manifest_set_options[] = {
     {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
      "Owner to record on the children, such as git:shop"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
-     "Remove the owner's unlisted children (without an owner, the supervisor's)"},
+     "Remove children that the manifests do not list, if they have the same owner (or the same "
+     "supervisor, if no owner is set)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
      "Prune even if a manifest lists no children"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),

@@ -164,7 +164,8 @@ static bool refuse_unfilled(const struct filling *filling, const char *name,
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
                           ? "brood does not set it for this field"
-                          : "declare it under 'vars', or write $${ if it is meant for a shell";
+                          : "declare it under 'vars', or write $${ instead of ${ to leave it for a "
+                            "shell to expand";
     return json_path_refuse(at, filling->fault, "undefined variable ${%.64s}: %s%s", name, why,
                             hint);
 }

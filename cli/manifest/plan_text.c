@@ -24,9 +24,12 @@ char *plan_left_over(const cJSON *report)
     int count = cJSON_GetArraySize(json_member(report, "left_over"));
     if (count == 0) return g_strdup("");
     g_autofree char *names = words_text(json_member(report, "left_over"));
-    return g_strdup_printf("%d not in the manifest %s kept: %s (use --prune to remove all, or "
+    return g_strdup_printf("%d %s kept: %s (use --prune to remove all, or "
                            "'brood rm' to remove one)\n",
-                           count, count == 1 ? "is" : "are", names);
+                           count,
+                           count == 1 ? "child or service that is not in the manifest is"
+                                      : "children or services that are not in the manifest are",
+                           names);
 }
 
 char *plan_step_warnings(const cJSON *step)

@@ -120,7 +120,7 @@ const struct cli_option spec_options[] = {
     {"schedule", 0, SPEC(field_text, "schedule.cron", "CRON"),
      "Run the child as a job at these times, such as '30 2 * * *' or @daily"},
     {"every", 0, SPEC(field_duration, "schedule.every_ms", "DURATION"),
-     "Run the child as a job at each multiple of this interval"},
+     "Run the child as a job at this interval, aligned to the clock (1h runs on the hour, UTC)"},
     {"time-zone", 0, SPEC(field_text, "schedule.time_zone", "ZONE"),
      "Time zone of --schedule, such as Europe/Berlin (default: UTC)"},
     {"overlap", 0, SPEC(field_text, "schedule.overlap", "POLICY"),
