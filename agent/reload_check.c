@@ -97,8 +97,8 @@ static void on_response(struct request_slot *slot, struct call_response *respons
     if (run->finished) return;
     g_autofree char *why = request_slot_describe_error(response);
     error_set(&run->error, ERROR_FAILED,
-              "a new agent could not register (if the servers are down, reload when they are "
-              "back): %s: %s",
+              "the new agent could not register with server %s: %s; if the servers are down, "
+              "reload when they are running again",
               response->server, why);
     uint64_t wait_ms = endpoints_failed(slot->endpoints);
     run->finished = clock_boot_ms() + wait_ms >= run->deadline_ms;

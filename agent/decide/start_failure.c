@@ -86,10 +86,9 @@ struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, cons
 bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start_failure *failure)
 {
     if (!weak || spec->process == NULL || !spec->process->forking) return false;
-    *failure =
-        start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
-                         "process.forking requires cgroups, which this node lacks: without them "
-                         "the daemon cannot be fenced");
+    *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
+                                "process.forking requires cgroups, which are not available on this "
+                                "node (they are needed to kill the daemon when the lease expires)");
     return true;
 }
 

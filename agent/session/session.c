@@ -627,10 +627,9 @@ void session_start(struct session *session, const char *cluster_id,
     message_autofree Brood__LeaseNote *note = lease_note_unpack(inherited);
     struct witness_socket *socket = witness_socket_open(listen, advertise, note, &error);
     if (socket == NULL) {
-        g_warning(
-            "this node cannot reach witnesses, and will stop its children in an outage of the "
-            "servers: %s",
-            error->message);
+        g_warning("this node cannot reach witnesses, so it will stop its children if the servers "
+                  "become unavailable: %s",
+                  error->message);
     } else if (witness_check(witness_socket_identity(socket), "", &fault)) {
         session->witness = message_copy(&witness_socket_identity(socket)->base);
         session->witness->name = g_strdup(session->node);

@@ -394,7 +394,7 @@ bool store_check_keys(const char *directory, const struct secret_keys *keys, GEr
     return name == NULL ||
            error_set(error, ERROR_FAILED,
                      "--secrets-key-file has no key that decrypts the stored secrets of '%s': "
-                     "keep the previous key on an additional line of the file",
+                     "add the previous key to the file, on a line of its own",
                      name);
 }
 

@@ -56,8 +56,8 @@ static const struct cli_option agent_options[] = {
      "This node's certificate (brood tls cert --agent NAME)"},
     {"tls-key", 0, OPTION_TEXT(&options.tls_key, "FILE"), "Private key for --tls-cert"},
     {"join-token-file", 0, OPTION_TEXT(&options.join_token_file, "FILE"),
-     "File with a token from 'brood token join', instead of a certificate; needed once (default: "
-     "the token in $BROOD_JOIN_TOKEN)"},
+     "File with a token from 'brood token join', used once to obtain this node's certificate "
+     "(default: the token in $BROOD_JOIN_TOKEN)"},
     {"insecure", 0, OPTION_SWITCH(&options.insecure),
      "Allow a non-loopback --http address without TLS"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
@@ -65,16 +65,16 @@ static const struct cli_option agent_options[] = {
     {"label", 0, OPTION_TEXTS(&options.labels, "KEY=VALUE"),
      "Node label for placement, such as zone=a (repeatable)"},
     {"secrets-key-file", 0, OPTION_TEXT(&options.secrets_key_file, "FILE"),
-     "Key that encrypts the secrets in DIR; use a different key from the servers'"},
+     "Key that encrypts the secrets in DIR; do not reuse the servers' key"},
     {"stop-within", 0, OPTION_DURATION(&options.stop_within_ms),
-     "Maximum time for a child to stop (stop delay plus shutdown_ms) when the agent stops "
+     "When the agent stops, limit each child's stop delay plus shutdown_ms to this time "
      "(default: 10m)"},
     {"artifact-cache-size", 0, OPTION_SIZE(&options.cache_bytes),
-     "Above this size, remove the oldest artifacts that no child needs (default: 10GiB)"},
+     "Artifact cache size above which the oldest unused artifacts are removed (default: 10GiB)"},
     {"log-journal", 0, OPTION_SWITCH(&options.log_journal),
      "Also send the children's output to the systemd journal"},
     {"log-group", 0, OPTION_TEXT(&options.log_group, "GROUP"),
-     "Group that may read the children's output in DIR/logs, such as a log shipper's"},
+     "Unix group that may read the children's output in DIR/logs (for log shippers)"},
     {"watchdog", 0, OPTION_TEXT(&options.watchdog, "DEVICE"),
      "Watchdog device, such as /dev/watchdog, to reset the machine if fencing fails"},
     {"agent-pid-file", 0, OPTION_TEXT(&options.agent_pid_file, "FILE"),
@@ -508,8 +508,8 @@ static int run_agent_reload(const struct invocation *call)
         status_socket_read(options.data_dir, WARDEN_RELOAD_SOCKET, RELOAD_TIMEOUT_MS, &error);
     if (response == NULL) {
         return command_fail(EXIT_FAILED,
-                            "%s; the warden is not running or does not respond, or --data-dir is "
-                            "wrong, or it runs as another user",
+                            "%s; check that the warden is running and responsive, that --data-dir "
+                            "is correct, and that you are the warden's user or root",
                             error->message);
     }
     if (strcmp(response, WARDEN_RELOAD_DONE) != 0)

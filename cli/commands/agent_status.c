@@ -104,8 +104,8 @@ static int run_agent_status(const struct invocation *call)
                                                STATUS_SOCKET_NAME, TIMEOUT_MS, &error);
     if (text == NULL) {
         return command_fail(EXIT_FAILED,
-                            "%s; the agent is not running or does not respond, or --data-dir is "
-                            "wrong, or it runs as another user",
+                            "%s; check that the agent is running and responsive, that --data-dir "
+                            "is correct, and that you are the agent's user or root",
                             error->message);
     }
     message_autofree Brood__LocalStatus *status = (Brood__LocalStatus *)json_decode_tolerant(

@@ -470,8 +470,8 @@ static void show_stopped(struct child *child)
 /* It is stopping until its remaining processes have ended too. */
 static void show_left(struct child *child)
 {
-    g_autofree char *reason =
-        g_strdup_printf("the main process exited; waiting for the rest to exit: %s", child->left);
+    g_autofree char *reason = g_strdup_printf(
+        "the main process exited; waiting for the other processes to exit: %s", child->left);
     show_state(child->status, BROOD__CHILD_STATE__STOPPING);
     set_reason(child, reason);
 }

@@ -105,7 +105,8 @@ START_TEST(what_a_program_has_left_keeps_its_place_and_is_named)
     const struct child_exit left = {.left = 1, .left_names = "web (pid 9)"};
     running("web", "web");
     left_others(s, "web", 0, "web (pid 9)"), expect(s, "report web stopping");
-    expect_reason(s, "web", "the main process exited; waiting for the rest to exit: web (pid 9)");
+    expect_reason(s, "web",
+                  "the main process exited; waiting for the other processes to exit: web (pid 9)");
     emptied(s, "web", &left), expect(s, "start web 1.2; report web starting");
     expect_reason(s, "web",
                   "restarting (exited with code 0; the main process exited and left "
