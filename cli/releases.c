@@ -35,8 +35,8 @@ char **releases_to_undo(const cJSON *deployments, struct fault *fault)
         /* A pipeline that is retried must not bring the bad release back. */
         if (json_is(one, "kind", "rollback")) {
             fault_set(fault, FAULT_CONFLICT, "",
-                      "the latest release, %s, is a rollback: choose the release to return to with "
-                      "--to; see brood deployments",
+                      "the latest release, %s, is a rollback; use --to to choose which release to "
+                      "restore (see 'brood deployments')",
                       id);
             return NULL;
         }
@@ -85,7 +85,7 @@ char **releases_to_restore(const cJSON *deployments, const char *id, struct faul
         const cJSON *part = find_part(deployments, target, supervisor);
         if (part == NULL) {
             fault_set(fault, FAULT_CONFLICT, "",
-                      "supervisor '%s' has no release with the same --git-sha as %s to return to; "
+                      "supervisor '%s' has no release with the same --git-sha as %s; "
                       "roll back one supervisor at a time with --supervisor",
                       supervisor, id);
             return NULL;

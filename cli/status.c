@@ -103,7 +103,9 @@ static void note_node(cJSON *status, const cJSON *node)
         add_note(status, "node %s is %s; run 'brood undrain %s' to allow children on it again",
                  name, json_string(node, "state"), name);
     } else if (json_is(node, "state", "leaving")) {
-        add_note(status, "node %s is shutting down: each of its children moves once it has stopped",
+        add_note(status,
+                 "node %s is shutting down: each child moves to another node after the child has "
+                 "stopped",
                  name);
     } else if (json_is(node, "state", "left")) {
         add_note(
@@ -223,8 +225,9 @@ cJSON *status_unknown(const char *why, enum status_failure failure)
             "check that a server is running at that address, and check the network",
         [STATUS_UNTRUSTED] = "check --cacert or BROOD_CACERT, the host in the URL, and the clock",
         [STATUS_NO_LEADER] = "a majority of servers must be able to reach each other; run 'brood "
-                             "cluster' for one server's view",
-        [STATUS_NO_API] = "check the URL in -s or BROOD_ADDR, and that any proxy reaches a server",
+                             "cluster' to see what the contacted server reports",
+        [STATUS_NO_API] = "check the URL in -s or BROOD_ADDR, and if you use a proxy, check that "
+                          "it can reach a server",
         [STATUS_DENIED] = "check the token in --token or BROOD_TOKEN",
     };
     cJSON *status = status_new();

@@ -76,8 +76,8 @@ char *curl_tls_describe_failure(CURL *easy, const struct tls_credentials *creden
     /* libcurl compares the name only after the chain has passed. */
     if (faults == 0) return g_strdup("its certificate is not for this host name or address");
     if ((faults & (GNUTLS_CERT_SIGNER_NOT_FOUND | GNUTLS_CERT_SIGNATURE_FAILURE)) == 0)
-        return g_strdup(
-            "its certificate is not valid: the chain is insecure or breaks a constraint");
+        return g_strdup("its certificate is not valid: the certificate chain is insecure or "
+                        "violates an X.509 constraint");
     if (credentials != NULL)
         return g_strdup("its certificate is not signed by a CA in --cacert or --tls-ca");
     return g_strconcat("its certificate is not signed by a CA that this system trusts",

@@ -244,7 +244,7 @@ static void publish_if_slow(struct backups *backups)
     char error[sizeof backups->published.error];
     if (uv_now(backups->timer.loop) - backups->job_since_ms < limit_ms) return;
     g_snprintf(error, sizeof error,
-               "the disk of '%s' has not responded or is too slow (more than %g s)",
+               "the disk of '%s' has not responded for more than %g s; it is hung or too slow",
                backups->options.folder, (double)limit_ms / 1000);
     publish(backups, error);
 }

@@ -196,7 +196,7 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
     }
     if (is_gone(node) || node->session != renewal->session) {
         fault_set(&result->fault, FAULT_CONFLICT, "",
-                  "this session of the node has ended; register again");
+                  "the node's session has ended; register again");
         return;
     }
     lock_leases(loop);

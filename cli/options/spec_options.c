@@ -136,7 +136,7 @@ const struct cli_option spec_options[] = {
     {"restart-limit", 0, SPEC(field_restart_limit, "restart_limit", "N/DURATION"),
      "Restarts allowed per period before the child moves to another node (default: 5/1m)"},
     {"backoff", 0, SPEC(field_duration, "backoff.initial_ms", "DURATION"),
-     "Initial restart delay; the first restart is immediate (default: 100ms)"},
+     "Delay before the second restart; the first is immediate (default: 100ms)"},
     {"restart-delay", 0, SPEC(field_duration, "backoff.min_ms", "DURATION"),
      "Minimum delay before every restart, even after a clean exit (default: 0)"},
     {"port", 'p', SPEC(field_ports, "ports", "LABEL[=N]"),
@@ -146,9 +146,9 @@ const struct cli_option spec_options[] = {
     {"prefer", 0, SPEC(field_texts, "placement.prefer", "CONSTRAINT"),
      "Prefer nodes that match (repeatable)"},
     {"same-node-as", 0, SPEC(field_text, "placement.same_node_as", "NAME"),
-     "Run on the node of this child, and follow it when it moves"},
+     "Run on the same node as the child NAME, and move when NAME moves"},
     {"bind-to-data", 0, SPEC(field_flag, "placement.bind_to_data", NULL),
-     "Keep the child on the node where it first ran, with its data"},
+     "Keep the child on the node where it first ran, because its data is there"},
     {"supervisor", 0, SPEC(field_text, "supervisor", "NAME"),
      "Supervisor of the child (default: 'default')"},
     {"group", 'g', SPEC(field_texts, "groups", "NAME"), "Add the child to this group (repeatable)"},
@@ -184,7 +184,7 @@ const struct cli_option spec_options[] = {
     {"env-file", 0, SPEC(field_texts, "env_files", "FILE"),
      "Read variables from this file on the node; a '-' prefix makes it optional (repeatable)"},
     {"expand-variables", 0, SPEC(field_flag, "process.expand_variables", NULL),
-     "Replace $X and ${X} in commands on the node, as systemd does"},
+     "Expand environment variables ($X and ${X}) in commands, as systemd does"},
     {"directory", 0, SPEC(field_directories, "directories", "TYPE=PATH"),
      "Create a runtime, state, cache, logs or configuration directory, such as runtime=redis "
      "(repeatable)"},
@@ -224,7 +224,7 @@ const struct cli_option spec_options[] = {
     {"read-only", 0, SPEC(field_texts, "sandbox.read_only", "PATH"),
      "Make this path read-only for the child (repeatable)"},
     {"writable", 0, SPEC(field_texts, "sandbox.writable", "PATH"),
-     "Exception to --read-only (repeatable)"},
+     "Keep this path writable despite --read-only (repeatable)"},
     {0},
 };
 

@@ -309,8 +309,8 @@ int rollout_fail_to_read(const char *id, const struct api_response *response)
         EXIT_TIMED_OUT,
         "the change was accepted as %s, but cannot be watched any longer: %s\n"
         "A rollout pauses before its next step once its token expires or is revoked.\n"
-        "Next, with a valid token: brood deployments %s; if it is paused, "
-        "brood deployments resume %s",
+        "With a valid token, run 'brood deployments %s'. If the rollout is paused, run 'brood "
+        "deployments resume %s'",
         id, response->error, id, id);
 }
 

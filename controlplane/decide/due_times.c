@@ -110,7 +110,8 @@ static void evaluate(struct round *round, const struct child_record *child,
         record->next_due_at != 0 ? stored_due_here_ms(&calendar, record) : record->handled_until_at;
     uint64_t due_ms = next_after(round, &calendar, from_ms);
     item->next_due_at = collect_passed(round, &calendar, due_ms, item);
-    if (item->next_due_at == 0) item->error = g_strdup("the schedule has no further due time");
+    if (item->next_due_at == 0)
+        item->error = g_strdup("the schedule matches no future date and time");
     else item->utc_offset_s = utc_offset_s(&calendar, item->next_due_at);
 }
 

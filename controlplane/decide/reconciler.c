@@ -234,7 +234,7 @@ static bool may_place(const struct round *round, const struct child_record *chil
     if (is_held_back(round->reconciler, child)) {
         g_strlcpy(reason,
                   "more than half of the nodes are lost; children are not moved until the nodes "
-                  "return, or for at most one minute",
+                  "return or one minute has passed",
                   reason_size);
         return false;
     }

@@ -179,12 +179,12 @@ static char *describe_cause(const Brood__NodeAtRisk *risk)
     case CAUSE(WITNESS_DOWN): return g_strdup_printf("too many witnesses are down (%s)", names);
     case CAUSE(LOOPBACK):
         return g_strdup_printf(
-            "%s cannot reach witnesses (%s), and an agent's --http is a loopback address; give "
-            "each agent an address that the others can reach",
+            "%s cannot reach witnesses (%s), and an agent listens on a loopback address; set "
+            "--http on each agent to an address that the other nodes can reach",
             risk->name, names);
     default:
-        return g_strdup_printf("%s cannot reach witnesses (%s); allow UDP between all nodes on the "
-                               "port of the agents' --http",
+        return g_strdup_printf("%s cannot reach witnesses (%s); allow UDP between all nodes on "
+                               "each agent's --http port",
                                risk->name, names);
     }
 }

@@ -21,7 +21,8 @@ static const char *const texts[PEER_REFUSALS] = {
                           "servers or on none)",
     [PEER_REFUSED_PROOF] = "does not have the cluster's peer secret",
     [PEER_REFUSED_TLS] = "failed the TLS handshake",
-    [PEER_REFUSED_NAME] = "has a certificate that is not for its id (server-ID.brood)",
+    [PEER_REFUSED_NAME] =
+        "has a certificate that is not for its id (the name must be server-ID.brood)",
     [PEER_REFUSED_SILENCE] = "did not complete the handshake in time",
     [PEER_REFUSED_CUT] = "closed the connection in the middle of a message",
     [PEER_REFUSED_CROWD] = "exceeds the limit on unauthenticated or incoming connections",

@@ -154,7 +154,8 @@ static const char *read_field(struct parser *parser, char *tag)
     if (parser->depth == 0 || open->part != PART_BODY)
         return "a field must be inside a section, before its {{separator}} and {{else}}";
     if (open->section->kind == SECTION_SERVICES && strcmp(tag, "service") != 0)
-        return "outside {{#members}}, the only field of {{#services}} is {{service}}";
+        return "only {{service}} can be used directly in {{#services}}; put other fields inside "
+               "{{#members}}";
     add_piece(parser,
               (struct piece){FIELD, g_strdup(tag),
                              .fallback = fallback != NULL ? g_strdup(g_strstrip(fallback)) : NULL});

@@ -81,12 +81,12 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
                           address_read_port(port + 1) == 0))
         return fault_set(fault, FAULT_INVALID, "/http", "'http' must be host:port");
     if (registration->n_former > LIMIT_AGENT_STARTS) {
-        return fault_set(fault, FAULT_INVALID, "/former", "'former' must not exceed %d starts",
+        return fault_set(fault, FAULT_INVALID, "/former", "'former' must not exceed %d entries",
                          LIMIT_AGENT_STARTS);
     }
     if (registration->http_key != NULL && strlen(registration->http_key) != KEY_DIGEST_SIZE)
         return fault_set(fault, FAULT_INVALID, "/http_key",
-                         "'http_key' must be a SHA-256 in base64");
+                         "'http_key' must be a base64-encoded SHA-256 digest");
     if (registration->witness != NULL && !witness_check(registration->witness, "/witness", fault))
         return false;
     return weight_check(registration->weight, fault) &&

@@ -45,11 +45,12 @@ static const struct {
     {"insecure", "configure TLS certificates; see 'brood tls --help'"},
     {"credentials_refused",
      "correct the files named in the error; the server reloads them automatically"},
-    {"secrets_key_missing", "restart the server with that key in --secrets-key-file; if no secret "
-                            "needs the key any more, run 'brood secret reseal'"},
+    {"secrets_key_missing",
+     "restart the server with the missing key in --secrets-key-file; if no secret "
+     "needs the key any more, run 'brood secret reseal'"},
     {"secrets_keys_differ", "give all servers the same --secrets-key-file, and restart them"},
     {"blobs_missing", "free up space on the server's disk, or push the files again; 'brood blobs "
-                      "--missing' lists them"},
+                      "--missing' lists the missing files"},
     {"snapshot_failed", "check the --snapshot-dir directory and its disk"},
     {"no_leader", "start the other servers; a majority must be able to reach each other"},
     {"leader_silent", "check the network between the servers"},

@@ -325,7 +325,7 @@ static const struct {
     {"{{#services}}{{else}}{{#members}}", "must be inside {{#services}}"},
     {"{{#services}}{{#members}}{{#members}}", "must be inside {{#services}}"},
     {"{{#services}}{{#group a}}", "only {{#members}}"},
-    {"{{#services}}{{host}}", "the only field"},
+    {"{{#services}}{{host}}", "only {{service}} can be used directly"},
     {"{{#services web}}", "a section must begin with"},
     {"{{#services}}{{#members}}{{/services}}", "does not match an open section"},
     {"\n{{#services}}\n{{#members}}{{/members}}", "line 2: the section is not closed"},
