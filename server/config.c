@@ -161,11 +161,10 @@ static bool check_join(struct config *config, GError **error)
     if (config->bootstrap_expect > 1 && count == 0)
         return refuse(error, "join", "is required when --bootstrap-expect is greater than 1");
     if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1)
-        return error_set(
-            error, ERROR_INVALID,
-            "the number of servers in --join is %d, but --bootstrap-expect is %d; list all initial "
-            "servers and no others",
-            count, config->bootstrap_expect);
+        return error_set(error, ERROR_INVALID,
+                         "--join must list exactly the initial servers: it lists %d, but "
+                         "--bootstrap-expect is %d",
+                         count, config->bootstrap_expect);
     return true;
 }
 

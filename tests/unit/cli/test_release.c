@@ -31,7 +31,7 @@ static const struct {
     {"{'v':1.10}", NULL, "", "/vars: the default value of 'v' must be in quotes"},
     {"{'v':1}", NULL, "'vars':{'v':2}", "a different default"},
     {"['BROOD_NAME']", NULL, "", "/vars: a variable name"},
-    {"'v'", NULL, "", "/vars: a list of names"},
+    {"'v'", NULL, "", "/vars: 'vars' must be a list of names"},
     {"[]", NULL, "'command':['a','${V}']", "/children/0/command/1: undefined variable ${V}"},
     {"[]", NULL, "'command':['${BROOD_NAME']", "undefined variable"},
     {"[]", NULL, "'command':['${BROOD_VERSION}']", "brood does not set it"},

@@ -146,7 +146,7 @@ START_TEST(numbers_that_do_not_fit_are_refused)
         {"{'epoch':1e300}", "/epoch", "an integer"},
         {"{'spec':{'shutdown_ms':-9007199254740994}}", "/spec/shutdown_ms", "an integer"},
         {"{'spec':{'shutdown_ms':0.1}}", "/spec/shutdown_ms", "an integer"},
-        {"{'spec':{'success_exit_codes':[0,1e10]}}", "/spec/success_exit_codes/1", "whole"},
+        {"{'spec':{'success_exit_codes':[0,1e10]}}", "/spec/success_exit_codes/1", "an integer"},
         {"{'spec':{'backoff':{'factor':1e999}}}", "/spec/backoff/factor", "too large"},
     };
     expect_refusals(&brood__child__descriptor, refusals, G_N_ELEMENTS(refusals));

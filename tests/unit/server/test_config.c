@@ -222,9 +222,9 @@ START_TEST(join_and_the_expected_number_must_fit)
     config.bootstrap_expect = 3;
     refuse_config("join", "is required");
     set(&config.join, "127.0.0.1:4710");
-    refuse_config("join", "is 1, but --bootstrap-expect is 3");
+    refuse_config("join", "lists 1, but --bootstrap-expect is 3");
     set(&config.join, "a:1,b:1,c:1,d:1");
-    refuse_config("join", "is 4, but --bootstrap-expect is 3");
+    refuse_config("join", "lists 4, but --bootstrap-expect is 3");
     set(&config.join, "");
     refuse_config("join", "at least one server");
     set(&config.join, "a:1,,b:1");
