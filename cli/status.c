@@ -224,10 +224,10 @@ cJSON *status_unknown(const char *why, enum status_failure failure)
         [STATUS_NO_RESPONSE] =
             "check that a server is running at that address, and check the network",
         [STATUS_UNTRUSTED] = "check --cacert or BROOD_CACERT, the host in the URL, and the clock",
-        [STATUS_NO_LEADER] = "a majority of servers must be able to reach each other; run 'brood "
-                             "cluster' to see what the contacted server reports",
-        [STATUS_NO_API] = "check the URL in -s or BROOD_ADDR, and if you use a proxy, check that "
-                          "it can reach a server",
+        [STATUS_NO_LEADER] = ("a majority of servers must be able to reach each other; run 'brood "
+                              "cluster' to see what the contacted server reports"),
+        [STATUS_NO_API] = ("check the URL in -s or BROOD_ADDR, and if you use a proxy, check that "
+                           "it can reach a server"),
         [STATUS_DENIED] = "check the token in --token or BROOD_TOKEN",
     };
     cJSON *status = status_new();
