@@ -129,7 +129,8 @@ static void note_failed_jobs(cJSON *status, const cJSON *jobs)
     const char *name = name_of(first);
     const cJSON *run = json_member(first, "failed_run");
     add_note(status,
-             "failed jobs: %d; %s: %s (view with 'brood logs %s --run %.0f', clear with 'brood "
+             "failed jobs: %d, including %s: %s (view with 'brood logs %s --run %.0f', clear with "
+             "'brood "
              "dismiss %s')",
              count, name, json_string_or_empty(run, "reason"), name, json_number(run, "number"),
              name);

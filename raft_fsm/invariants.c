@@ -139,7 +139,7 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a child's restart history is too long";
     } else if (child->modify_index > state->revision || child->epoch > state->revision ||
                child->wanted_index > state->revision || child->create_index > child->modify_index) {
-        audit->broken = "a child is newer than the state";
+        audit->broken = "a child's indexes are out of order, or ahead of the cluster's revision";
     } else if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
         if (node == NULL) audit->broken = "a child runs on a node that does not exist";
@@ -164,7 +164,7 @@ static bool audit_node(const struct node_record *node, void *data)
     struct audit *audit = data;
     audit->assigned -= state_node_child_count(audit->state, node->name);
     if (node->session > audit->state->revision)
-        audit->broken = "a node's session is newer than the state";
+        audit->broken = "a node's session is ahead of the cluster's revision";
     if (node_is_flapping(node) && (node->aside_reason == NULL || node->losses == 0))
         audit->broken =
             "a node is marked as repeatedly lost, but its loss count or reason is missing";
@@ -236,7 +236,7 @@ static const char *lease_check_invariants(const struct state *state)
     if (!lease_terms_check(state->terms, "", &fault)) return "its lease terms are invalid";
     /* Terms of the lost history keep their version until the era settles. */
     if (state->terms->version > state->revision && !state->era.settling)
-        return "its lease terms are newer than the state";
+        return "the lease terms are ahead of the cluster's revision";
     return NULL;
 }
 
@@ -271,7 +271,7 @@ const char *state_check_invariants(const struct state *state)
         return "the number of group members does not match the state";
     if (audit.names != state_name_count(state))
         return "the number of names in the refresh order does not match the state";
-    if (state->era.index > state->revision) return "its era is newer than the state";
+    if (state->era.index > state->revision) return "the era is ahead of the cluster's revision";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
     return deployments_check_invariants(state);
 }

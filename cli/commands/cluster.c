@@ -112,7 +112,7 @@ static int upgrade_cluster(struct api *api)
     unsigned format = response.cluster->known_format;
     if (format <= response.cluster->format) {
         if (output_is_for_people())
-            printf("format %u is in use; no newer format is supported by all servers\n", format);
+            printf("format %u is in use, and is the newest that all servers support\n", format);
         return EXIT_DONE;
     }
     g_autofree char *body = g_strdup_printf("{\"format\":%u}", format);

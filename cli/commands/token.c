@@ -211,8 +211,8 @@ static int run_token_create(const struct invocation *call)
         return command_fail(
             EXIT_USAGE,
             takes_users
-                ? "a token that may deploy can run programs on the nodes: "
-                  "specify the system user that they may run as with --user, or use --no-programs"
+                ? "a token with deploy rights can run programs on the nodes: use --user to name "
+                  "the system user for those programs, or --no-programs to forbid them"
                 : "--user and --no-programs require --deploy, or --admin "
                   "with a scope other than 'all'");
     }

@@ -74,8 +74,9 @@ START_TEST(a_failed_job_without_a_schedule_is_a_note)
                   "[{'spec':{'name':'a'},'failed_run':{'number':3,'reason':'exit code 7'}},"
                   "{'spec':{'name':'b'},'schedule':{},'failed_run':{'number':1}},"
                   "{'spec':{'name':'c'},'schedule':null,'failed_run':{'number':1}}]");
-    ck_assert_str_eq(text, "note: failed jobs: 2; a: exit code 7 (view with 'brood logs a --run "
-                           "3', clear with 'brood dismiss a')\n");
+    ck_assert_str_eq(
+        text, "note: failed jobs: 2, including a: exit code 7 (view with 'brood logs a --run "
+              "3', clear with 'brood dismiss a')\n");
 }
 END_TEST
 
