@@ -200,7 +200,12 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
         if (claim(context, directory) &&
             (stays_as_it_is(context, path) || make_one(context, directory, &other_user)))
             continue;
-        if (other_user < 0) exec_context_fail(failure, "cannot create directory '%s'", path);
+        if (errno == EPERM && geteuid() != 0 && context->order->has_uid)
+            exec_context_fail(failure,
+                              "the spec's 'user' requires an agent that runs as root; "
+                              "cannot change the owner of directory '%s'",
+                              path);
+        else if (other_user < 0) exec_context_fail(failure, "cannot create directory '%s'", path);
         else
             *failure = start_failure_of(
                 BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
