@@ -440,7 +440,7 @@ static bool make_warden_arguments(const char *program, char ***arguments)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *warden = find_warden(&error);
-    if (warden == NULL) {
+    if (error != NULL) {
         command_fail(EXIT_FAILED, "%s", error->message);
         return false;
     }
