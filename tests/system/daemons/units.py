@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import json
 import os
+import textwrap
 import time
 
 from harness import expect, expect_equal
@@ -75,7 +76,7 @@ CASES = {
     "clamav-daemon": Case(
         shell("echo PING | socat -t 5 - UNIX:/run/clamav/clamd.ctl", "PONG"),
         setup="echo $(echo | md5sum | cut -c-32):1:newline >/var/lib/clamav/one.hdb",
-        remark="given one signature",
+        remark="given a database with one virus signature",
     ),
     "collectd-core": Case(
         shell("echo LISTVAL | socat -t 5 - UNIX:/run/collectd-unixsock", "load"),
@@ -95,10 +96,13 @@ CASES = {
         outcome="no start",
         says="Abstract NOTIFY_SOCKET",
         runs_without=("ready", "health"),
-        remark="it refuses an abstract `NOTIFY_SOCKET`; runs without `ready` and `health`",
+        remark="it rejects a `NOTIFY_SOCKET` in the abstract namespace. "
+        "It runs if you remove `ready` and `health` from the spec",
     ),
     "etcd-server": Case(http(2379, "/health"), "etcd"),
-    "exim4-base": Case(None, remark="its only unit is a daily job, which completes", outcome="job"),
+    "exim4-base": Case(
+        None, remark="its only unit is a daily job, not a daemon. The job completes", outcome="job"
+    ),
     "fail2ban": Case(
         shell("fail2ban-client status sshd", "Currently banned"),
         setup="touch /var/log/auth.log",
@@ -136,7 +140,8 @@ CASES = {
         runs_without=("ready",),
         setup="printf '%s\n' 'vrrp_instance a {' 'interface eth0' 'virtual_router_id 1' "
         "'virtual_ipaddress {' 10.0.0.9 } } >/etc/keepalived/keepalived.conf",
-        remark="given an address. It sends `READY=1` only to systemd; runs without `ready`",
+        remark="given an address. It sends `READY=1` only to systemd. "
+        "It runs if you remove `ready` from the spec",
     ),
     "knot": Case(shell("knotc status", "Running")),
     "lighttpd": Case(http(80)),
@@ -156,7 +161,9 @@ CASES = {
         outcome="no start",
         says="cap_set_proc() failed",
     ),
-    "openntpd": Case(shell("ntpctl -s status", "clock"), remark="it cannot set the clock here"),
+    "openntpd": Case(
+        shell("ntpctl -s status", "clock"), remark="it cannot set the clock in the test"
+    ),
     "openssh-server": Case(SSH, "ssh"),
     "openvpn": Case(
         tcp(7505, "state\n", "END"),
@@ -178,7 +185,7 @@ CASES = {
     "prometheus": Case(http(9090, "/-/ready")),
     "prometheus-alertmanager": Case(http(9093, "/-/ready")),
     "prometheus-node-exporter": Case(
-        http(9100), reloads=False, remark="a reload terminates it; remove `reload`"
+        http(9100), reloads=False, remark="a reload terminates it, so remove `reload` from the spec"
     ),
     "prometheus-blackbox-exporter": Case(http(9115)),
     "prosody": Case(XMPP),
@@ -223,13 +230,15 @@ CASES = {
         http(9091, pattern="Server: Transmission"),
         reloads=False,
         outcome="only started",
-        remark="only started, and not counted: its exit status is unreliable",
+        remark="the test only starts it, and does not count it, "
+        "because its exit status is unreliable",
     ),
     "unbound": Case(DNS),
     "varnish": Case(
         http(6081, pattern="X-Varnish"),
         ends_cleanly=False,
-        remark="0 or 64, because its unit also signals the worker",
+        remark="it exits with 0 or 64, "
+        "because its unit sends the stop signal to the worker process too",
     ),
     "vsftpd": Case(FTP),
     "zabbix-agent": Case(tcp(10050, "ZBXD\1\x0a\0\0\0\0\0\0\0agent.ping", "^ZBXD.{9}1")),
@@ -320,6 +329,17 @@ def attempt(trial, package, row):
         try_way_out(trial, case)
 
 
+def repeated_losses(losses):
+    repeated = [(key, count) for key, count in losses.most_common() if count > 1]
+    if not repeated:
+        return "No setting is lost in more than one unit."
+    *others, last = [
+        f"`{key}` ({count}{' units' if i == 0 else ''})" for i, (key, count) in enumerate(repeated)
+    ]
+    listed = f"{', '.join(others)} and {last}" if others else last
+    return f"These settings are lost in more than one unit: {listed}."
+
+
 def summary(rows):
     imported = [row for row in rows if "lost" in row]
     kinds = collections.Counter(
@@ -330,13 +350,16 @@ def summary(rows):
         key for row in imported if row["lost"] for key in row["lost"].split(", ")
     )
     running = [row for row in rows if row.get("outcome") == "runs"]
-    repeated = [f"{key} ({count})" for key, count in losses.most_common() if count > 1]
+    results = (
+        f"{len(running)} daemons become ready, respond, and stop within their timeout. "
+        f"Of these, {sum(row['clean'] for row in running)} exit with a clean status. "
+        f"The test reloaded {sum('reloads' in row for row in rows)} daemons."
+    )
     return (
-        f"Of {len(rows)} units, {kinds['whole']} are imported whole, "
-        f"{kinds['unconfined']} lose only confinement, and {kinds['lost']} lose something else.\n"
-        f"{len(running)} become ready, answer and stop within their time; "
-        f"{sum(row['clean'] for row in running)} of them end cleanly. "
-        f"{sum('reloads' in row for row in rows)} were reloaded.\n"
-        "Lost more than once: "
-        f"{', '.join(repeated) or 'nothing'}."
+        f"Of the {len(rows)} units:\n\n"
+        f"- {kinds['whole']} are imported whole;\n"
+        f"- {kinds['unconfined']} lose only sandbox settings;\n"
+        f"- {kinds['lost']} lose other settings.\n\n"
+        f"{textwrap.fill(results, 120)}\n\n"
+        f"{textwrap.fill(repeated_losses(losses), 120)}"
     )
