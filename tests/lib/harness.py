@@ -177,7 +177,7 @@ def scenario(seconds=60, timed=False, heavy=False, **settings):
     closed: the cluster uses TLS and tokens (closed.py).
     seconds: the time limit.
     timed: it measures time, so at most one other timed scenario runs in parallel.
-    heavy: it loads all CPUs or the disk, so no other heavy one runs, even with --together."""
+    heavy: it loads all CPUs or the disk, so it runs alone."""
 
     def mark(function):
         SCENARIOS[function.__name__] = {

@@ -133,7 +133,8 @@ class Job:
         took, late = time.monotonic() - self.began, self.process.is_alive()
         self.process.kill()
         self.process.join()
-        harness.kill_all(harness.processes_of(self.directory))
+        group = -self.process.pid  # the scenario's helpers, such as a load generator
+        harness.kill_all([group, *harness.processes_of(self.directory)])
         clean_up(self.directory)
         return took, late
 

@@ -8,7 +8,7 @@ import signal
 import time
 
 from cluster import Cluster
-from harness import expect, expect_equal, remark, scenario, wait_until
+from harness import call, expect, expect_equal, remark, scenario, wait_until
 from writer import Load
 
 CHILDREN, RATE = 12, 500
@@ -36,12 +36,8 @@ def restart_agents(cluster):
     """The network half of each agent; the warden, the parent of the children, stays as it is."""
     for number in range(1, cluster.agent_count + 1):
         before = cluster.pid(f"agent-n{number}")
-        cluster.kill(f"warden-n{number}", signal.SIGUSR1)
-        wait_until(
-            f"agent {number} is another process",
-            lambda n=number, b=before: cluster.pid(f"agent-n{n}") not in (None, b),
-            20 * cluster.slow,
-        )
+        call(cluster.brood, "agent", "reload", "--data-dir", f"{cluster.data}/agent-n{number}")
+        expect(cluster.pid(f"agent-n{number}") not in (None, before), "the agent was not replaced")
         wait_until(
             f"n{number} is ready",
             lambda n=number: cluster.node(f"n{n}")["state"] == "ready",
@@ -133,7 +129,8 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     )
 
 
-# Timed: under a lease of 3 s, children are stopped when their lease is not extended for 1.5 s.
+# Timed: under a lease of 3 s, children are stopped when their lease is not extended for 1.5 s, and
+# a warden refuses a reload if a new agent might not start within that time.
 @scenario(seconds=180, installed=True, timed=True)
 def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
