@@ -208,7 +208,7 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     if (strcmp(path, PATH_METRICS) != 0)
         return fault_set(fault, code, "", "requests to an agent require a server certificate");
     return (sender.role == TLS_CLIENT && strcmp(sender.name, METRICS_CLIENT) == 0) ||
-           fault_set(fault, code, "", "agent metrics require the certificate of the client '%s'",
+           fault_set(fault, code, "", "agent metrics require the client certificate named '%s'",
                      METRICS_CLIENT);
 }
 

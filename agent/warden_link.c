@@ -89,7 +89,7 @@ static void complete_output(int output[2])
     for (size_t i = 0; i < 2; i++) {
         if (output[i] < 0) output[i] = ended_stream();
         if (output[i] >= 0 && set_nonblocking(output[i])) continue;
-        g_warning("no file descriptor for a child's output: %s", g_strerror(errno));
+        g_warning("cannot set up a file descriptor for a child's output: %s", g_strerror(errno));
         close_all(output, 2);
         return;
     }

@@ -556,7 +556,7 @@ int api_fail(const struct api_response *response)
     if (response->status == 401 && response->follows_write) {
         return command_fail(
             EXIT_TIMED_OUT,
-            "the changes already sent were accepted, but their outcome cannot be checked: %s",
+            "the server accepted the changes sent so far, but their outcome cannot be checked: %s",
             response->error);
     }
     return command_fail(response->exit_code, "%s", response->error);

@@ -104,8 +104,8 @@ static void note_node(cJSON *status, const cJSON *node)
                  name, json_string(node, "state"), name);
     } else if (json_is(node, "state", "leaving")) {
         add_note(status,
-                 "node %s is shutting down: each child moves to another node after the child has "
-                 "stopped",
+                 "node %s is shutting down: each child stops first, and then moves to another "
+                 "node",
                  name);
     } else if (json_is(node, "state", "left")) {
         add_note(
@@ -129,9 +129,8 @@ static void note_failed_jobs(cJSON *status, const cJSON *jobs)
     const char *name = name_of(first);
     const cJSON *run = json_member(first, "failed_run");
     add_note(status,
-             "failed jobs: %d, including %s: %s (view with 'brood logs %s --run %.0f', clear with "
-             "'brood "
-             "dismiss %s')",
+             "failed jobs: %d, including %s (%s); run 'brood logs %s --run %.0f' to see its "
+             "output, or 'brood dismiss %s' to clear the failure",
              count, name, json_string_or_empty(run, "reason"), name, json_number(run, "number"),
              name);
 }

@@ -109,7 +109,7 @@ static char *reject_foreign(struct call_response *response)
     if (status < 400 || status == 404) response->status = 0;
     response->body = "";
     response->size = 0;
-    return g_strdup_printf("the response from %s is not from a brood server, status %u: %s",
+    return g_strdup_printf("the response from %s is not from a brood server (status %u): %s",
                            response->server, status, explain_foreign_status(status));
 }
 

@@ -93,7 +93,7 @@ static void change_done(void *data, const char *why_not)
 {
     struct membership_loop *loop = data;
     if (why_not == NULL) return;
-    g_warning("server %" G_GUINT64_FORMAT ": %s: failed, will retry: %s", loop->step.id,
+    g_warning("server %" G_GUINT64_FORMAT ": the step '%s' failed, will retry: %s", loop->step.id,
               step_name(loop->step.action), why_not);
     loop->pause = RETRY_TICKS;
 }

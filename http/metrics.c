@@ -232,7 +232,7 @@ static void append_problems(GString *out, struct request *request)
         g_string_append_printf(out, "brood_problems{code=\"%s\"} %u\n", problems->counts[i]->key,
                                problems->counts[i]->value);
     }
-    append_head(out, "brood_problem", "gauge", "1 for each item of GET /v1/problems.");
+    append_head(out, "brood_problem", "gauge", "1 for each problem listed by GET /v1/problems.");
     for (size_t i = 0; i < problems->n_items; i++) {
         const Brood__ClusterProblem *problem = problems->items[i];
         g_string_append_printf(
@@ -323,7 +323,8 @@ static void append_raft(GString *out, const struct server_status *status)
                    "The longest iteration of the server's event loop in the last 10 to 20 seconds.",
                    status->longest_turn_us);
     append_seconds(out, "brood_loop_longest_turn_processor_seconds",
-                   "The longest event loop iteration in CPU time, in the last 10 to 20 seconds.",
+                   "The most CPU time used by one event loop iteration in the last 10 to 20 "
+                   "seconds.",
                    status->longest_turn_processor_us);
     append_interventions(out, status);
     if (status->last_contact_ms != UINT64_MAX) {
@@ -364,8 +365,9 @@ static void append_durations(GString *out, const struct http_server *server)
     uint64_t below = 0;
 
     append_head(out, "brood_http_request_duration_seconds", "histogram",
-                "Time from the request line to the last byte of the response, for requests that "
-                "did not wait.");
+                "Time from the request line to the last byte of the response. Excludes streams, "
+                "forwarded requests and requests that waited for an event, such as blocking "
+                "queries.");
     for (size_t i = 0; i <= METRICS_BUCKETS; i++) {
         below += sum(server, offsetof(struct metrics, durations) + i * sizeof(uint64_t));
         if (i < METRICS_BUCKETS) {
@@ -480,9 +482,9 @@ static const struct {
     {"brood_job_next_due_timestamp_seconds", "gauge",
      "The next due time of a job; 0 while it is not known."},
     {"brood_job_suspended", "gauge", "1 while a scheduled job is paused or stopped."},
-    {"brood_job_started_total", "counter", "Due times that have started a run."},
-    {"brood_job_skipped_total", "counter", "Due times that were skipped."},
-    {"brood_job_missed_total", "counter", "Due times that were missed."},
+    {"brood_job_started_total", "counter", "Scheduled runs that were started."},
+    {"brood_job_skipped_total", "counter", "Scheduled runs that were skipped."},
+    {"brood_job_missed_total", "counter", "Scheduled runs that were missed."},
 };
 
 static bool collect_child(const struct child_record *child, void *children)
@@ -585,7 +587,8 @@ static void append_children(GString *out, struct request *request)
         "%s# HELP brood_child_restarts_total Restarts of a child after an exit that was not "
         "requested.\n"
         "# TYPE brood_child_restarts_total counter\n"
-        "%s# HELP brood_job_failed 1 from a failed run until one succeeds or it is dismissed.\n"
+        "%s# HELP brood_job_failed 1 after a run fails, until a later run succeeds or the failure "
+        "is dismissed.\n"
         "# TYPE brood_job_failed gauge\n"
         "%s",
         metrics.up->str, metrics.restarts->str, metrics.failed->str);

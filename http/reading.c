@@ -336,7 +336,8 @@ bool list_open(struct list *list, struct request *request)
     char *after = has_cursor ? cursor_decode(cursor) : NULL;
     if (has_cursor && after == NULL) {
         return response_problem(request, FAULT_INVALID, "/cursor",
-                                "query parameter 'cursor' must be a next_cursor of this list");
+                                "query parameter 'cursor' must be the next_cursor value from a "
+                                "previous page of this list");
     }
     list_init(list, request);
     list->limit = (size_t)limit;

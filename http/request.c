@@ -603,8 +603,8 @@ static bool check_keys_reported(const struct state *state, uint64_t own_id, stru
     const Brood__ServerRecord *unknown = state_server_with_unknown_keys(state, own_id);
     return unknown == NULL ||
            fault_set(fault, FAULT_UNAVAILABLE, "",
-                     "the leader has no secrets key, and server %" G_GUINT64_FORMAT
-                     " has not yet reported whether it has one",
+                     "cannot store secrets yet: the leader has no secrets key, and "
+                     "server %" G_GUINT64_FORMAT " has not yet reported whether it has one",
                      unknown->id);
 }
 

@@ -114,7 +114,7 @@ bool target_flag(const struct target *target, const char *name, bool *value, str
     if (text == NULL) return true;
     if (*text == '\0' || strcmp(text, "true") == 0 || strcmp(text, "1") == 0) *value = true;
     else if (strcmp(text, "false") == 0 || strcmp(text, "0") == 0) *value = false;
-    else return parameter_fault(fault, name, "is a flag: give it no value, or true or false");
+    else return parameter_fault(fault, name, "must be true or false, or have no value");
     return true;
 }
 

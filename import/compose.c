@@ -131,7 +131,7 @@ static cJSON *take_words(struct service *service, const char *key)
     if (text == NULL) refuse(service, key);
     if (text != NULL && *text != '\0') {
         draft_lose(service->child, LOSS_NOTE, key,
-                   "everything from the unquoted '%c' onward is dropped, as compose does", *text);
+                   "the unquoted '%c' and everything after it are dropped, as in compose", *text);
     }
     return words;
 }
@@ -315,8 +315,8 @@ static void convert_health(struct service *service)
         return;
     if (!import->options->healthchecks) {
         draft_lose(child, LOSS_NOTE, "healthcheck",
-                   "not imported, because brood restarts an unhealthy child while docker only "
-                   "marks it; use --healthchecks to import it");
+                   "not imported, because brood restarts an unhealthy child, while docker only "
+                   "marks it as unhealthy; use --healthchecks to import the check");
         return;
     }
     judge_keys(child, check, "healthcheck", "test disable interval timeout retries start_period");

@@ -115,7 +115,7 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
         return;
     }
     draft_set_cron(child, expression, zone, crontab->root, place);
-    draft_set_text(child, "schedule.missed", "skip", "cron does not make up missed runs");
+    draft_set_text(child, "schedule.missed", "skip", "cron does not catch up on missed runs");
     draft_lose(
         child, LOSS_NOTE, "overlap",
         "brood skips a run if the previous run is still in progress, while cron starts another");

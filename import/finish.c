@@ -144,9 +144,10 @@ static void place(struct order *order, struct draft *child)
             !g_ptr_array_find(order->sorted, first, NULL)
                 ? "the dependencies form a cycle; remove one of them"
             : json_member(first->spec, "schedule") != NULL
-                ? "it is a scheduled job; if the two must not overlap, schedule them apart"
-            : order->has_temporary_daemon ? "setting 'after' would cause daemons with restart: "
-                                            "temporary to be treated as jobs; use --permanent"
+                ? "it is a scheduled job; if it must not overlap with this child, schedule them at "
+                  "different times"
+            : order->has_temporary_daemon ? "if 'after' were set, daemons with 'restart: "
+                                            "temporary' would be treated as jobs; use --permanent"
                                           : NULL;
         if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
         else
@@ -165,7 +166,8 @@ static void invert_before(const struct order *order, struct draft *child)
         if (later != NULL) list_append(later->after, child->original);
         else
             draft_lose(child, LOSS_NOTE, item->valuestring,
-                       "this service is not imported, so it does not wait for the child");
+                       "this service should start after the child, but it is not imported, so the "
+                       "order is not enforced");
     }
 }
 

@@ -15,8 +15,8 @@ static const struct loss_rule rules[] = {
      "process.send is not available without pm2; call it only if it is defined, and set ready.type "
      "to tcp or http"},
     {"max_memory_restart", LOSS_LOST,
-     "not imported; set limits.memory_bytes to a higher value, because that limit kills the app "
-     "immediately, while pm2 checks memory only every 30s"},
+     "not imported; set limits.memory_bytes instead. Choose a higher value than in pm2, because "
+     "brood's limit kills the app immediately, while pm2 checks memory only every 30s"},
     {"watch", LOSS_LOST, "brood does not watch files; run 'brood restart' after a change"},
     {"out output out_file out_log err error err_file error_file err_log error_log log log_file "
      "log_type log_date_format merge_logs combine_logs disable_logs time",
@@ -215,7 +215,7 @@ static bool convert_cron(struct draft *child, const cJSON *app)
                    "cron_restart");
     draft_set_text(child, "schedule.overlap", "replace",
                    "pm2 restarts the app even if it is running");
-    draft_set_text(child, "schedule.missed", "skip", "pm2 does not make up missed runs");
+    draft_set_text(child, "schedule.missed", "skip", "pm2 does not catch up on missed runs");
     draft_lose(child, LOSS_NOTE, "cron_restart",
                "the job first runs at its next scheduled time, while pm2 also runs it at startup");
     return true;

@@ -261,8 +261,8 @@ static void note_inherited_values(struct draft *child, const struct section *pro
     for (const cJSON *name = names->child; name != NULL; name = name->next)
         if (!list_has(given, name->valuestring))
             draft_lose(child, LOSS_LOST, text_format(child->import, "ENV_%s", name->valuestring),
-                       "the value comes from your environment, not from supervisord's; confirm or "
-                       "set it with --env NAME[=VALUE]");
+                       "the value comes from your environment, not from supervisord's; pass --env "
+                       "NAME to confirm it, or --env NAME=VALUE to set it");
 }
 
 /* ---------------------------------------------------------------- programs */
@@ -286,8 +286,8 @@ static void convert_process(struct draft *child, const struct section *program,
     draft_set_text(child, "user", get(program, "user") ?: get(global, "user"), "user=");
     if (raw(program, "user") != NULL) {
         draft_lose(child, LOSS_NOTE, "user",
-                   "HOME and USER now refer to this user instead of supervisord's user; set them "
-                   "in env to override that");
+                   "brood sets HOME and USER for this user, while supervisord passes on its own "
+                   "values; to override them, set them in env");
     }
     double mask = get_number(program, "umask", as_octal,
                              detaches ? get_number(global, "umask", as_octal, NAN) : NAN);

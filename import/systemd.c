@@ -24,11 +24,11 @@ static const struct loss_rule rules[] = {
      "brood does not change the root directory; start the program through chroot"},
     {"Sockets FileDescriptorStore* OpenFile", LOSS_LOST, UNIT_NO_SOCKET},
     {"Condition* Assert*", LOSS_LOST,
-     "brood does not check this condition; select nodes with placement.require, or check it in a "
-     "hook"},
+     "brood does not check this condition; check it in a hook, or select nodes with "
+     "placement.require"},
     {"RestartPreventExitStatus", LOSS_LOST,
-     "brood also restarts after these exit codes; to prevent that, set restart: transient and add "
-     "them to success_exit_codes"},
+     "brood restarts the child even after these exit codes; to prevent that, set "
+     "'restart: transient' and add the codes to success_exit_codes"},
     {"LoadCredential* SetCredential* ImportCredential", LOSS_LOST,
      "brood does not provide a credentials directory; use secrets"},
     {"PassEnvironment", LOSS_LOST,
@@ -59,8 +59,8 @@ static cJSON *read_environment(struct unit *unit)
         const char **parts = text_match(import, word->valuestring, "(?s)^([^=]*)(=?)(.*)");
         if (json_member(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
             draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
-                       "applied only to variables from Environment=; put 'env -u NAME' in front of "
-                       "the command");
+                       "only variables from Environment= are unset; to unset others, put "
+                       "'env -u NAME' in front of the command");
         }
         if (*parts[2] == '\0' || g_strcmp0(json_string(env, parts[1]), parts[3]) == 0)
             cJSON_DeleteItemFromObjectCaseSensitive(env, parts[1]);

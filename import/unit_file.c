@@ -246,7 +246,8 @@ static const char *specifier_of_machine(struct unit *unit, char letter)
         value = parts != NULL ? parts[1] : value ?: "";
     }
     if (value != NULL) {
-        draft_lose(unit->child, LOSS_NOTE, key, "replaced by the value on this machine");
+        draft_lose(unit->child, LOSS_NOTE, key,
+                   "this specifier was replaced by its value on this machine");
     } else if (strchr("abcdrR", letter) != NULL) {
         draft_lose(unit->child, LOSS_LOST, key,
                    "this specifier is not supported; replace it with its value");

@@ -16,8 +16,8 @@ static const struct loss_rule rules[] = {
     {"After Before Wants Requires PartOf BindsTo Conflicts RefuseManual*", LOSS_NOTE,
      "the schedule does not depend on other units"},
     {"Condition* Assert*", LOSS_LOST,
-     "brood does not check this condition; select nodes with placement.require, or check it in the "
-     "command"},
+     "brood does not check this condition; check it in the command, or select nodes with "
+     "placement.require"},
     {"*", LOSS_LOST, "brood's schedules do not support this setting"},
 };
 
@@ -172,7 +172,7 @@ static void convert_calendar(const struct timing *timing)
     if (timing->interval != NULL)
         draft_lose(child, LOSS_LOST, timing->interval->key, "only OnCalendar= is imported");
     if (timing->boot != NULL)
-        draft_lose(child, LOSS_LOST, timing->boot->key, "the job does not run after a boot");
+        draft_lose(child, LOSS_LOST, timing->boot->key, "a boot does not trigger the job");
 }
 
 static void convert_interval(const struct timing *timing)
@@ -204,7 +204,7 @@ static void convert_timing(const struct timing *timing, const char *timers)
         draft_set_text(child, "schedule.overlap", "queue",
                        "systemd starts an overdue run when the previous run ends");
     draft_lose(child, LOSS_NOTE, timers,
-               "brood now runs the job on this schedule; disable the timer");
+               "brood now runs the job on the timer's schedule; disable the timer");
     if (unit_list(timing->service, "WantedBy") != NULL)
         draft_lose(child, LOSS_NOTE, "WantedBy",
                    "the job runs only at its scheduled times, not after a boot");

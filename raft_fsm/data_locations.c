@@ -108,7 +108,7 @@ static void note_left_behind(struct state *state, const struct child_record *nex
     if (node == NULL || strcmp(node, next->node) == 0) return;
     g_autofree char *reason =
         g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
-                        next->spec->bound ? "" : ", and placement.bind_to_data is not true");
+                        next->spec->bound ? "" : "; the child is not bound to its data");
     state_note_child(state, next, "data_left_behind", reason);
 }
 

@@ -86,8 +86,8 @@ bool state_may_place(const struct state *state, const struct child_record *child
     if (state->era.number == 1) return true;
     if (state->era.settling) {
         g_snprintf(reason, reason_size,
-                   "the cluster was recovered from an older copy: nothing is started until the "
-                   "earlier leases have expired");
+                   "nothing is started until all earlier leases have expired, because the cluster "
+                   "was recovered from an older copy of its state");
         return false;
     }
     const char *stray = stray_node(state, child);
@@ -99,8 +99,8 @@ bool state_may_place(const struct state *state, const struct child_record *child
     const struct node_record *holder = may_be_held_by(state, child);
     if (holder == NULL) return true;
     g_snprintf(reason, reason_size,
-               "it may still run on '%s', which has not reported since the recovery: its partition "
-               "policy is hold",
+               "it may still be running on '%s' (partition: hold), and that node has not reported "
+               "since the cluster was recovered",
                holder->name);
     return false;
 }

@@ -170,7 +170,7 @@ bool state_check_sealed(const struct state *state, const Brood__Command *command
                                    keyless->len > 0 ? ", " : "", server->id);
     }
     return fault_set(fault, FAULT_CONFLICT, "",
-                     "the leader has no secrets key, and would store a secret in plain text: "
+                     "cannot encrypt the secret, because the leader has no secrets key; "
                      "restart %s with a --secrets-key-file that contains the cluster's key %s",
                      keyless->len > 0 ? keyless->str : "the leader", key);
 }

@@ -170,10 +170,10 @@ static char *restart_reason(const struct child_record *old, const struct child_r
     bool ended =
         old != NULL && next->has_exit && (!old->has_exit || old->exit_at_ms != next->exit_at_ms);
     if (!lives || !ended) return NULL;
-    if (next->exit_oom) return g_strdup("started again: out of memory");
+    if (next->exit_oom) return g_strdup("started again after it ran out of memory");
     if (next->exit_signal != NULL)
-        return g_strdup_printf("started again: killed by signal %s", next->exit_signal);
-    return g_strdup_printf("started again: exited with code %d", next->exit_code);
+        return g_strdup_printf("started again after it was killed by signal %s", next->exit_signal);
+    return g_strdup_printf("started again after it exited with code %d", next->exit_code);
 }
 
 static void add_child_event(struct state *state, const char *type, const struct child_record *old,

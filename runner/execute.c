@@ -137,7 +137,7 @@ static bool add_group(struct warden_start *start, const char *name, struct start
     if (!exists || start->group_count == WARDEN_GROUPS_MAX) {
         *failure = start_failure_of(
             BROOD__CHILD_STATUS__FAILURE__BAD_USER, false, "group '%s' %s", name,
-            exists ? "exceeds the limit on the number of groups" : "does not exist");
+            exists ? "cannot be added: the child has too many groups" : "does not exist");
         return false;
     }
     start->groups[start->group_count++] = is_number ? (uint32_t)number : group->gr_gid;

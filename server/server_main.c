@@ -103,8 +103,8 @@ static bool open_server(struct run *run, GError **error)
     if (config_is_closed(run->config)) {
         run->https = run->options.peers.credentials;
     } else if (run->config->tls_for_raft_only) {
-        g_warning("the certificate contains no host name, so TLS protects only Raft traffic; the "
-                  "API is open to every user of this machine");
+        g_warning("the API is open to every user of this machine: the certificate contains no host "
+                  "name, so TLS protects only Raft traffic");
     }
     run->server = server_open(&run->options, error);
     return run->server != NULL;

@@ -131,8 +131,8 @@ static bool check_handshake(const struct tls_credentials *credentials,
     close(sockets[0]);
     close(sockets[1]);
     return code == 0 || error_set(error, ERROR_FAILED,
-                                  "has a certificate with which a TLS handshake fails, possibly "
-                                  "because of its key type: %s",
+                                  "has a certificate that is unusable, possibly because of its "
+                                  "key type; a trial TLS handshake fails: %s",
                                   gnutls_strerror(code));
 }
 
@@ -143,7 +143,7 @@ static bool fail_mismatch(const struct tls_files *files, gnutls_x509_privkey_t k
         if (!tls_certificate_has_key(chain[i], key)) continue;
         return error_set(error, ERROR_FAILED,
                          "the chain in '%s' is in the wrong order: the certificate for the key in "
-                         "'%s' is number %u, and must be the first",
+                         "'%s' is at position %u, but must be first",
                          files->certificate, files->key, i + 1);
     }
     return error_set(error, ERROR_FAILED,

@@ -53,7 +53,7 @@ static void reload(void *data)
     if (read_files(watch, &error)) g_message("new credentials are in use");
     else if (error == NULL && former_error != NULL) g_message("the credentials are valid again");
     if (error != NULL && g_strcmp0(former_error, error->message) != 0)
-        g_warning("the previous credentials stay in use: %s", error->message);
+        g_warning("reload failed, so the previous credentials stay in use: %s", error->message);
 
     pthread_mutex_lock(&watch->mutex);
     watch->error = error != NULL ? g_strdup(error->message) : NULL;

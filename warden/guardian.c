@@ -97,8 +97,8 @@ static void fence(const int descriptors[static KEPT])
 {
     bool late = cgroup_has_fenced(descriptors[KEPT_BASE], ".");
     if (!cgroup_kill_fenced(descriptors[KEPT_BASE]) && write(descriptors[KEPT_KILL], "1", 1) == 1)
-        log_error(
-            "guardian: cannot kill only the children that must be fenced; killed all children");
+        log_error("guardian: killed all children, because the children that must be fenced could "
+                  "not be killed separately");
     else if (late)
         log_warning("guardian: the warden did not fence in time; killed the remaining processes");
 }

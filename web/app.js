@@ -154,7 +154,7 @@ async function childAction(kind, name) {
       confirm: binding ? 'Move without its data' : 'Move',
       danger: Boolean(binding),
       text: binding ? `The child is bound to its data on ${binding.node}, and brood does not ` +
-              'move data. It will start with the data that is on the chosen node, if any.'
+              'move data. The child will start with the data that is on the chosen node, if any.'
                     : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
               'under the same name.',
       field,
@@ -189,9 +189,9 @@ const node_actions = {
     question: (node) => ({
       title: `Drain ${node.name}?`,
       confirm: 'Drain',
-      text: `Its children (${node.children ?? 0}) are stopped here and started ` +
-          'on other nodes. Running jobs are left to finish. It accepts no children until it is ' +
-          'undrained.'
+      text: `The node’s children (${node.children ?? 0}) are stopped and then started ` +
+          'on other nodes. Running jobs are left to finish. The node accepts no children until ' +
+          'it is undrained.'
     })
   },
   'confirm-dead': {

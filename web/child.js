@@ -261,7 +261,7 @@ function describeCheck(check) {
   const command = check.command?.length ? `: ${commandText(check.command)}` : '';
   const often = check.interval_ms
       ? `, every ${check.interval_ms} ms, ` +
-          `restarted after ${plural(check.failures, 'failure')} in a row`
+          `the child is restarted after ${plural(check.failures, 'failure')} in a row`
       : '';
   return `${check.type}${where}${path}${command}${often}`;
 }
@@ -297,7 +297,7 @@ function describeSettings(settings) {
 
 function describeRestart(spec) {
   const {max = 5, within_ms: within = 60000} = spec.restart_limit ?? {};
-  const labels = {permanent: 'always', transient: 'unless it exits successfully'};
+  const labels = {permanent: 'after every exit', transient: 'unless it exits successfully'};
   const restarts = `${spec.restart} (started again ${labels[spec.restart] ?? ''})`;
   if (spec.restart === 'temporary') {
     if (!spec.retries) return `${spec.restart} (one attempt for each run)`;

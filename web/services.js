@@ -21,7 +21,7 @@ const actions = {
     right: 'operate',
     fits: (service) => service.desired === 'running' && !service.deployment,
     done: 'is being restarted',
-    text: 'Its replicas are restarted a few at a time. The restart stops if one of them fails.'
+    text: 'The replicas are restarted a few at a time. If a replica fails, the restart stops.'
   },
   rollback: {
     label: 'Roll back…',

@@ -165,8 +165,8 @@ static void attempt(struct cleanups *cleanups, struct cleanup *cleanup)
     struct launch_order order;
     g_autoptr(GError) error = NULL;
     g_autofree char *file = store_cleanup_path(cleanups->store, start->name);
-    g_message("clean up name=%s epoch=%" PRIu64 " incarnation=%u", start->name, start->epoch,
-              start->incarnation);
+    g_message("starting the clean-up name=%s epoch=%" PRIu64 " incarnation=%u", start->name,
+              start->epoch, start->incarnation);
     runner_order_of_cleanup(&order, cleanup->owed, cleanups->weak, file);
     cleanup->attempts += 1;
     activate(cleanups, cleanup, CLEANUP_RUNNING, NEVER);

@@ -67,10 +67,10 @@ static const struct cli_option agent_options[] = {
     {"secrets-key-file", 0, OPTION_TEXT(&options.secrets_key_file, "FILE"),
      "Key that encrypts the secrets in DIR; do not reuse the servers' key"},
     {"stop-within", 0, OPTION_DURATION(&options.stop_within_ms),
-     "When the agent stops, limit each child's stop delay plus shutdown_ms to this time "
+     "Maximum time for each child to stop, including its stop delay, when the agent shuts down "
      "(default: 10m)"},
     {"artifact-cache-size", 0, OPTION_SIZE(&options.cache_bytes),
-     "Artifact cache size above which the oldest unused artifacts are removed (default: 10GiB)"},
+     "Remove the oldest unused artifacts when the cache exceeds this size (default: 10GiB)"},
     {"log-journal", 0, OPTION_SWITCH(&options.log_journal),
      "Also send the children's output to the systemd journal"},
     {"log-group", 0, OPTION_TEXT(&options.log_group, "GROUP"),

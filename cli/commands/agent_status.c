@@ -35,7 +35,7 @@ static void print_lease(const char *node, const Brood__LocalLease *lease)
                left, since, limit);
         break;
     case BROOD__LOCAL_LEASE__STATE__ENDED:
-        printf("lease expired; no leader for %s, and only a leader can grant a new one\n", since);
+        printf("lease expired; no leader for %s, and only a leader can grant a new lease\n", since);
         break;
     default: puts("no lease; the agent has not reached a leader yet");
     }

@@ -259,7 +259,8 @@ static void print_caveats(const cJSON *report)
         }
     }
     if (unchecked > 0)
-        printf("children without a 'ready' check (only verified to be running): %u\n", unchecked);
+        printf("children without a 'ready' check (running, but readiness is unknown): %u\n",
+               unchecked);
     if (jobs == 0) return;
     printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
     printf("jobs that will not be restarted or moved (restart: temporary): %u\n", jobs);

@@ -91,8 +91,8 @@ const struct command blobs_command = {
     .name = "blobs",
     .summary = "List the files that were pushed",
     .usage = "[OPTION...]",
-    .description = "Lists the files that were pushed. A file is in use while a running\n"
-                   "generation, or one that is kept for rollback, refers to it. Unused files are\n"
+    .description = "Lists the files that were pushed. A file is in use while a running child's\n"
+                   "spec, or a spec that is kept for rollback, refers to it. Unused files are\n"
                    "deleted after a day (see --blob-grace of 'brood server').",
     .options = {blobs_options},
     .run = run_blobs,

@@ -78,8 +78,8 @@ static void print_cluster(const struct api_response *response)
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
            cluster->index);
     if (cluster->settling)
-        puts("the cluster was recovered from an older copy of the state; no child will start until "
-             "the old leases have expired");
+        puts("no child will start until the old leases have expired, because the cluster was "
+             "recovered from an older copy of the state");
     print_servers(cluster);
     print_leases(cluster);
     if (cluster->known_format > cluster->format) {
@@ -112,13 +112,14 @@ static int upgrade_cluster(struct api *api)
     unsigned format = response.cluster->known_format;
     if (format <= response.cluster->format) {
         if (output_is_for_people())
-            printf("format %u is in use, and is the newest that all servers support\n", format);
+            printf("state format %u is in use, and is the newest that all servers support\n",
+                   format);
         return EXIT_DONE;
     }
     g_autofree char *body = g_strdup_printf("{\"format\":%u}", format);
     struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
     if (!api_send(api, &request, &response)) return api_fail(&response);
-    if (output_is_for_people()) printf("format %u is in use\n", format);
+    if (output_is_for_people()) printf("state format %u is in use\n", format);
     return EXIT_DONE;
 }
 

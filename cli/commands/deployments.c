@@ -89,8 +89,8 @@ const struct command deployments_command = {
     .name = "deployments",
     .summary = "List the deployments, or show one",
     .usage = "[DEPLOYMENT] [OPTION...]",
-    .description = "Lists the deployments, newest first; or shows one, with its children and the\n"
-                   "last output of those that have failed.",
+    .description = "Lists the deployments, newest first. With DEPLOYMENT, shows that deployment,\n"
+                   "its children, and the last output of the children that have failed.",
     .arguments = {0, 1},
     .options = {filter_options},
     .run = run_deployments,

@@ -376,12 +376,12 @@ static const struct cli_option dev_options[] = {
     {"data-dir", 0, OPTION_TEXT(&options.data_dir, "DIR"),
      "Keep data here between runs (default: a temporary directory, removed on exit)"},
     {"http-port", 0, OPTION_NUMBER(&options.http_port, "PORT"),
-     "HTTP port of the first server; each further one adds 10 (default: 4700)"},
+     "HTTP port of the first server; the others use PORT+10, PORT+20, ... (default: 4700)"},
     {"lease-ms", 0, OPTION_NUMBER(&options.lease_ms, "MS"), "Node lease duration (default: 3000)"},
     {"election-ms", 0, OPTION_TEXT(&options.election_ms, "MS"),
      "Election timeout of the servers; raise it on a slow machine"},
     {"no-restart", 0, OPTION_FLAG(&options.no_restart),
-     "Do not restart servers and agents that exit, for testing failures"},
+     "Do not restart servers and agents that exit (useful for testing failures)"},
     {0},
 };
 

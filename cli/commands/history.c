@@ -182,8 +182,8 @@ const struct command history_command = {
     .summary = "List the revisions of a service or child",
     .usage = "NAME [NUMBER]",
     .description = "Lists the stored revisions of a service, or the generations of a child's\n"
-                   "spec, newest first; or prints one of them as a manifest. To return to one,\n"
-                   "use 'brood rollback NAME --to NUMBER'.",
+                   "spec, newest first. With NUMBER, prints that version as a manifest. To\n"
+                   "return to an earlier version, use 'brood rollback NAME --to NUMBER'.",
     .arguments = {1, 2},
     .run = run_history,
 };
@@ -307,11 +307,11 @@ static int run_diff(const struct invocation *call)
 
 const struct command diff_command = {
     .name = "diff",
-    .summary = "Compare manifests with the cluster, or two revisions",
+    .summary = "Compare manifests with the cluster, or compare two revisions",
     .usage = "NAME [FROM [TO]] | -f FILE|DIR [OPTION...]",
-    .description = "Shows what 'brood apply' would change, with old and new values; or how two\n"
-                   "revisions of a service or child differ, by default the last two. -o markdown\n"
-                   "formats the result for a pull request.\n\n"
+    .description = "With -f, shows what 'brood apply' would change, with old and new values.\n"
+                   "With NAME, compares two revisions of a service or child, by default the\n"
+                   "last two. -o markdown formats the result for a pull request.\n\n"
                    "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
                    "and higher after an error.",
     .arguments = {0, 3},

@@ -25,7 +25,7 @@ static const struct cli_option import_options[] = {
      "Read the named units, or all running services, from systemd"},
     {"strict", 0, OPTION_FLAG(&options.strict), "Fail if any setting is lost in the conversion"},
     {"check", 0, OPTION_FLAG(&options.check),
-     "Test each child, if safe, by starting and stopping it under a temporary name"},
+     "Start and stop each child under a temporary name, unless this test would be unsafe"},
     {"report", 0, OPTION_TEXT(&options.report, "FILE"),
      "Also write the list of lost settings to FILE as JSON"},
     {"defaults", 0, OPTION_FLAG(&chosen.defaults),

@@ -76,8 +76,8 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
         bool responded = api_get_cluster(api, false, &response);
         if (responded && !is_in_effect(patch, response.cluster)) {
             return command_fail(EXIT_CONFLICT,
-                                "the setting was changed again, or the maintenance window expired, "
-                                "before all nodes had applied the change");
+                                "not all nodes applied the change before the setting was changed "
+                                "again or the maintenance window expired");
         }
         if (responded && response.cluster->lease_settled) return show(&response, print);
         if (monotonic_ms() >= deadline_ms)

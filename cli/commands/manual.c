@@ -130,8 +130,9 @@ static void add_exit_codes(void)
         page,
         ".PP\nFor a job, \\fBbrood run \\-\\-attach\\fR exits with the job's exit code, or with "
         "128 "
-        "+ N if signal N killed it. If that code is unknown, or is 0 although the job was stopped, "
-        "it exits with one of the codes above and prints the reason on stderr.\n");
+        "+ N if signal N killed the job. If the job's exit code is unknown, or if the job was "
+        "stopped and exited with 0, brood exits with one of the codes above and prints the reason "
+        "on stderr.\n");
 }
 
 /* brood(1): all commands. */

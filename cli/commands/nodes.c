@@ -166,8 +166,8 @@ static int run_drain(const struct invocation *call)
     int exit_code = name_unplaced(api, pages_items(&children));
     if (jobs.were_stopped) return command_fail(EXIT_FAILED, "the drain stopped a running job");
     if (jobs.are_unknown && has_job(pages_items(&children)))
-        return command_fail(EXIT_FAILED, "the drain may have stopped a job: cannot read the events "
-                                         "to check; run 'brood status'");
+        return command_fail(EXIT_FAILED, "cannot read the events to check whether the drain "
+                                         "stopped a job; run 'brood status'");
     return exit_code;
 }
 
@@ -180,8 +180,8 @@ const struct command drain_command = {
                    "allows. A child that is bound to its data is stopped, and starts again after\n"
                    "'brood undrain'. A running job may finish, unless the deadline expires\n"
                    "first. Exits with code 1 if the drain stopped a job, 5 if a child cannot be\n"
-                   "placed on another node, and 4 if a replica is waiting for a failed replica.\n"
-                   "In each case the drain remains in effect.",
+                   "placed on another node, and 4 if a replica cannot move because another\n"
+                   "replica has failed. In each case the drain remains in effect.",
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,
@@ -321,8 +321,9 @@ const struct command nodes_set_command = {
     .name = "nodes set",
     .summary = "Change the labels or the weight of a node",
     .usage = "NODE [--label KEY=VALUE]... [--weight N]",
-    .description = "Changes the labels or the weight of a node. In a cluster with tokens, the\n"
-                   "agent's own labels and weight are used only when the node first registers.",
+    .description = "Changes the labels or the weight of a node. In a secured cluster, the --label\n"
+                   "and --weight options of 'brood agent' apply only when the node first\n"
+                   "registers.",
     .arguments = {1, 1},
     .options = {set_options},
     .run = run_nodes_set,

@@ -33,7 +33,7 @@ static const struct cli_option notify_options[] = {
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "Time limit for one delivery (default: 10s)"},
     {"state", 0, OPTION_TEXT(&options.state, "NAME"),
-     "Registered name under which to record the problems already reported "
+     "Registered name that stores which problems have been reported "
      "(default: $BROOD_NAME-state; required outside a child)"},
     {0},
 };
@@ -197,7 +197,8 @@ static struct delivery *open_delivery(const struct invocation *call, GError **er
     if (options.webhook_file == NULL) url = g_strdup(g_getenv(URL_VARIABLE));
     if (has_command || (options.webhook_file == NULL && url == NULL)) {
         error_set(error, ERROR_INVALID,
-                  "specify either a COMMAND or a webhook URL, in --webhook-file or $" URL_VARIABLE);
+                  "specify either a COMMAND or a webhook URL (the URL is read from "
+                  "--webhook-file or $" URL_VARIABLE ")");
         return NULL;
     }
     if (url == NULL && !g_file_get_contents(options.webhook_file, &url, NULL, error)) return NULL;
@@ -244,8 +245,8 @@ const struct command notify_command = {
     .summary = "Report problems to a webhook or a program",
     .usage = "[OPTION...] [-- COMMAND...]",
     .description =
-        "Sends one message when a problem begins and one when it ends, until it is\n"
-        "stopped. COMMAND gets each message as JSON on its standard input, and in\n"
+        "Runs until stopped, and sends a message whenever a problem begins or is\n"
+        "resolved. COMMAND gets each message as JSON on its standard input, and in\n"
         "BROOD_NOTIFY_* variables. Without COMMAND, the message is posted to the\n"
         "webhook. Run this command as a child, so that the cluster keeps one instance\n"
         "running. See docs/guides/monitoring.md.\n\n"

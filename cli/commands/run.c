@@ -19,8 +19,8 @@ static const struct cli_option run_options[] = {
      "Fail if the name is taken, instead of updating the child"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Validate the spec without changing anything"},
     {"wait", 'w', OPTION_WAIT(&options.wait),
-     "Wait until the child is ready (default), or until it exits if it is a job or "
-     "--wait=completed is given"},
+     "Wait until the child is ready (default); for a job, or with --wait=completed, wait until it "
+     "exits"},
     {"attach", 'a', OPTION_FLAG(&options.attach),
      "Run the command as a job, print its output, and exit with its exit code"},
     {"follow", 'f', OPTION_FLAG(&options.attach), "Same as --attach"},
@@ -241,9 +241,9 @@ const struct command run_command = {
         "  brood run web --port http --env MODE=prod -- \\\n"
         "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
         "A job is a child with --restart transient or temporary. With --attach or\n"
-        "--wait=completed, brood waits for it to finish and exits with its exit code;\n"
-        "both imply --restart temporary. While a run is in progress, another one is\n"
-        "refused.\n\n"
+        "--wait=completed, brood waits for the job and exits with the job's exit code.\n"
+        "Both options imply --restart temporary. A new run is refused while another run\n"
+        "is in progress.\n\n"
         "  brood run migrate --attach --time-limit 10m -- /srv/shop/migrate up\n\n"
         "With --schedule or --every, the job runs at those times and not now.\n\n"
         "  brood run backup --schedule '30 2 * * *' --time-zone Europe/Berlin -- /srv/backup",

@@ -81,7 +81,7 @@ static int run_resume(const struct invocation *call)
     if (!post(call, "/resume", &response)) return api_fail(&response);
     return print_outcome(call->arguments[0], &response,
                          json_is(response.json, "desired", "stopped")
-                             ? "resumed, but it stays stopped until 'brood start'"
+                             ? "resumed, but the job stays stopped until you run 'brood start'"
                              : "resumed");
 }
 

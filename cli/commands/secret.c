@@ -252,8 +252,8 @@ static int report_reseal(struct api_response *response)
     if (key == NULL)
         return command_fail(EXIT_FAILED,
                             "the servers have no key; start them with --secrets-key-file");
-    return command_fail(EXIT_FAILED, "secrets that are not sealed with the key %s: %.0f%s", key,
-                        count_remaining(response->json),
+    return command_fail(EXIT_FAILED, "some secrets are not sealed with the key %s (%.0f left)%s",
+                        key, count_remaining(response->json),
                         options.dry_run ? ""
                                         : "; the leader cannot decrypt them: add their keys to "
                                           "--secrets-key-file on all servers");

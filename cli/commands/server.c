@@ -140,7 +140,7 @@ static void print_inspection(const struct raft_inspect *report)
     printf("vote      %" PRIu64 "\n", report->voted_for);
     printf("snapshot  %" PRIu64 " of term %" PRIu64 "\n", report->snapshot_index,
            report->snapshot_term);
-    printf("log       %" PRIu64 " to %" PRIu64 ", the last of term %" PRIu64 "\n",
+    printf("log       %" PRIu64 " to %" PRIu64 " (last entry in term %" PRIu64 ")\n",
            report->first_index, report->last_index, report->last_term);
     printf("index     %" PRIu64 "\n", report->applied_index);
     printf("revision  %" PRIu64 "\n", report->revision);

@@ -88,8 +88,8 @@ static int recover(const struct raft_files *found)
            "Start other servers with empty directories, new ids, and --join to this server.\n"
            "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
-           "Tokens and nodes whose revocation is not in this log are valid again: review\n"
-           "'brood token', revoke them, and run 'brood token confirm'.\n",
+           "Revoked tokens and nodes are valid again if this log lacks their revocation.\n"
+           "Check 'brood token', revoke them again, then run 'brood token confirm'.\n",
            moved ? "with its new addresses" : "as before");
     return EXIT_DONE;
 }

@@ -251,8 +251,8 @@ static void print_valid_tokens(const struct state *state)
         const Brood__Token *token = tokens->pdata[i];
         printf("  %s (%s)\n", token->name, token->id);
     }
-    puts("Revoke again any token or node that was revoked after the snapshot was saved,\n"
-         "then run 'brood token confirm'.");
+    puts("If you revoked a token or node after the snapshot was saved, revoke it again.\n"
+         "Then run 'brood token confirm'.");
 }
 
 /* Decodes the state before writing anything, because it may come from a newer release. */

@@ -189,12 +189,12 @@ static const struct cli_option create_options[] = {
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
-     "May save snapshots, which contain all specs; refused while any stored secret is unencrypted"},
+     "May save snapshots, which contain all specs, but only while no stored secret is unencrypted"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
-     "System user that the token's children may run as (repeatable); root allows any"},
+     "System user that the token's children may run as (repeatable); 'root' allows all users"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
      "Instead of --user: the token may register names, but may not write service or child specs"},
-    {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until it expires (default: never)"},
+    {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until the token expires (default: never)"},
     {0},
 };
 
@@ -239,7 +239,7 @@ const struct command token_create_command = {
 
 static const struct cli_option join_options[] = {
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
-     "Time within which it must be used (default: 1h, at most 24h)"},
+     "Time within which the token must be used (default: 1h, at most 24h)"},
     {0},
 };
 

@@ -27,8 +27,8 @@ char *plan_left_over(const cJSON *report)
     return g_strdup_printf("%d %s kept: %s (use --prune to remove all, or "
                            "'brood rm' to remove one)\n",
                            count,
-                           count == 1 ? "child or service that is not in the manifest is"
-                                      : "children or services that are not in the manifest are",
+                           count == 1 ? "child or service is not in the manifest, but is"
+                                      : "children or services are not in the manifest, but are",
                            names);
 }
 

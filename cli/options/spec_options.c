@@ -126,7 +126,7 @@ const struct cli_option spec_options[] = {
     {"overlap", 0, SPEC(field_text, "schedule.overlap", "POLICY"),
      "If a run is due while the previous one is still active: skip (default), queue or replace"},
     {"missed", 0, SPEC(field_text, "schedule.missed", "POLICY"),
-     "If runs were missed while there was no leader: run_once (default) or skip"},
+     "Policy for runs that were missed while there was no leader: run_once (default) or skip"},
     {"missed-deadline", 0, SPEC(field_duration, "schedule.missed_deadline_ms", "DURATION"),
      "How late a run may be started (default: 1d)"},
     {"success-exit-code", 0, SPEC(field_exit_codes, "success_exit_codes", "N"),

@@ -294,7 +294,7 @@ static void show_schedule(const cJSON *schedule, const cJSON *status)
     else
         field("schedule", "%s in %s%s", json_string(schedule, "cron"),
               json_string_or(schedule, "time_zone", ""), paused);
-    field("policies", "overlap %s, missed %s", json_string_or(schedule, "overlap", ""),
+    field("policies", "overlap: %s, missed: %s", json_string_or(schedule, "overlap", ""),
           json_string_or(schedule, "missed", ""));
     field("next due", "%s", json_string_or(status, "next_due_at", ""));
     field("error", "%s", json_string_or(status, "error", ""));

@@ -275,7 +275,7 @@ static int time_out(struct api *api, const char *id, const cJSON *deployment)
     }
     return command_fail(
         unplaced > 0 && unplaced == under_way ? EXIT_NOT_PLACED : EXIT_TIMED_OUT,
-        "timed out while %s is still %s; run 'brood deployments watch %s' or 'brood rollback %s'",
+        "timed out, and %s is still %s; run 'brood deployments watch %s' or 'brood rollback %s'",
         id, rollout_state(deployment), id, id);
 }
 

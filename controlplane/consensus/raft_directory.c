@@ -182,8 +182,8 @@ bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *
         g_autofree char *file = first_file(data_dir);
         if (file != NULL)
             return error_set(error, ERROR_INVALID,
-                             "'%s' is missing although '%s/raft' contains '%s'; cannot determine "
-                             "which server this log belongs to",
+                             "cannot determine which server the Raft log belongs to: '%s' is "
+                             "missing although '%s/raft' contains '%s'",
                              path, data_dir, file);
     }
     *mark = found;

@@ -97,8 +97,8 @@ static void evaluate(struct evaluation *evaluation, const struct node_record *no
     if (children < BAD_NODE_CHILDREN) return;
     commands_add_node_change(
         evaluation->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-        g_strdup_printf("%u children recently failed on this node but run on other nodes (%s%s); "
-                        "new children are temporarily not placed here",
+        g_strdup_printf("new children are temporarily not placed here, because %u children (%s%s) "
+                        "recently failed on this node and now run on other nodes",
                         children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
 }
 

@@ -483,8 +483,8 @@ static struct candidate *choose_following(struct scheduler *scheduler,
     if (binding != NULL && !binding->rebind && strcmp(binding->node, node) != 0) {
         g_snprintf(reason, size,
                    REFUSAL_FOLLOWS
-                   " '%s' to node '%s', but its data is on node '%s'; move '%s' there, or run "
-                   "'brood move %s --rebind' to start without that data",
+                   " '%s' to node '%s', but its data is on node '%s'; move '%s' to the data, or "
+                   "run 'brood move %s --rebind' to start without that data",
                    target, node, binding->node, target, child->name);
         return NULL;
     }

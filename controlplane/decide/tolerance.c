@@ -155,10 +155,9 @@ static char *describe(const Brood__Tolerance *tolerance, int64_t max_outage_ms)
         if (max_outage_ms < SHORT_OUTAGE_MS)
             g_string_append_printf(text, " of less than %d s", (int)((max_outage_ms + 999) / 1000));
         g_string_append(
-            text,
-            tolerance->shares_machines
-                ? ", unless the servers' machines fail, because those machines also host witnesses."
-                : ".");
+            text, tolerance->shares_machines
+                      ? ", unless the servers' machines fail: those machines also host witnesses."
+                      : ".");
     } else {
         g_string_append(text, " An outage of the servers would stop children");
         if (nodes > 0) g_string_append_printf(text, " on %u node%s", nodes, nodes == 1 ? "" : "s");

@@ -134,8 +134,8 @@ static const char *read_part(struct parser *parser, enum part part)
 {
     struct open_section *open = &parser->open[parser->depth];
     if (parser->depth == 0 || open->part >= part)
-        return "{{separator}} and {{else}} must be inside a section, at most once each and in this "
-               "order";
+        return "{{separator}} and {{else}} must be inside a section; each can appear only once, "
+               "and they must be in this order";
     open->part = part;
     add_part(open->section, part);
     return NULL;

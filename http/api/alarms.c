@@ -46,8 +46,8 @@ static const struct {
     {"credentials_refused",
      "correct the files named in the error; the server reloads them automatically"},
     {"secrets_key_missing",
-     "restart the server with the missing key in --secrets-key-file; if no secret "
-     "needs the key any more, run 'brood secret reseal'"},
+     "add the missing key to the key file (--secrets-key-file) and restart the server; if no "
+     "secret needs the key any more, run 'brood secret reseal'"},
     {"secrets_keys_differ", "give all servers the same --secrets-key-file, and restart them"},
     {"blobs_missing", "free up space on the server's disk, or push the files again; 'brood blobs "
                       "--missing' lists the missing files"},
@@ -59,13 +59,13 @@ static const struct {
     {"moves_held",
      "bring the nodes back; if a node is permanently down, run 'brood nodes confirm-dead NODE'"},
     {"lease_unconfirmed",
-     "bring the nodes back, or verify that they are powered off before you confirm them dead"},
+     "bring the nodes back; or check that they are powered off, and then confirm them dead"},
     {"era_unsettled",
-     "bring the nodes back, or verify that they are powered off before you confirm them dead"},
+     "bring the nodes back; or check that they are powered off, and then confirm them dead"},
     {"nodes_set_aside", "run 'brood nodes', then check the log of that node's agent"},
     {"foreign_agents",
      "if this cluster was created by mistake, mount the servers' data directories and restart "
-     "them; otherwise run 'brood agent status' on that node"},
+     "the servers; otherwise run 'brood agent status' on that node"},
     {"agent_waits", "check that node's disk and its agent's log"},
     {"schedule_error", "install tzdata on every server; run 'brood show JOB' to see the error"},
     {"schedules_ahead",
@@ -130,10 +130,10 @@ static void of_this_server(const struct alarms *alarms, const struct server_stat
     }
     unsigned missing = blob_upkeep_missing(alarms->thread->server->blob_upkeep);
     if (missing > 0) {
-        raise_alarm(
-            alarms, "blobs_missing",
-            "blobs that this server is missing and cannot copy: %u; see its log for the cause",
-            missing);
+        raise_alarm(alarms, "blobs_missing",
+                    "this server is missing %u %s that it cannot copy from the other servers; see "
+                    "its log for the cause",
+                    missing, missing == 1 ? "blob" : "blobs");
     }
     if (status->leader_id == 0) raise_alarm(alarms, "no_leader", "no leader is known");
     if (!status->leads && status->last_contact_ms > CONTACT_MAX_MS) {
@@ -261,7 +261,7 @@ static bool of_agent_credentials(const struct node_record *node, void *data)
     of_node.node = node->name;
     raise_alarm(&of_node, "agent_credentials_refused",
                 "the agent of node %s still uses its previous certificates, and would fail to "
-                "restart with the files on its disk: %s",
+                "restart, because the new files are invalid: %s",
                 node->name, error);
     return true;
 }
@@ -291,7 +291,7 @@ static void of_unconfirmed_leases(const struct alarms *alarms, const struct stat
     if (count == 0) return;
     g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
     raise_alarm(alarms, "lease_unconfirmed",
-                "the children on %s are not moved, because they may still be running: too few "
+                "the children on %s are not moved, because they may still be running. Too few "
                 "witnesses can reach the leader to confirm that the lease has expired. If a node "
                 "is dead, run 'brood nodes confirm-dead %s'",
                 nodes, count == 1 ? names[0] : "NODE");
@@ -339,18 +339,19 @@ static void of_schedules(const struct alarms *alarms, const struct state *state)
 {
     struct schedules_ahead ahead = {.now_ms = clock_wall_ms()};
     if (state_schedule_errors(state) > 0)
-        raise_alarm(alarms, "schedule_error",
-                    "schedules for which the leader cannot compute due times: %zu",
-                    state_schedule_errors(state));
+        raise_alarm(alarms, "schedule_error", "the leader cannot compute the due times of %zu %s",
+                    state_schedule_errors(state),
+                    state_schedule_errors(state) == 1 ? "schedule" : "schedules");
     /* No schedule is ahead unless some command was, so the scan is rarely needed. */
     if (state_at_ms(state) > ahead.now_ms + SCHEDULE_AHEAD_MS)
         state_each_scheduled(state, count_schedule_ahead, &ahead);
     if (ahead.count > 0)
         raise_alarm(
             alarms, "schedules_ahead",
-            "schedules that are ahead of the leader's clock: %zu. These schedules start no runs. "
+            "%zu %s no runs, because the last recorded time is ahead of the leader's clock. "
             "If the leader's clock is right, resume each job, for example with 'brood resume %s'",
-            ahead.count, ahead.first_name);
+            ahead.count, ahead.count == 1 ? "schedule starts" : "schedules start",
+            ahead.first_name);
 }
 
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
@@ -407,9 +408,9 @@ static void of_long_leases(const struct alarms *warnings, const struct state *st
         if (at.node->state != BROOD__NODE_STATE__NODE_SILENT || end_ms < now_ms + 2 * usual_ms)
             continue;
         raise_alarm(warnings, "long_lease",
-                    "node %s is silent, and may hold a longer lease from earlier settings: its "
-                    "children are not moved for %" G_GUINT64_FORMAT
-                    " s. If it is dead, run 'brood nodes confirm-dead %s'",
+                    "node %s is silent, but its children are not moved for %" G_GUINT64_FORMAT
+                    " s, because it may hold a longer lease from earlier settings. If the node "
+                    "is dead, run 'brood nodes confirm-dead %s'",
                     at.node->name, (end_ms - now_ms) / 1000, at.node->name);
         return;
     }
@@ -419,9 +420,9 @@ static void of_long_leases(const struct alarms *warnings, const struct state *st
 static void of_recovered_window(const struct alarms *warnings, const struct state *state)
 {
     raise_alarm(warnings, "long_lease",
-                "the cluster was recovered from a state with a maintenance window, so nodes may "
-                "still hold long maintenance leases: nothing is started for %" G_GINT64_FORMAT
-                " s after the leader's election",
+                "nothing is started for %" G_GINT64_FORMAT
+                " s after the leader's election, because nodes may still hold long leases from a "
+                "maintenance window that began before the cluster was recovered",
                 (state_lease_terms(state)->longest->maintenance_ms + 999) / 1000);
 }
 
@@ -438,9 +439,9 @@ static void of_tokens(const struct alarms *warnings, const struct state *state,
         char at[25];
         json_format_time(first->expires_at, at);
         raise_alarm(warnings, "tokens_expiring",
-                    "tokens that expire soon, the first at %.19sZ: %s. Create a new token with the "
-                    "same name, or revoke a token that is no longer needed",
-                    at, names);
+                    "some tokens expire soon: %s. The first expires at %.19sZ. Create a new token "
+                    "with the same name, or revoke a token that is no longer needed",
+                    names, at);
     }
     if (unconfirmed->len > 0) {
         g_autofree char *names = tokens_describe(unconfirmed, viewer);
@@ -479,9 +480,9 @@ static void of_loopback_nodes(const struct alarms *warnings, const struct state 
     if (count == 0) return;
     g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
     raise_alarm(warnings, "loopback_nodes",
-                "nodes that advertise a loopback address, unlike the servers: %s. Other machines "
-                "cannot reach their children or their output. Give each agent an address of its "
-                "machine in --http, and in --advertise if that is set",
+                "some nodes advertise a loopback address: %s. Other machines cannot reach the "
+                "children on these nodes or read their output. Set each agent's --http (and "
+                "--advertise, if used) to a network address of its machine",
                 nodes);
 }
 
@@ -500,7 +501,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
         json_format_time(until_ms, until);
         raise_alarm(&warnings, "maintenance",
                     "maintenance is on until %.19sZ: the children of a node that fails are not "
-                    "moved. 'brood maintenance off' ends it",
+                    "moved. To end maintenance, run 'brood maintenance off'",
                     until);
     } else {
         of_long_leases(&warnings, state);

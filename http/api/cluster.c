@@ -118,7 +118,7 @@ void cluster_patch(struct request *request)
     if (patch == NULL) return;
     if (patch->format > STATE_FORMAT) { /* regardless of the reported releases */
         response_problem(request, FAULT_CONFLICT, "/format",
-                         "the leader supports only formats up to %d", STATE_FORMAT);
+                         "the leader supports only state formats up to %d", STATE_FORMAT);
         return;
     }
     message_borrow_fields(&put.base, &patch->base);

@@ -58,7 +58,7 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
                          FOREIGN_AGENTS_HEADER " is not a valid cluster id");
     record(agents, claim, own_id, now_ms);
     return fault_set(fault, FAULT_WRONG_CLUSTER, "",
-                     "the server belongs to cluster %s, and node %s to cluster %s", own_id,
+                     "the server belongs to cluster %s, but node %s belongs to cluster %s", own_id,
                      claim->node, claim->cluster_id);
 }
 

@@ -233,8 +233,8 @@ static bool check_route(const struct request *request, const struct state *state
         return request->from_server || request->certificate.role == TLS_CLIENT ||
                is_from_this_machine(request) ||
                fault_set(fault, FAULT_FORBIDDEN, "",
-                         "permission denied: creating the first token requires a request from the "
-                         "server's own machine, or a client certificate");
+                         "permission denied: to create the first token, send the request from the "
+                         "server's own machine or use a client certificate");
     case RIGHT_READ:
     case RIGHT_OPERATE:
     case RIGHT_DEPLOY:

@@ -118,7 +118,8 @@ static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
     if (!token_rule_takes_users(rule) && rule->n_users > 0)
         return rule_fault(
             fault, i, "users",
-            "requires the 'deploy' right, or the 'admin' right with a scope other than 'all'");
+            "is allowed only in a rule with the 'deploy' right, or with the 'admin' right and a "
+            "scope other than 'all'");
     if (rule->n_users > LIMIT_RULE_USERS)
         return rule_fault(fault, i, "users",
                           "must not exceed " G_STRINGIFY(LIMIT_RULE_USERS) " entries");

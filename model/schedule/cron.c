@@ -228,8 +228,8 @@ static bool check_days(const struct cron *cron, char *const words[CRON_FIELDS], 
     if (strcmp(words[CRON_DAY], "*") != 0 && strcmp(words[CRON_WEEKDAY], "*") != 0)
         return fault_set(
             fault, FAULT_INVALID, pointer,
-            "ambiguous schedule: both the day of the month and the day of the week are restricted; "
-            "to run when either matches, use two jobs, '%s %s %s %s *' and '%s %s * %s %s'; to run "
+            "ambiguous schedule: it restricts both the day of the month and the day of the week. "
+            "To run when either matches, use two jobs, '%s %s %s %s *' and '%s %s * %s %s'. To run "
             "only when both match, use one of these schedules and test the date in the command",
             words[CRON_MINUTE], words[CRON_HOUR], words[CRON_DAY], words[CRON_MONTH],
             words[CRON_MINUTE], words[CRON_HOUR], words[CRON_MONTH], words[CRON_WEEKDAY]);

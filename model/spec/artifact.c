@@ -114,7 +114,8 @@ static bool check_target(Brood__Artifact *const *artifacts, size_t index,
         if (artifact->to == NULL)
             return json_path_refuse_key(
                 at, "to", fault,
-                "set 'to' to a file name, or set 'unpack' if the artifact is an archive");
+                "cannot derive a file name for the artifact: set 'to' to a file name, or set "
+                "'unpack' if the artifact is an archive");
         return json_path_refuse_key(at, "to", fault,
                                     "invalid path '%.64s': must be a relative path such as "
                                     "'bin/web', without '.' or '..', and at most %d bytes long",

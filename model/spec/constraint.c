@@ -246,9 +246,10 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
                 key);
         }
         if (strcmp(key, LABEL_NODE) == 0 && strcmp(labels[i]->value, node) != 0) {
-            return json_path_refuse_key(
-                &start, key, fault,
-                "the label '" LABEL_NODE "' is reserved: it is the node's name, '%s'", node);
+            return json_path_refuse_key(&start, key, fault,
+                                        "the label '" LABEL_NODE
+                                        "' is reserved: its value must be the node's name, '%s'",
+                                        node);
         }
         if (strlen(labels[i]->value) >= sizeof((struct constraint *)NULL)->value) {
             return json_path_refuse_key(&start, key, fault,

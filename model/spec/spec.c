@@ -128,8 +128,9 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
         const Brood__Secret *secret = secrets_find(spec, spec->env[i]->key);
         if (secret == NULL || !secret->set) continue;
         return json_path_refuse_key(&env, spec->env[i]->key, fault,
-                                    "'%.64s' is also a secret of '%s'; remove it from 'env', or "
-                                    "delete the secret by setting it to null in 'secrets'",
+                                    "'%.64s' is set in 'env' but is also a secret of '%s'; "
+                                    "remove it from 'env', or delete the secret by setting it to "
+                                    "null in 'secrets'",
                                     spec->env[i]->key, spec->name);
     }
     return check_count(spec->n_env + spec->n_secrets, LIMIT_EXEC_STRINGS, "variables and secrets",
@@ -150,8 +151,8 @@ static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path
     if (size <= LIMIT_EXEC_BYTES) return true;
     return json_path_refuse_key(
         at, "command", fault,
-        "command, env and secrets have %zu bytes together, which exceeds the limit of %u", size,
-        LIMIT_EXEC_BYTES);
+        "the total size of command, env and secrets is %zu bytes, which exceeds the limit of %u",
+        size, LIMIT_EXEC_BYTES);
 }
 
 bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault)

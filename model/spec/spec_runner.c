@@ -201,7 +201,8 @@ static bool check_attributes(const Brood__ChildSpec *spec, const struct json_pat
     if (process->accept_main_pid && process->forking)
         return json_path_refuse_key(
             &at, "accept_main_pid", fault,
-            "'accept_main_pid' and 'forking' cannot be used together: use 'pid_file' instead");
+            "'accept_main_pid' and 'forking' cannot be used together: with 'forking', use "
+            "'pid_file'");
     return check_each(process->supplementary_groups, process->n_supplementary_groups, is_group,
                       "the name or number of a group", "supplementary_groups", &at, fault) &&
            check_each(process->ambient_capabilities, process->n_ambient_capabilities, is_capability,

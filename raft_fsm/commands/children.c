@@ -386,7 +386,7 @@ static void child_update(struct state *state, const struct child_record *old,
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
-    if (!spec->channel) handoff_drop_state(state, next, "it no longer has a channel");
+    if (!spec->channel) handoff_drop_state(state, next, "its spec no longer has a channel");
     if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
     else update_assigned(state, next, step, restarts);
     runs_follow_spec(state, old, next, restarts);

@@ -32,11 +32,10 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
 {
     const Brood__ServerRecord *old = state_find_server(state, command->replaces);
     if (old != NULL && g_strcmp0(old->raft, command->raft) != 0) {
-        return fault_set(
-            fault, FAULT_CONFLICT, "/replaces",
-            "server %" G_GUINT64_FORMAT
-            " is at %s: only a server at the same address can replace it automatically",
-            old->id, old->raft);
+        return fault_set(fault, FAULT_CONFLICT, "/replaces",
+                         "server %" G_GUINT64_FORMAT
+                         " can be replaced automatically only by a server at the same address (%s)",
+                         old->id, old->raft);
     }
     if (old == NULL && command->replaces != 0 &&
         !state_server_was_removed(state, command->replaces)) {

@@ -98,7 +98,7 @@ static void apply_response(struct state *state, struct child_record *next,
     size_t size = response->state != NULL ? strlen(response->state) : 0;
     if (kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME &&
         (size == 0 || size > LIMIT_HANDOFF_BYTES)) {
-        reason = "its state is missing or too large";
+        reason = "the state that it handed over is empty or too large";
         kind = BROOD__HANDOFF_RESPONSE__KIND__NOTHING;
     }
     if (kind == BROOD__HANDOFF_RESPONSE__KIND__IGNORE && !next->rare->handoff_leaves) {

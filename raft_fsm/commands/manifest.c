@@ -328,9 +328,9 @@ static void warn_of_renames(const struct checking *checking)
             if (old == NULL || directory->type != BROOD__DIRECTORY__TYPE__STATE) continue;
             step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
             step->warnings[step->n_warnings++] =
-                g_strdup_printf("it may start on a node without the data that '%s' keeps in the "
-                                "state directory '%s'; to use that data, remove '%s' first, and "
-                                "specify that child's node in placement.require",
+                g_strdup_printf("it may start on a node without the data of '%s' (state directory "
+                                "'%s'); to use that data, remove '%s' first, and specify the node "
+                                "that has the data in placement.require",
                                 old, directory->path, old);
         }
     }
@@ -607,9 +607,9 @@ bool plan_manifest(const struct state *state, const Brood__ApplyManifest *comman
 {
     if (command->has_if_index && command->if_index < state->specs_index) {
         return fault_set(&result->fault, FAULT_PRECONDITION, "",
-                         "specs have changed at index %" G_GUINT64_FORMAT
-                         ", which is after the requested index %" G_GUINT64_FORMAT,
-                         state->specs_index, command->if_index);
+                         "specs have changed since the requested index %" G_GUINT64_FORMAT
+                         ": the last change was at index %" G_GUINT64_FORMAT,
+                         command->if_index, state->specs_index);
     }
     if (!check_its_supervisor(state, command, result)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);

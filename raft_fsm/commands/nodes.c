@@ -65,8 +65,8 @@ static const char *relation_text(enum relation relation)
     case RELATION_SUCCESSOR:
     case RELATION_NONE: break;
     case RELATION_COPY:
-        return "another instance of this agent is using this node name; it was started later, or "
-               "from a copy of the data directory";
+        return "another instance of this agent is using this node name; that instance was started "
+               "after this one or from a copy of the data directory";
     case RELATION_CLONE:
         return "an agent with the same id is using this node name on another machine: the data "
                "directory was copied between the machines";
@@ -313,8 +313,8 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     case BROOD__NODE_CHANGE__KIND__REMOVE_NODE:
         if (!gone || state_node_child_count(state, node->name) > 0) {
             return fault_set(&result->fault, FAULT_CONFLICT, "",
-                             "a node can be removed only if it has left or is lost, and has no "
-                             "children; '%s' is %s",
+                             "cannot remove node '%s', which is %s: a node must be lost or have "
+                             "left, and must have no children",
                              node->name, state_node_state_name(state, node));
         }
         return true;

@@ -97,7 +97,7 @@ bool overlap_apply_response(struct state *state, const char *node, const Brood__
         next->wanted_index = next->node != NULL ? state->revision : next->wanted_index;
         why = "the older process has handed over its state";
     } else if (has_state) {
-        why = "a state that was handed over earlier has not been delivered yet";
+        why = "the older process's state was discarded because an earlier hand-off is pending";
     }
     if (next->node != NULL) child_settle(state, next);
     state_store_child(state, next, "state");

@@ -37,8 +37,8 @@ static bool check_target(const struct state *state, GHashTable *written,
                              spec->name, target);
         if (++links > LIMIT_FOLLOW_CHAIN)
             return fault_set(fault, FAULT_CONFLICT, field,
-                             "same_node_as of '%s' leads into a cycle, or through more than %d "
-                             "children",
+                             "the same_node_as chain that starts at '%s' contains a cycle or is "
+                             "longer than %d children",
                              spec->name, LIMIT_FOLLOW_CHAIN);
     }
     return true;

@@ -259,8 +259,9 @@ static bool check_keeps_pace(const struct change *change, const Brood__Pace *pac
 {
     return pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms) ||
            fault_set(fault, FAULT_CONFLICT, "/pace",
-                     "'%s' is being deployed by %s, so this request cannot set its own pace: omit "
-                     "--rolling and --stable ('pace' in the API), or abort that deployment",
+                     "'%s' is being deployed by %s, and this request cannot change the pace of "
+                     "that deployment: omit --rolling and --stable ('pace' in the API), or "
+                     "abort the deployment",
                      change->name, change->deployment->head->id);
 }
 

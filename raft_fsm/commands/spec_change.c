@@ -201,7 +201,8 @@ static void plan_place(struct puts *puts, struct put *put, Brood__PlanStep *step
         return;
     }
     if (put->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !step->restarts) {
-        step->reason = g_strdup_printf("%s; not moved because it is temporary", why);
+        step->reason =
+            g_strdup_printf("%s; not moved because its restart policy is temporary", why);
         return;
     }
     if (spec_is_bound(put->spec)) {

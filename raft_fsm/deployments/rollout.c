@@ -420,7 +420,7 @@ static void succeed(struct state *state, struct deployment *deployment)
         for (size_t i = 0; i < deployment->change_count; i++)
             no_better_spec = no_better_spec || deployment->changes[i].has_no_fallback;
         g_autofree char *reason = last_failure(
-            head, no_better_spec ? "there is no working spec to roll back to, and " : "");
+            head, no_better_spec ? "no working spec is available for a rollback; " : "");
         rollout_end(state, deployment,
                     no_better_spec ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK), reason);
         return;
@@ -465,7 +465,8 @@ static bool keeps_token(struct state *state, struct deployment *deployment, cons
         return true;
     const struct token_record *record = state_token(state, deployment->token);
     g_autofree char *reason =
-        g_strdup_printf("%s%sits token %s has %s; resume it or roll it back with another token",
+        g_strdup_printf("%s%sits token %s has %s; use another token to resume or roll back the "
+                        "deployment",
                         failure != NULL ? failure : "", failure != NULL ? "; " : "",
                         deployment->token, record != NULL ? "expired" : "been revoked");
     deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);

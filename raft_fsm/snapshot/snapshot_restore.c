@@ -30,7 +30,8 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 static const char too_new[] = "the snapshot was written by a newer release of brood, in a format "
                               "that this release cannot read: install the newer release";
 static const char too_old[] =
-    "the snapshot was written by an older build of brood, whose format this one cannot read";
+    "the snapshot was written by an older build of brood, in a format that this build cannot "
+    "read";
 
 static const char *restore_header(struct state *state, const Brood__SnapshotHeader *header)
 {

@@ -185,8 +185,8 @@ static bool try_out(const char **what)
         *what = "start a process in";
         good = start_probe(directory);
         if (!good && errno == ECHILD) {
-            log_info("this kernel kills processes started with CLONE_INTO_CGROUP; moving processes "
-                     "into their cgroup after the clone instead");
+            log_info("processes will be moved into their cgroup after they are created, because "
+                     "this kernel kills processes that are started with CLONE_INTO_CGROUP");
             spawn_enter_cgroup_late();
             good = start_probe(directory);
         }
@@ -210,7 +210,7 @@ static void warn_unless_delegated(void)
         return;
     }
     log_warning("the cgroup of %s is not delegated: systemd may undo the children's limits, and "
-                "stop all children when one runs out of memory. Run the agent in a unit with "
+                "may stop all children when one runs out of memory. Run the agent in a unit with "
                 "Delegate=yes and OOMPolicy=continue",
                 unit + 1);
 }

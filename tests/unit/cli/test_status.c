@@ -75,8 +75,8 @@ START_TEST(a_failed_job_without_a_schedule_is_a_note)
                   "{'spec':{'name':'b'},'schedule':{},'failed_run':{'number':1}},"
                   "{'spec':{'name':'c'},'schedule':null,'failed_run':{'number':1}}]");
     ck_assert_str_eq(
-        text, "note: failed jobs: 2, including a: exit code 7 (view with 'brood logs a --run "
-              "3', clear with 'brood dismiss a')\n");
+        text, "note: failed jobs: 2, including a (exit code 7); run 'brood logs a --run 3' to see "
+              "its output, or 'brood dismiss a' to clear the failure\n");
 }
 END_TEST
 

@@ -435,7 +435,8 @@ START_TEST(a_new_target_moves_the_follower_but_a_job_stays)
     settle();
     EXPECT("cache:n2 db:n1 dump:n1 vip:n2");
     ck_assert_str_eq(child("dump")->reason, "its placement rules exclude node 'n1': it follows "
-                                            "'vip'; not moved because it is temporary");
+                                            "'vip'; not moved because its restart policy is "
+                                            "temporary");
 }
 END_TEST
 

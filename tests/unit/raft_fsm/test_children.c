@@ -63,7 +63,7 @@ START_TEST(the_event_of_a_child_that_runs_again_says_how_it_ended)
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     const struct events *events = state_events(state);
     const struct event *newest = events_at(events, events_end_position(events) - 1);
-    ck_assert_str_eq(newest->reason, "started again: exited with code 7");
+    ck_assert_str_eq(newest->reason, "started again after it exited with code 7");
     ck_assert_str_eq(state_child(state, "web")->reason, "");
 }
 END_TEST

@@ -120,7 +120,7 @@ def tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluster):
     expect_equal(server.metrics("brood_tokens_expiring"), (0,), "30 days ahead")
     shifted(cluster, 25 * 86400)
     wait_until("it warns", lambda: "monthly" in warning(cluster, "tokens_expiring"))
-    expect("Z: 1." in warning(cluster, "tokens_expiring", reader), "a reader gets a count")
+    expect("soon: 1." in warning(cluster, "tokens_expiring", reader), "a reader gets a count")
     expect_equal(server.metrics("brood_tokens_expiring"), (1,), "5 days ahead")
     new_token(cluster, "monthly", "read all", ttl_ms=30 * DAY_MS)
     expect_equal(warning(cluster, "tokens_expiring"), "", "with a successor")
