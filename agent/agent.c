@@ -167,8 +167,9 @@ static char *describe_wrong_cluster(const struct agent *agent)
     const char *refusal = session_wrong_cluster(agent->session);
     if (refusal == NULL) return NULL;
     return g_strdup_printf(
-        "%s. The agent keeps retrying. Check that --servers is correct and that the server was not "
-        "started without its data directory. To join the server's cluster instead, stop the agent, "
+        "%s. The agent keeps retrying. Check that --servers is correct and that the server was "
+        "started with its original data directory. "
+        "To join the server's cluster instead, stop the agent, "
         "delete the files cluster-id and agent-id in %s, "
         "and start the agent again",
         refusal, agent->options->data_dir);

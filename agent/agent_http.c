@@ -206,7 +206,8 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     if (sender.role == TLS_SERVER) return true;
     enum fault_code code = sender.role == TLS_NOBODY ? FAULT_UNAUTHORIZED : FAULT_FORBIDDEN;
     if (strcmp(path, PATH_METRICS) != 0)
-        return fault_set(fault, code, "", "requests to an agent require a server certificate");
+        return fault_set(fault, code, "",
+                         "requests to an agent require the certificate of a brood server");
     return (sender.role == TLS_CLIENT && strcmp(sender.name, METRICS_CLIENT) == 0) ||
            fault_set(fault, code, "", "agent metrics require the client certificate named '%s'",
                      METRICS_CLIENT);

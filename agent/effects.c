@@ -127,7 +127,8 @@ static bool send_order(struct agent *agent, struct launch_order *order,
     g_autofree char *cleanup_file = NULL;
     if (!cleanups_record(agent->cleanups, order, spec, &cleanup_file, &error)) {
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
-                                    "cannot record the clean-up: %s", error->message);
+                                    "cannot record the clean-up to run after the child exits: %s",
+                                    error->message);
         return false;
     }
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, spec->name);

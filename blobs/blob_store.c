@@ -200,7 +200,7 @@ bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size
                      "server %" G_GUINT64_FORMAT " has no space for %" G_GUINT64_FORMAT
                      " more bytes %s; 'brood blobs' shows which blobs can be deleted",
                      store->options.server_id, size,
-                     within_limit ? "on its disk" : "within --blob-store-size");
+                     within_limit ? "on its disk" : "under its --blob-store-size limit");
 }
 
 void blob_store_release(struct blob_store *store, uint64_t size)

@@ -36,7 +36,7 @@ const struct cli_option global_option_table[] = {
     {"server", 's', OPTION_TEXT(&global_options.server, "URL[,URL]"),
      "Servers to try in turn (default: $BROOD_ADDR, or http://127.0.0.1:4700)"},
     {"token", 0, OPTION_TEXT(&global_options.token, "TOKEN"),
-     "API token; visible to other users, so prefer $BROOD_TOKEN"},
+     "API token; prefer $BROOD_TOKEN, because other users can see the command line"},
     {"token-file", 0, OPTION_TEXT(&global_options.token_file, "FILE"),
      "File with the token (default: $BROOD_TOKEN_FILE, or ~/.config/brood/token)"},
     {"cacert", 0, OPTION_TEXT(&global_options.cacert, "FILE"),

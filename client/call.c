@@ -95,7 +95,7 @@ static char *decode(struct call_response *response, const ProtobufCMessageDescri
 static const char *explain_foreign_status(unsigned status)
 {
     switch (status) {
-    case 413: return "a proxy limits the size of requests (in nginx, client_max_body_size)";
+    case 413: return "the request is too large for a proxy (in nginx, see client_max_body_size)";
     case 502: return "a proxy got no response from a brood server";
     case 504: return "a proxy stopped waiting for the response (in nginx, proxy_read_timeout)";
     default: return "check the URL and any proxy";

@@ -84,9 +84,10 @@ char *controlplane_describe_ignored_lease(const struct controlplane *plane,
     if (!options->lease_given || settings.cluster_id[0] == '\0' ||
         settings.lease_ms == options->lease_ms)
         return NULL;
-    return g_strdup_printf("server %" PRIu64 " has --lease-ms %" PRId64 ", which applies only to a "
-                           "new cluster; this cluster's lease is %" PRId64 " ms. Remove the "
-                           "option, or run 'brood cluster set --lease %" PRId64 "ms'",
+    return g_strdup_printf("server %" PRIu64 " was started with --lease-ms %" PRId64
+                           ", but this cluster's lease is %" PRId64 " ms. The option applies only "
+                           "to a new cluster. Remove the option, or run 'brood cluster set --lease "
+                           "%" PRId64 "ms'",
                            options->server_id, options->lease_ms, settings.lease_ms,
                            options->lease_ms);
 }

@@ -41,8 +41,8 @@ static void log_level(const struct disk_state *state, enum disk_level before)
                   (double)state->free_bytes / MIB);
         return;
     }
-    g_warning("low disk space: %.1f MiB free, %.1f MiB reserved; writes are refused while this "
-              "server is the leader",
+    g_warning("low disk space: %.1f MiB free, %.1f MiB reserved; until space is freed, this server "
+              "refuses writes whenever it is the leader",
               (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB);
 }
 

@@ -78,12 +78,12 @@ static const char *step_name(enum membership_action action)
 {
     static const char *const names[] = {
         [MEMBERSHIP_NOTHING] = "",
-        [MEMBERSHIP_ADD] = "adding as a spare (a member without a vote)",
+        [MEMBERSHIP_ADD] = "adding it to the cluster as a spare (a member without a vote)",
         [MEMBERSHIP_CATCH_UP] = "catching up on the log as a standby (no vote yet)",
-        [MEMBERSHIP_PROMOTE] = "promoting to voter",
+        [MEMBERSHIP_PROMOTE] = "promoting it to voter",
         [MEMBERSHIP_HAND_OVER] =
             "transferring leadership to this member, because the current leader is being removed",
-        [MEMBERSHIP_REMOVE] = "removing from the Raft configuration",
+        [MEMBERSHIP_REMOVE] = "removing it from the Raft configuration",
         [MEMBERSHIP_FORGET] = "removal complete",
     };
     return names[action];

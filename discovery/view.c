@@ -206,7 +206,7 @@ static bool log_error(struct watch *watch, const struct call_response *response)
     struct view *view = watch->view;
     uint64_t now_ms = uv_now(view->options.loop);
     const char *why = response->status == 0 ? response->error : response->problem.detail;
-    if (why == NULL && is_out_of_touch(response)) why = "this server has no leader";
+    if (why == NULL && is_out_of_touch(response)) why = "that server has no contact with a leader";
     if (view->error_logged_ms != 0 && now_ms - view->error_logged_ms < LOG_INTERVAL_MS)
         return false;
     view->error_logged_ms = now_ms;

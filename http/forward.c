@@ -298,7 +298,7 @@ static void forward_to_leader(struct request *request)
     if (!another_leads(request) && !status->failed && wait_for_leader(request)) return;
     if (status->leader_http[0] == '\0' || status->leader_id == 0) {
         response_problem(request, FAULT_NO_LEADER, "",
-                         status->failed ? "this server has failed, and no leader is known: %s"
+                         status->failed ? "no leader is known, and this server has failed: %s"
                                         : "no leader is known at the moment%s",
                          status->failed ? status->failure : "");
     } else if (request->forwarded ||

@@ -301,7 +301,7 @@ static void append_raft(GString *out, const struct server_status *status)
                  "Free space below which writes are refused.", status->disk.reserve_bytes);
     append_value(
         out, "brood_disk_low", "gauge",
-        "1 when writes are refused for lack of disk space, 2 when nearly all changes are refused.",
+        "1 when free space is below the reserve (writes are refused), 2 when below half of it.",
         (uint64_t)status->disk.level);
     append_certificate(out, status);
     append_value(out, "brood_raft_term", "gauge", "Raft's term.", status->term);

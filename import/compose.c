@@ -219,7 +219,8 @@ static const char *resolve_volume(struct service *service, const char *volume)
                            parts[2]);
     }
     draft_lose(service->child, LOSS_LOST, "volumes",
-               "compose uses a different name or path for '%s'; look it up with 'docker inspect'",
+               "compose expands '%s' to a different volume name or path, but the import does not; "
+               "find the real name or path with 'docker inspect'",
                parts[1]);
     return volume;
 }

@@ -59,8 +59,8 @@ static void convert_command(struct draft *child, const char *shell, const char *
         while (text != NULL && *text != '\0')
             list_append(command, read_until_percent(import, &text, "%"));
         draft_lose(child, LOSS_NOTE, "%",
-                   "as in cron, this character ends the command, and the rest of the line becomes "
-                   "its standard input");
+                   "as in cron, this character ends the command, and the command receives the "
+                   "rest of the line as standard input");
     }
     draft_set(child, "command", command, place);
     if (text_matches(script, "&\\s*$"))
@@ -80,8 +80,8 @@ static void convert_environment(const struct crontab *crontab, struct draft *chi
                    crontab->names_users ? "the user of the entry" : "the crontab's owner");
     if (home == NULL)
         draft_lose(child, LOSS_LOST, "HOME",
-                   "cron starts the job in the home directory of user '%s', who is not in "
-                   "/etc/passwd; set cwd",
+                   "user '%s' is not in /etc/passwd, so the home directory, where cron starts the "
+                   "job, is unknown; set cwd",
                    user);
     else if (file_exists(import, "/", text_format(import, "%s%s", crontab->root, home)))
         draft_set_text(child, "cwd", home, "cron starts jobs in the home directory");
@@ -124,7 +124,8 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
                    "brood applies this time zone, as cronie does; Debian's cron ignores it");
     if (text_matches(expression, "(?i)(?<!sun|0)-sun"))
         draft_lose(child, LOSS_LOST, place,
-                   "Debian's cron never matches a range that ends in 'sun', but brood does");
+                   "brood runs the job on the days of a range that ends in 'sun', while Debian's "
+                   "cron never matches such a range");
     if (json_member(crontab->variables, "RANDOM_DELAY") != NULL)
         draft_lose(child, LOSS_LOST, "RANDOM_DELAY",
                    "brood does not add a random delay; to spread load, choose another minute");

@@ -182,7 +182,8 @@ void draft_leave_out(struct draft *child, const char *key)
     }
     draft_omit(child, key,
                text_format(child->import,
-                           "not imported, because %s does not start it; use --all to import it",
+                           "not imported, because %s does not start it automatically; use --all "
+                           "to import it",
                            child->format));
 }
 
@@ -190,7 +191,8 @@ void draft_note_once(struct draft *child, const char *key)
 {
     draft_lose(child, LOSS_NOTE, key,
                "imported as a job, which runs when the manifest is applied, not at each boot; if "
-               "every start needs this step, move it to hooks.before_start");
+               "a service needs this command before every start, move it to that service's "
+               "hooks.before_start");
 }
 
 void draft_note_taken_for_job(struct draft *child, const char *key)

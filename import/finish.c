@@ -60,8 +60,9 @@ static void judge_restart(struct draft *child)
         return;
     }
     draft_lose(child, LOSS_NOTE, "restart",
-               "a temporary child is not restarted, even after a node reboot, a drain or a lease "
-               "expiry. A rollout waits for it to complete; for a daemon, use --permanent");
+               "with 'restart: temporary', the child is not restarted, even after a node reboot, "
+               "a drain or a lease expiry. A rollout also waits for the child to exit; for a "
+               "daemon, use --permanent");
 }
 
 /* Validates the serialised spec, because an escape can put any byte into a string. */
@@ -146,8 +147,8 @@ static void place(struct order *order, struct draft *child)
             : json_member(first->spec, "schedule") != NULL
                 ? "it is a scheduled job; if it must not overlap with this child, schedule them at "
                   "different times"
-            : order->has_temporary_daemon ? "if 'after' were set, daemons with 'restart: "
-                                            "temporary' would be treated as jobs; use --permanent"
+            : order->has_temporary_daemon ? "adding 'after' would make a rollout wait for daemons "
+                                            "with 'restart: temporary' to exit; use --permanent"
                                           : NULL;
         if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
         else
@@ -166,8 +167,8 @@ static void invert_before(const struct order *order, struct draft *child)
         if (later != NULL) list_append(later->after, child->original);
         else
             draft_lose(child, LOSS_NOTE, item->valuestring,
-                       "this service should start after the child, but it is not imported, so the "
-                       "order is not enforced");
+                       "this service is not imported, so brood cannot make it wait for the child "
+                       "to start");
     }
 }
 

@@ -72,7 +72,7 @@ static void read_as(struct import *import, const char *path, const char *found, 
     const struct format *format = format_named(import, import->options->format ?: found);
     if (import->error != NULL) return;
     if ((format->read == service_directory_read) != (text == NULL)) {
-        import_fail(import, "format %s requires a %s", format->name,
+        import_fail(import, "format '%s' requires a %s as input", format->name,
                     text == NULL ? "file" : "directory");
         return;
     }

@@ -12,8 +12,8 @@ static const struct loss_rule rules[] = {
     {"pmx automation trace source_map_support force", LOSS_LOST,
      "brood has no such setting; check whether the program needs it"},
     {"wait_ready listen_timeout shutdown_with_message", LOSS_LOST,
-     "process.send is not available without pm2; call it only if it is defined, and set ready.type "
-     "to tcp or http"},
+     "process.send is not available without pm2; change the app to check that process.send exists "
+     "before calling it, and set ready.type to tcp or http"},
     {"max_memory_restart", LOSS_LOST,
      "not imported; set limits.memory_bytes instead. Choose a higher value than in pm2, because "
      "brood's limit kills the app immediately, while pm2 checks memory only every 30s"},
@@ -134,8 +134,8 @@ static void convert_command(struct draft *child, const cJSON *app)
                        given != NULL ? "cwd" : "the directory in which the import was run");
     if (given == NULL || *given != '/') {
         draft_lose(child, LOSS_NOTE, "cwd",
-                   "pm2 resolves paths relative to the directory in which it was run; run the "
-                   "import there, and check cwd");
+                   "relative paths depend on the directory in which pm2 was started; run 'brood "
+                   "import' in that directory, and check cwd in the manifest");
     }
     const char *user = get(import, app, "user"), *group = get(import, app, "gid");
     if (group != NULL) user = text_format(import, "%s:%s", user ?: "root", group);
@@ -206,7 +206,8 @@ static bool convert_cron(struct draft *child, const cJSON *app)
     if (expression == NULL) return false;
     if (!cron_parse(expression, &(struct cron){0}, "", &fault)) {
         draft_lose(child, LOSS_LOST, "cron_restart",
-                   "the job has no schedule, and runs once when the manifest is applied: %s",
+                   "the schedule could not be imported, so the job runs only once, when the "
+                   "manifest is applied: %s",
                    fault.detail);
         return true;
     }

@@ -124,7 +124,7 @@ static void read_type(struct import *import, const char *type, const char *comma
         draft_set(child, "command", words_of_script(import, "/bin/sh", with_exec(child, script)),
                   "run by a shell");
         draft_set(child, "env", env,
-                  ".env; PORT increases by 100 per process type and by 1 per instance");
+                  "from .env, plus PORT, which grows by 100 per process type and 1 per instance");
         draft_set_text(child, "cwd", path_directory(import, import->path),
                        "the Procfile's directory");
         draft_set_text(child, "restart", "permanent", "as in foreman's exports");

@@ -148,8 +148,8 @@ void import_running(struct import *import, const char *shown)
                        text_matches(triggers, "^(\\S+\\.timer ?)+$");
     if (*triggers != '\0' && !is_imported) {
         draft_lose(unit->child, LOSS_LOST, "TriggeredBy",
-                   "the service is also triggered by %s, which brood does not support; stop and "
-                   "mask the trigger too",
+                   "the service is also triggered by %s, but brood does not support this trigger; "
+                   "stop and mask the trigger as well as the service",
                    triggers);
     }
 }

@@ -50,7 +50,7 @@ static void convert_environment(struct draft *child, const char *run)
         map_set(env, path_name(path->valuestring), g_string_truncate(value, size)->str);
     }
     draft_set(child, "env", env,
-              text_format(import, "%s, which the run script also reads", use[1]));
+              text_format(import, "from directory %s, which the run script also reads", use[1]));
 }
 
 /* The content of one of s6's files with a single value; empty if it is missing. */
@@ -134,7 +134,7 @@ static void convert_daemon(struct draft *child, const char *run, bool is_s6)
     cJSON *command = list_new(import);
     list_append(command, "./run");
     if (is_s6) list_append(command, path_name(child->path));
-    draft_set(child, "command", command, text_format(import, "as %s starts it", format));
+    draft_set(child, "command", command, text_format(import, "the command that %s runs", format));
     convert_environment(child, run);
     draft_set_text(child, "restart", "permanent", "restarted after any exit");
     draft_set_number(child, "backoff.initial_ms", 1000, pace);

@@ -286,8 +286,8 @@ static void convert_process(struct draft *child, const struct section *program,
     draft_set_text(child, "user", get(program, "user") ?: get(global, "user"), "user=");
     if (raw(program, "user") != NULL) {
         draft_lose(child, LOSS_NOTE, "user",
-                   "brood sets HOME and USER for this user, while supervisord passes on its own "
-                   "values; to override them, set them in env");
+                   "brood sets HOME and USER to match this user, while supervisord leaves them "
+                   "unchanged; to use other values, set them in env");
     }
     double mask = get_number(program, "umask", as_octal,
                              detaches ? get_number(global, "umask", as_octal, NAN) : NAN);

@@ -11,7 +11,9 @@ static const char less_confined[] =
     "the program runs without this restriction, which brood's sandbox does not support";
 static const char no_mounts[] =
     "brood does not wait for mounts; test for them in hooks.before_start";
-static const char unrelated[] = "brood starts, stops and reloads each child independently";
+static const char unrelated[] =
+    "this relation is not imported, because brood starts, stops and reloads each child "
+    "independently";
 
 /* For the lines that nothing below reads. */
 static const struct loss_rule rules[] = {
@@ -53,14 +55,14 @@ static cJSON *read_environment(struct unit *unit)
         if (parts != NULL && g_utf8_validate(parts[2], -1, NULL)) map_set(env, parts[1], parts[2]);
         else
             draft_lose(unit->child, LOSS_NOTE, "Environment",
-                       "a word that is not NAME=VALUE is ignored, as in systemd");
+                       "an entry that is not of the form NAME=VALUE is ignored, as in systemd");
     }
     for (const cJSON *word = unit_words(unit, "UnsetEnvironment")->child; word; word = word->next) {
         const char **parts = text_match(import, word->valuestring, "(?s)^([^=]*)(=?)(.*)");
         if (json_member(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
             draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
-                       "only variables from Environment= are unset; to unset others, put "
-                       "'env -u NAME' in front of the command");
+                       "the import can remove only variables that Environment= sets; to unset "
+                       "others, put 'env -u NAME' in front of the command");
         }
         if (*parts[2] == '\0' || g_strcmp0(json_string(env, parts[1]), parts[3]) == 0)
             cJSON_DeleteItemFromObjectCaseSensitive(env, parts[1]);
@@ -113,7 +115,8 @@ static void convert_user(struct unit *unit)
     } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
         draft_lose(
             child, LOSS_REFUSED, "User",
-            "this user unit would run as root; import a copy that sets User= and does not use %%h");
+            "this per-user unit would run as root under brood; copy the unit, set User=, replace "
+            "any %%h with the home directory, and import the copy");
     }
     draft_set_text(child, "user", user.text, user.why);
     if (group.text != NULL) {
@@ -404,7 +407,8 @@ static void convert_successes(struct unit *unit, bool restarts, bool always)
     if (transient && !child->is_job &&
         draft_keeps_default(
             child, "Restart",
-            "brood also restarts a child that was killed by SIGHUP, SIGINT, SIGTERM or SIGPIPE"))
+            "unlike systemd, brood restarts a child that was killed by SIGHUP, SIGINT, SIGTERM or "
+            "SIGPIPE"))
         statuses = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
     list_extend(statuses, read_statuses(unit, "SuccessExitStatus"));
     for (const cJSON *item = statuses->child; item != NULL; item = item->next) {
@@ -468,7 +472,8 @@ static void convert_restart(struct unit *unit)
     struct unit_value delay = unit_number(unit, "RestartSec", unit_ms, 100);
     if (restarts && isinf(delay.number))
         draft_lose(child, LOSS_LOST, "RestartSec",
-                   "an infinite delay is not supported; check 'restart'");
+                   "an infinite delay is not supported; to prevent restarts, set "
+                   "'restart: temporary'");
     if (delay.text != NULL || (restarts && unit->import->options->defaults))
         draft_set_delay(child, delay.number, delay.why);
     convert_start_limit(unit, restarts, delay.number);
@@ -532,8 +537,8 @@ static void convert_order(struct unit *unit)
     for (const cJSON *name = unit_words(unit, "RequiredBy")->child; name; name = name->next)
         if (g_str_has_suffix(name->valuestring, ".service") &&
             !list_has(child->before, name->valuestring))
-            draft_lose(child, LOSS_LOST, "RequiredBy", "%s runs even if this child is not running",
-                       name->valuestring);
+            draft_lose(child, LOSS_LOST, "RequiredBy",
+                       "under brood, %s runs even if this child is not running", name->valuestring);
     for (const cJSON *directory = unit_directories(import, here)->child; directory;
          directory = directory->next) {
         const char *links =

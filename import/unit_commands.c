@@ -248,8 +248,8 @@ static bool check_starts(struct unit *unit, cJSON *all)
                    "no command found; the unit is masked or is not a service");
     if (count > 1 && !child->is_job) {
         draft_lose(child, LOSS_REFUSED, "ExecStart",
-                   "multiple commands are allowed only with Type=oneshot; an empty ExecStart= "
-                   "resets the list");
+                   "multiple commands are allowed only with Type=oneshot; to replace an earlier "
+                   "command, put an empty ExecStart= line before the new command");
     }
     if (child->is_job) { /* a oneshot counts as started when it has exited */
         list_extend(json_member(all, "ExecStart"), json_member(all, "ExecStartPost"));
@@ -258,7 +258,7 @@ static bool check_starts(struct unit *unit, cJSON *all)
     if (json_member(all, "ExecCondition")->child != NULL) {
         draft_lose(child, LOSS_LOST, "ExecCondition",
                    "if this command fails, brood treats the start as failed, while systemd skips "
-                   "the start; see placement.require");
+                   "the start; to run the child only on suitable nodes, set placement.require");
     }
     if (child->is_job && json_member(all, "ExecStop")->child != NULL &&
         !unit_flag(unit, "RemainAfterExit")) {

@@ -170,9 +170,10 @@ static void convert_calendar(const struct timing *timing)
         draft_set_number(child, "schedule.missed_deadline_ms", CATCH_UP_MS, "Persistent=");
     else draft_set_text(child, "schedule.missed", "skip", "systemd's default for Persistent=");
     if (timing->interval != NULL)
-        draft_lose(child, LOSS_LOST, timing->interval->key, "only OnCalendar= is imported");
+        draft_lose(child, LOSS_LOST, timing->interval->key,
+                   "this interval is not imported, because the job follows OnCalendar= instead");
     if (timing->boot != NULL)
-        draft_lose(child, LOSS_LOST, timing->boot->key, "a boot does not trigger the job");
+        draft_lose(child, LOSS_LOST, timing->boot->key, "brood does not run the job after a boot");
 }
 
 static void convert_interval(const struct timing *timing)
@@ -224,7 +225,8 @@ static void make_job(struct draft *child)
                    LIMIT_RESTART_WAIT_MS / 1000);
     if (json_member(child->spec, "retries") != NULL) return;
     draft_withdraw_loss(child, "StartLimitBurst");
-    draft_set_number(child, "retries", 4, "Restart=, and systemd's default limit of 5 starts");
+    draft_set_number(child, "retries", 4,
+                     "Restart= is set, and systemd allows 5 starts by default");
     draft_lose(child, LOSS_NOTE, "Restart", "a failed run is retried 4 times; see 'retries'");
 }
 

@@ -85,7 +85,8 @@ struct unit_value unit_text(struct unit *unit, const char *key)
         const char *text = unit_expand(unit, line, line->value);
         if (text != NULL) value = value_of(unit, line, text, NAN);
         else if (text_among(key, "User Group WorkingDirectory"))
-            draft_lose(unit->child, LOSS_REFUSED, key, "%s has an unknown specifier", line->place);
+            draft_lose(unit->child, LOSS_REFUSED, key,
+                       "the setting at %s contains an unknown %% specifier", line->place);
     }
     return value;
 }

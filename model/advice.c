@@ -18,8 +18,8 @@ char *advice_for_mixed_service(const Brood__Service *service)
     g_autofree char *finish = g_strdup_printf("brood rollback %s --to %" G_GUINT64_FORMAT,
                                               service->name, service->revision);
     if (service->outdated > 0)
-        return g_strdup_printf("to go back: brood rollback %s; to finish: %s", service->name,
-                               finish);
+        return g_strdup_printf("to undo the update: brood rollback %s; to finish the update: %s",
+                               service->name, finish);
     if (service->per_node) return g_steal_pointer(&finish);
     return g_strdup_printf("brood scale %s %u", service->name, service->count);
 }

@@ -127,7 +127,7 @@ bool lease_terms_check(const Brood__LeaseTerms *terms, const char *path, struct 
         !is_within(longest->maintenance_ms, terms->maintenance_ms, LIMIT_MAINTENANCE_MS) ||
         !is_within(longest->max_outage_ms, terms->max_outage_ms, LIMIT_OUTAGE_MAX_MS) ||
         (terms->request_key != NULL && strlen(terms->request_key) > REQUEST_KEY_LENGTH_MAX))
-        return fault_set(fault, FAULT_INVALID, path, "a value in the lease terms is out of range");
+        return fault_set(fault, FAULT_INVALID, path, "a lease setting is out of range");
     return set_check(terms->witnesses, path, fault) &&
            set_check(terms->next_witnesses, path, fault);
 }

@@ -652,7 +652,7 @@ static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_
 {
     return token_check_rules(rules, count, trial->fault) &&
            (token_administers(trial->token, rules, count) ||
-            token_lacks(trial->token, ADMIN, "every scope and user of that token", NULL,
+            token_lacks(trial->token, ADMIN, "every scope and user of the other token", NULL,
                         trial->fault));
 }
 
@@ -663,7 +663,7 @@ static bool may_create(struct trial *trial, const Brood__TokenRequest *requested
          other = state_token_after(trial->state, other->token->id)) {
         if (strcmp(other->token->name, requested->name) == 0 &&
             !token_administers(trial->token, other->token->rules, other->token->n_rules))
-            return token_lacks(trial->token, ADMIN, "the other token named", requested->name,
+            return token_lacks(trial->token, ADMIN, "the existing token named", requested->name,
                                trial->fault);
     }
     return may_administer(trial, requested->rules, requested->n_rules);

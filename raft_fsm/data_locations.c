@@ -39,13 +39,14 @@ const char *binding_refuses(const struct child_record *child, const struct node_
     if (binding->rebind && child->rare->move_to != NULL)
         return strcmp(child->rare->move_to, node->name) == 0
                    ? NULL
-                   : "it is being rebound to another node";
+                   : "the child is being rebound to another node";
     bool has_its_name = strcmp(binding->node, node->name) == 0;
     if (binding->rebind)
-        return has_its_name && child->spec->follows == NULL ? "it is being moved off that node"
-                                                            : NULL;
-    if (!has_its_name) return "its data is on another node";
-    return data_is_on(binding, node) ? NULL : "reinstalled after the data was written";
+        return has_its_name && child->spec->follows == NULL
+                   ? "the child is being moved away from there"
+                   : NULL;
+    if (!has_its_name) return "the child's data is on another node";
+    return data_is_on(binding, node) ? NULL : "reinstalled after the child's data was written";
 }
 
 bool child_awaits_data(const struct child_record *child)
@@ -337,7 +338,7 @@ static bool audit_child(const struct child_record *child, void *data)
         !data_is_on(child->rare->data, state_node(state, child->node)))
         audit->broken = "a bound child is not on the node that has its data";
     if (g_hash_table_contains(state->retained->by_name, child->name))
-        audit->broken = "a child also has the data location of a removed child";
+        audit->broken = "an existing child is also listed as a removed child that left data";
     audit->awaiting += child_awaits_data(child);
     return audit->broken == NULL;
 }

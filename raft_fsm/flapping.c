@@ -22,8 +22,8 @@ bool flapping_note_loss(struct node_record *next, uint64_t at_ms)
     next->aside_until_ms = at_ms + period_ms(next->losses);
     g_free(next->aside_reason);
     next->aside_reason = g_strdup_printf(
-        "it was lost %u times in quick succession; for %u min after it returns, it is used only "
-        "for children that fit nowhere else; run 'brood uncordon %s' to use it now",
+        "the node was lost %u times in quick succession; for %u min after it returns, it is used "
+        "only for children that fit nowhere else; run 'brood uncordon %s' to end this restriction",
         next->losses, (unsigned)(period_ms(next->losses) / MINUTE_MS), next->name);
     return true;
 }

@@ -15,7 +15,7 @@ static const char *schedule_check_invariants(const struct child_record *child)
         return "a child's spec and its record disagree on whether it has a schedule";
     if (child->state == BROOD__CHILD_STATE__SCHEDULED &&
         (record == NULL || child->node != NULL || child->rare->ended_at_ms == 0))
-        return "a child waits for a due time without a schedule, or during a run";
+        return "a child is in the state 'scheduled', but has no schedule or has a run in progress";
     if (record != NULL && record->next_due_at != 0 &&
         record->next_due_at <= record->handled_until_at)
         return "the next due time of a schedule has been handled already";
@@ -35,7 +35,8 @@ const char *child_check_invariants(const struct child_record *child)
         return "a child that will not be restarted has no node, but is not marked as failed";
     if ((unsigned)child->rare->turn > TURN(STARTS) ||
         (child->rare->turn != TURN(NONE) && !child->ordered))
-        return "a child has a start turn, but its supervisor does not order its children";
+        return "a child is queued for an ordered start, but its supervisor does not order "
+               "its children";
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
     if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
@@ -45,10 +46,10 @@ const char *child_check_invariants(const struct child_record *child)
         return "a handoff is requested from a child that has no node or is stopping";
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
-        return "a child that has no node or is stopping is waiting for artifacts";
+        return "a child is waiting for artifacts, although it has no node or is stopping";
     if (child->rare->move_waits &&
         (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
-        return "a child that has no node or is already leaving is waiting to be moved";
+        return "a child is waiting to be moved, although it has no node or is already leaving";
     if (child->rare->pinned_node != NULL && child->node != NULL &&
         strcmp(child->rare->pinned_node, child->node) != 0)
         return "a replica of a per-node service is not on its own node";
@@ -102,7 +103,7 @@ static void audit_placement(struct audit *audit, const struct child_record *chil
     void *indexed = NULL;
     audit->followers += 1;
     if (!g_tree_lookup_extended(audit->state->followers, child, &indexed, NULL) || indexed != child)
-        audit->broken = "a target's follower index does not match the state";
+        audit->broken = "the index of children with same_node_as does not match the state";
 }
 
 static bool audit_child(const struct child_record *child, void *data)
@@ -126,20 +127,22 @@ static bool audit_child(const struct child_record *child, void *data)
     } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
         audit->broken = "a child does not match its supervisor's strategy";
     } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
-        audit->broken = "a child has a start turn, but its siblings are not restarting";
+        audit->broken = "a child is queued for an ordered start, but its siblings are not "
+                        "restarting";
     } else if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
                supervisor->record->step == SIBLINGS_STARTING) {
         audit->broken = "a child has a node while it is waiting for its turn to start";
     } else if (child->rare->turn != TURN(NONE) && child->node == NULL &&
                (child->rare->ended_at_ms != 0 ||
                 child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
-        audit->broken = "a child that should not run has a start turn";
+        audit->broken = "a child that should not run is queued for an ordered start";
     } else if (child->rare->window != NULL &&
                child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS) {
         audit->broken = "a child's restart history is too long";
     } else if (child->modify_index > state->revision || child->epoch > state->revision ||
                child->wanted_index > state->revision || child->create_index > child->modify_index) {
-        audit->broken = "a child's indexes are out of order, or ahead of the cluster's revision";
+        audit->broken = "a child's change indexes are out of order, or newer than the "
+                        "cluster's state";
     } else if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
         if (node == NULL) audit->broken = "a child runs on a node that does not exist";
@@ -164,13 +167,13 @@ static bool audit_node(const struct node_record *node, void *data)
     struct audit *audit = data;
     audit->assigned -= state_node_child_count(audit->state, node->name);
     if (node->session > audit->state->revision)
-        audit->broken = "a node's session is ahead of the cluster's revision";
+        audit->broken = "a node's session number is higher than the version of the cluster's state";
     if (node_is_flapping(node) && (node->aside_reason == NULL || node->losses == 0))
         audit->broken =
             "a node is marked as repeatedly lost, but its loss count or reason is missing";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
         state_node_child_count(audit->state, node->name) > 0) {
-        audit->broken = "a node that has left holds children";
+        audit->broken = "children are still assigned to a node that has left the cluster";
     }
     return audit->broken == NULL;
 }
@@ -204,9 +207,9 @@ static bool audit_supervisor(const struct supervisor_record *record, void *data)
     for (gpointer count; g_hash_table_iter_next(&each, NULL, &count);)
         tally.assigned -= GPOINTER_TO_SIZE(count);
     if (tally.waiting != slot->waiting || tally.assigned != 0)
-        audit->broken = "a supervisor's counts of turns or nodes are wrong";
+        audit->broken = "a supervisor's count of queued or assigned children is wrong";
     if (record->step == SIBLINGS_STARTING && tally.waiting == 0)
-        audit->broken = "a restart of siblings has nothing left to do";
+        audit->broken = "a supervisor is starting its children in order, but none is queued";
     audit->supervised -= counted;
     return audit->broken == NULL;
 }
@@ -220,7 +223,8 @@ static bool audit_name(const struct name_record *record, uint64_t refreshed_inde
         audit->broken = "a registered name is also the name of a child";
     } else if (record->create_index > record->modify_index ||
                record->modify_index > refreshed_index || refreshed_index > revision) {
-        audit->broken = "a name is newer than its last refresh, or than the state";
+        audit->broken = "a registered name's change indexes are out of order, or newer than the "
+                        "cluster's state";
     }
     return audit->broken == NULL;
 }
@@ -233,10 +237,10 @@ static const char *lease_check_invariants(const struct state *state)
         state->max_outage_ms < 0 || state->max_outage_ms > LIMIT_OUTAGE_MAX_MS ||
         state->maintenance_ms < 0 || state->maintenance_ms > LIMIT_MAINTENANCE_MS)
         return "a lease setting is out of range";
-    if (!lease_terms_check(state->terms, "", &fault)) return "its lease terms are invalid";
+    if (!lease_terms_check(state->terms, "", &fault)) return "the lease settings are invalid";
     /* Terms of the lost history keep their version until the era settles. */
     if (state->terms->version > state->revision && !state->era.settling)
-        return "the lease terms are ahead of the cluster's revision";
+        return "the lease settings have a higher version number than the cluster's state";
     return NULL;
 }
 
@@ -266,12 +270,13 @@ const char *state_check_invariants(const struct state *state)
         audit.schedule_errors != state->schedule_errors)
         return "the index of children with a schedule has the wrong size";
     if (!memory_sums_equal(memory, state->memory))
-        return "the memory that is committed on a node is not the sum of its children's";
+        return "a node's committed memory differs from the total memory of its children";
     if (audit.members != groups_member_total(state->groups))
         return "the number of group members does not match the state";
     if (audit.names != state_name_count(state))
         return "the number of names in the refresh order does not match the state";
-    if (state->era.index > state->revision) return "the era is ahead of the cluster's revision";
+    if (state->era.index > state->revision)
+        return "the current era starts at a revision that the cluster has not reached";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
     return deployments_check_invariants(state);
 }

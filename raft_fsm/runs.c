@@ -65,13 +65,13 @@ const char *runs_check_invariants(const struct child_record *child)
     const Brood__ChildRare *rare = child->rare;
     if (find_open(child, 2) != NULL) return "a child has more than one queued run";
     if (rare->failed_run != 0 && child_run(child, rare->failed_run) == NULL)
-        return "a child has lost its failed run";
+        return "a child refers to a failed run that does not exist";
     for (size_t i = 0; i < rare->n_runs; i++) {
         const Brood__Run *run = rare->runs[i];
         if (run->number <= (i > 0 ? rare->runs[i - 1]->number : 0))
             return "the runs of a child are out of order";
         if (run->state == RUN(RUNNING) && (child->node == NULL || run->epoch != child->epoch))
-            return "a run is running without an assignment";
+            return "a run is marked as running, but its child has no node or is in another epoch";
     }
     return NULL;
 }

@@ -471,7 +471,8 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
 {
     const char *pinned = child->rare->pinned_node;
     if (constraint != NULL) *constraint = NULL;
-    if (pinned != NULL && strcmp(pinned, node->name) != 0) return "it belongs to another node";
+    if (pinned != NULL && strcmp(pinned, node->name) != 0)
+        return "this replica may run only on another node";
     const char *refusal = binding_refuses(child, node);
     if (refusal != NULL) return refusal;
     enum tie tie = pinned != NULL || child->spec->follows != NULL ? TIE_PINNED

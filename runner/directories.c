@@ -202,7 +202,7 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
             continue;
         if (errno == EPERM && geteuid() != 0 && context->order->has_uid)
             exec_context_fail(failure,
-                              "the spec's 'user' requires an agent that runs as root; "
+                              "the spec sets 'user', but the agent is not running as root; "
                               "cannot change the owner of directory '%s'",
                               path);
         else if (other_user < 0) exec_context_fail(failure, "cannot create directory '%s'", path);

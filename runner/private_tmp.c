@@ -76,7 +76,8 @@ bool private_tmp_make(struct exec_context *context, struct start_failure *failur
     static const char *const paths[PRIVATE_TMPS] = {"/tmp", "/var/tmp"};
     for (size_t i = 0; i < PRIVATE_TMPS; i++)
         if (!make_one(context, paths[i], &context->tmps[i]))
-            return exec_context_fail(failure, "sandbox: cannot create a private '%s'", paths[i]);
+            return exec_context_fail(failure, "sandbox: cannot create a private '%s' directory",
+                                     paths[i]);
     return true;
 }
 

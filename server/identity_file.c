@@ -72,14 +72,15 @@ static char *find_contradiction(const Brood__ServerSelf *kept,
                                 const struct server_identity_options *options)
 {
     if (kept->id != options->id) {
-        return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT " with --raft %s", kept->id,
-                               kept->raft != NULL ? kept->raft : "?");
+        return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT
+                               " (Raft address %s), but this server was started with another --id",
+                               kept->id, kept->raft != NULL ? kept->raft : "?");
     }
     if (g_strcmp0(kept->raft, options->raft) != 0) {
-        return g_strdup_printf(
-            "belongs to server %" G_GUINT64_FORMAT
-            " with --raft %s, so the server cannot be started with %s; " OTHER_ADDRESS,
-            kept->id, kept->raft != NULL ? kept->raft : "?", options->raft);
+        return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT
+                               ", whose Raft address is %s, so the server cannot be started "
+                               "with --raft %s; " OTHER_ADDRESS,
+                               kept->id, kept->raft != NULL ? kept->raft : "?", options->raft);
     }
     if (!options->initialised && g_strcmp0(kept->phase, BOOTSTRAP_INITIALISED) == 0) {
         return g_strdup("shows that this server has run before, but its Raft log is missing; a "

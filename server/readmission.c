@@ -77,7 +77,7 @@ static void report_waiting(struct readmission *readmission, const char *why)
     readmission->logged_ms = now;
     g_warning("server %" G_GUINT64_FORMAT
               " cannot participate in the cluster: %s. Its files stay unchanged until the cluster "
-              "readmits it under a new id. Still waiting: %s",
+              "readmits it under a new id. It has not been readmitted yet: %s",
               readmission->self->id, readmission->damage, why);
 }
 

@@ -75,9 +75,11 @@ static bool check_names(gnutls_x509_crt_t certificate, const struct tls_files *f
     if (files->role == TLS_NOBODY) return true;
     if (!tls_certificate_is_for(certificate, files->role, files->name)) {
         g_autofree char *wanted = tls_identity_dns_name(files->role, files->name);
-        return error_set(error, ERROR_FAILED, "has a certificate that does not match its %s (%s)",
-                         files->role == TLS_SERVER ? "id" : "name, or contains additional names",
-                         wanted);
+        return error_set(error, ERROR_FAILED,
+                         "has a certificate that does not match its %s: the certificate must "
+                         "contain the name %s%s",
+                         files->role == TLS_SERVER ? "id" : "name", wanted,
+                         files->role == TLS_SERVER ? "" : " and no other name");
     }
     return files->address == NULL || !address_split(files->address, host, port) ||
            gnutls_x509_crt_check_hostname(certificate, host) != 0 ||

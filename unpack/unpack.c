@@ -148,7 +148,8 @@ static void count_bytes(struct unpacking *unpacking, uint64_t more)
 {
     if (more > unpacking->bytes_max - unpacking->bytes)
         fail(1,
-             "the unpacked size exceeds the limit of %" PRIu64 " bytes for an archive of this size",
+             "the unpacked size exceeds %" PRIu64
+             " bytes, the limit for an archive file of this size",
              unpacking->bytes_max);
     unpacking->bytes += more;
 }

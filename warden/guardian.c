@@ -100,7 +100,8 @@ static void fence(const int descriptors[static KEPT])
         log_error("guardian: killed all children, because the children that must be fenced could "
                   "not be killed separately");
     else if (late)
-        log_warning("guardian: the warden did not fence in time; killed the remaining processes");
+        log_warning("guardian: killed the remaining processes that had to be fenced, because the "
+                    "warden did not fence in time");
 }
 
 /* Fences on behalf of a warden that is paused or blocked. */

@@ -19,7 +19,7 @@
 #define RENEW_MAX_MS 15000
 #define REASON_SIZE 400 /* fits a line of the log */
 #define KEPT "keeping the running agent"
-#define RESTORED "restarting the previous program"
+#define RESTORED "restarting the agent with its previous version"
 
 enum stage { IDLE, CHECKING, REPLACING, CLOSED };
 

@@ -45,7 +45,7 @@ static const char *check_start(struct warden_start *start, size_t size,
     if (start->stop_signal < 1 || start->stop_signal > SIGNAL_MAX) return "invalid stop signal";
     if (start->shutdown_ms < -1) return "invalid shutdown timeout";
     for (size_t i = 0; i < WARDEN_RESOURCES; i++)
-        if (start->limits[i] > INT64_MAX / 1024) return "a limit is too high";
+        if (start->limits[i] > INT64_MAX / 1024) return "a resource limit is too high";
     char *at = (char *)start + sizeof *start;
     char *end = (char *)start + size;
     char *directory[2];
@@ -69,7 +69,7 @@ static const char *check_start(struct warden_start *start, size_t size,
 const char *request_check(void *message, size_t size, struct request_strings *strings)
 {
     const struct warden_header *header = message;
-    if (size < sizeof *header) return "shorter than a header";
+    if (size < sizeof *header) return "the message is shorter than a header";
     if (header->size != size) return "the size does not match the header";
     size_t size_wanted = 0;
     const struct warden_identity *identity = NULL;

@@ -237,7 +237,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
     fence_watch(process);
     if (!loop_add(process->outcome, EPOLLIN, SOURCE_OUTCOME, process->identity.slot)) {
         /* The agent will see it as starting until it ends. */
-        log_warning("%s: cannot monitor its start: %s", process->identity.name, log_why(errno));
+        log_warning("%s: cannot monitor whether the process starts: %s", process->identity.name,
+                    log_why(errno));
     }
 }
 

@@ -193,7 +193,8 @@ static void kill_late(struct process *process)
     process->end->late = true;
     if (process->state == PROCESS_EXITED) name_left(process);
     log_warning("%s: killed because it did not stop in time%s%s", process->identity.name,
-                process->end->left > 0 ? ": " : "", process->end->left_names);
+                process->end->left > 0 ? "; processes that were still running: " : "",
+                process->end->left_names);
     process_kill(process);
 }
 

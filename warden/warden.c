@@ -417,7 +417,8 @@ static bool open_cgroups(const struct options *options)
                    cgroup_clear(base, interrupt, on_wait_for_leftovers);
     process_close_one(&interrupt);
     if (!cleared) {
-        log_info("shutdown requested while waiting for the processes of a previous warden");
+        log_info("a shutdown was requested while this warden was waiting for a previous warden's "
+                 "processes to exit");
         return false;
     }
     cgroup_open();

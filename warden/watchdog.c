@@ -76,7 +76,7 @@ void watchdog_set_lease(uint64_t lease_ms)
     watchdog.wanted_s = timeout_s;
     /* The driver may round it, and returns what it has set. */
     if (ioctl(watchdog.device, WDIOC_SETTIMEOUT, &timeout_s) != 0) {
-        log_warning("cannot set the watchdog's timeout to %d s: %s; it remains %d s",
+        log_warning("cannot set the watchdog's timeout to %d s: %s; the timeout remains %d s",
                     watchdog.wanted_s, log_why(errno), watchdog.timeout_s);
         return;
     }

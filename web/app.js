@@ -155,8 +155,8 @@ async function childAction(kind, name) {
       danger: Boolean(binding),
       text: binding ? `The child is bound to its data on ${binding.node}, and brood does not ` +
               'move data. The child will start with the data that is on the chosen node, if any.'
-                    : `It is stopped on ${here ?? 'its node'}, then started on the other node ` +
-              'under the same name.',
+                    : `The child is stopped on ${here ?? 'its node'}, then started on the other ` +
+              'node under the same name.',
       field,
       fieldLabel: 'To'
     });

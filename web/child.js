@@ -203,7 +203,7 @@ export class ChildDrawer extends Drawer {
                    : ['Generation', String(child.generation ?? '–')],
       [
         'Containment',
-        child.containment === 'weak' ? 'weak (a process that calls setsid escapes)'
+        child.containment === 'weak' ? 'weak (a process that calls setsid is not tracked)'
                                      : child.containment ?? '–'
       ],
       spec.limits ? ['Limits', describeLimits(spec.limits, child.limits_in_force ?? [])] : null,
@@ -260,7 +260,7 @@ function describeCheck(check) {
   const path = check.type === 'http' ? `, path ${check.path}` : '';
   const command = check.command?.length ? `: ${commandText(check.command)}` : '';
   const often = check.interval_ms
-      ? `, every ${check.interval_ms} ms, ` +
+      ? `, every ${check.interval_ms} ms; ` +
           `the child is restarted after ${plural(check.failures, 'failure')} in a row`
       : '';
   return `${check.type}${where}${path}${command}${often}`;
@@ -306,7 +306,8 @@ function describeRestart(spec) {
   const parts = [
     restarts, `moved to another node after ${plural(max, 'restart')} in ${formatDuration(within)}`
   ];
-  if (spec.backoff?.min_ms) parts.push(`waits at least ${formatDuration(spec.backoff.min_ms)}`);
+  if (spec.backoff?.min_ms)
+    parts.push(`waits at least ${formatDuration(spec.backoff.min_ms)} before each restart`);
   if (Number.isInteger(spec.retries))
     parts.push(`at most ${plural(spec.retries, 'retry', 'retries')} in a row`);
   return parts.join('; ');

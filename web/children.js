@@ -239,7 +239,7 @@ export class ChildrenTable {
     } else if (kind === 'none') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No children yet'),
           element('p', {},
-              'A child is a process with a name that the cluster keeps running. Start the first one:'),
+              'A child is a named process that the cluster keeps running. Start your first child:'),
           commandLine(`brood run --server ${serverUrl} hello -- /bin/sh -c ` +
               `'while :; do date; sleep 5; done'`));
     } else if (kind === 'unmatched') {

@@ -74,7 +74,7 @@ export class NodeDrawer extends Drawer {
     const usage = body?.nodes.find((node) => node.name === this.name);
     const graphs = usage && !usage.error
         ? usageGraphs(usage, usage.cpu_capacity_millis, usage.memory_capacity_bytes)
-        : [note(`Usage is not available: ${error || usage?.error || 'it has no agent'}`)];
+        : [note(`Usage is not available: ${error || usage?.error || 'the node has no agent'}`)];
     this.#overview.graphs.replaceChildren(...graphs);
     this.#usage = new Map(body?.children.map((child) => [child.name, child]));
     this.#drawChildren();

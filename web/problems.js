@@ -14,7 +14,7 @@ const titles = {
   two_servers: 'Only two servers',
   tokens_expiring: 'Tokens expire soon',
   tokens_unconfirmed: 'Tokens from before the recovery are still valid',
-  nodes_at_risk: 'A server outage would stop children',
+  nodes_at_risk: 'An outage of the servers would stop children',
   foreign_agents: 'Agents of another cluster are refused',
   lease_option_ignored: 'A server’s --lease-ms is ignored',
 };
@@ -204,7 +204,8 @@ const clusterWarning = ({code, detail}) =>
 const promotionWarning = ({id, supervisor}) => ({
   key: `promotion/${id}`,
   title: `Deployment ${id} awaits promotion`,
-  reason: 'Its canaries have passed. The other replicas keep their revision until it is promoted.',
+  reason: 'Its canaries have passed. The other replicas keep their current revision until the ' +
+      'deployment is promoted.',
   action: {kind: 'promote', deployment: id, supervisor, label: 'Promote'}
 });
 

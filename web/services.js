@@ -14,7 +14,7 @@ const actions = {
     fits: (service) => !service.per_node,
     done: 'is being scaled',
     text: 'A lower count removes the replicas with the highest numbers. ' +
-        'The next apply resets the count to the value in the manifest.'
+        'The next “brood apply” resets the count to the value in the manifest.'
   },
   restart: {
     label: 'Restart…',

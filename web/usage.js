@@ -51,7 +51,7 @@ function graph(label, usage, field, limit, format) {
       `${(times[at] - times[0]) / span * width},${height - sample[field] / top * height}`;
   const points = span > 0 ? samples.map(point).join(' ') : '';
   const summary =
-      span > 0 ? `peak ${format(peak)} in ${formatDuration(span)}` : 'collecting samples…';
+      span > 0 ? `peak ${format(peak)} in the last ${formatDuration(span)}` : 'collecting samples…';
   const attributes = {
     viewBox: `0 0 ${width} ${height}`,
     preserveAspectRatio: 'none',

@@ -50,7 +50,7 @@ static void share_entries(const char *directory, gid_t group)
         if (!is_directory && !is_output) continue;
         /* One damaged or immutable file must not keep the agent from starting. */
         if (!share(path, group, is_directory ? SHARED_DIRECTORY_MODE : SHARED_FILE_MODE))
-            g_warning("cannot give the log group read access path=%s error=%s", path,
+            g_warning("cannot grant read access to the log group path=%s error=%s", path,
                       g_strerror(errno));
         if (is_directory) share_entries(path, group);
     }

@@ -216,7 +216,8 @@ void log_writer_close(struct log_writer *writer)
     writer->closing = true;
     g_cond_signal(&writer->work);
     while (!writer->ended && g_cond_wait_until(&writer->progress, &writer->lock, end)) {}
-    if (!writer->ended) g_warning("output is lost: timed out writing to the disk");
+    if (!writer->ended)
+        g_warning("some output of the children is lost: timed out writing it to the disk");
     for (struct log_queue *queue;
          writer->ended && (queue = g_queue_pop_head(&writer->done)) != NULL;)
         queue_free(queue);

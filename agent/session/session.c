@@ -182,7 +182,7 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     if (assignments == NULL) {
         request_slot_schedule(slot, fail_over(slot, "fetching assignments", response));
     } else if (assignments->session > session->id) {
-        session_lost(session, "replaced by another registration");
+        session_lost(session, "a newer registration of this node replaced the session");
     } else if (is_quiet(session, assignments)) {
         endpoints_succeeded(slot->endpoints);
         /* Do not spin on a server that responds at once. */
@@ -258,7 +258,8 @@ static void session_note_newest(struct session *session, uint64_t index)
         session->behind = index;
         return;
     }
-    g_message("requesting assignments from another server known=%" PRIu64 " newest=%" PRIu64,
+    g_message("requesting assignments from another server: the previous server is out of date "
+              "known=%" PRIu64 " newest=%" PRIu64,
               session->index, index);
     if (index > session->min_index) session->min_index = index;
     poll_next_server(session);
@@ -311,7 +312,7 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     if (response->status == 409) {
         if (session->leave_acknowledged == LEAVE_FINAL)
             session_finish_leave(session); /* the first batch has ended the session */
-        else session_lost(session, "a report was refused");
+        else session_lost(session, "a server refused the agent's status report");
         return;
     }
     uint64_t wait_ms = fail_over(slot, "status report", response);
@@ -411,7 +412,7 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
 
 static void on_refused(void *data)
 {
-    session_lost(data, "a renewal was refused");
+    session_lost(data, "a server refused to renew the lease");
 }
 
 static void on_given_up(void *data)

@@ -168,7 +168,7 @@ static bool write_at(struct record_file *file, size_t at, const void *bytes, siz
     fail_errno(error, "write", file->path);
     /* If this fails too, the next record overwrites the torn one. */
     if (written > 0 && ftruncate(file->fd, (off_t)file->size) != 0)
-        g_prefix_error(error, "cannot truncate the file after a partial write: ");
+        g_prefix_error(error, "a write failed, and the partly written record cannot be removed: ");
     return false;
 }
 
@@ -177,7 +177,7 @@ bool record_file_append(struct record_file *file, const char *name, const uint8_
 {
     if (size == 0 || size > RECORD_BYTES_MAX || strlen(name) >= NAME_SIZE_MAX) {
         errno = EINVAL; /* parse would stop at it, and lose all that follows */
-        return fail_errno(error, "write a record of invalid size to", file->path);
+        return fail_errno(error, "write an empty or oversized record to", file->path);
     }
     struct header header = {
         .magic = MAGIC, .name_size = (uint32_t)strlen(name) + 1, .size = (uint32_t)size};

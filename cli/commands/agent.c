@@ -103,7 +103,7 @@ static const char *find_connection_fault(void)
     bool has_proxy = endpoints_have_proxy(endpoints);
     endpoints_free(endpoints);
     if (has_proxy)
-        return "--servers must be HOST:PORT without a path; an agent cannot use a reverse proxy";
+        return "URLs in --servers must not contain a path: an agent cannot use a reverse proxy";
     if (https != tls) return "--tls-ca and https:// addresses in --servers must be used together";
     if ((options.tls_cert == NULL) != (options.tls_key == NULL))
         return "--tls-cert and --tls-key must be used together";

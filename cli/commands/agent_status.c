@@ -49,7 +49,7 @@ static void print_watchdog(const Brood__LocalWatchdog *watchdog)
     else if (!watchdog->has_timeout_ms) puts("watchdog: none; --watchdog is not a watchdog device");
     else if (watchdog->state == BROOD__LOCAL_WATCHDOG__STATE__FED)
         printf("watchdog: fed, timeout %s\n", timeout);
-    else printf("watchdog: not fed, will reset the machine within %s\n", timeout);
+    else printf("watchdog: not fed; the machine will be reset within %s\n", timeout);
 }
 
 static void print_witnesses(const Brood__LocalStatus *status)

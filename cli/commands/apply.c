@@ -263,7 +263,7 @@ static void print_caveats(const cJSON *report)
                unchecked);
     if (jobs == 0) return;
     printf("jobs still running: %u (--wait=completed waits for them)\n", jobs);
-    printf("jobs that will not be restarted or moved (restart: temporary): %u\n", jobs);
+    printf("running jobs that will not be restarted or moved (restart: temporary): %u\n", jobs);
 }
 
 /* A stopped service accepts a new template without running it, so the template may be broken. */
@@ -320,8 +320,9 @@ static int post(struct api *api, const struct manifest_set *set, cJSON **report)
     int applied = cJSON_GetArraySize(json_member(*report, "manifests"));
     if (exit_code == EXIT_DONE || applied == 0) return exit_code;
     g_autofree char *ids = deployment_ids(*report);
-    return command_fail(exit_code, "%d of %d manifests were applied before the error: %s", applied,
-                        count, ids);
+    return command_fail(exit_code,
+                        "%d of %d manifests were applied before the error (deployments: %s)",
+                        applied, count, ids);
 }
 
 static int apply(struct api *api, const struct manifest_set *set, int64_t deadline_ms)

@@ -69,7 +69,7 @@ const struct command push_command = {
 
 static const struct cli_option blobs_options[] = {
     {"missing", 0, OPTION_FLAG(&options.missing),
-     "List only files whose content is missing on the leader, such as after a restore"},
+     "List only files whose content is missing on the leader (for example, after a restore)"},
     {0},
 };
 

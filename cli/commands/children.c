@@ -278,8 +278,8 @@ const struct command restart_command = {
     .usage = "NAME... [OPTION...]",
     .description = "Restarts the replicas of a service a few at a time, according to its update\n"
                    "policy. Services are restarted one after the other, and the command stops at\n"
-                   "the first failure. Children and individual replicas given by name are then\n"
-                   "restarted all at once.",
+                   "the first failure. If you also name children or individual replicas, they\n"
+                   "are restarted last, all at the same time.",
     .arguments = {1, UNLIMITED},
     .options = {pace_options, action_options},
     .run = run_restart,
@@ -454,7 +454,7 @@ const struct command reload_command = {
     .usage = "NAME... [OPTION...]",
     .description = "Reloads children one after the other, by the method given in their specs,\n"
                    "and stops at the first failure. The running replicas of a service are\n"
-                   "reloaded at once.",
+                   "all reloaded at the same time.",
     .arguments = {1, UNLIMITED},
     .options = {reload_options},
     .run = run_reload,

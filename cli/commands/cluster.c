@@ -78,13 +78,13 @@ static void print_cluster(const struct api_response *response)
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
            cluster->index);
     if (cluster->settling)
-        puts("no child will start until the old leases have expired, because the cluster was "
-             "recovered from an older copy of the state");
+        puts("no child will start yet: the cluster was recovered from an older copy of its state, "
+             "and nodes may still hold leases from before the recovery");
     print_servers(cluster);
     print_leases(cluster);
     if (cluster->known_format > cluster->format) {
-        puts("all servers run a newer release: 'brood cluster upgrade' enables its features; this "
-             "cannot be undone");
+        puts("all servers support a newer state format; run 'brood cluster upgrade' to enable the "
+             "new features (this cannot be undone)");
     }
     print_alarms("alarm", cluster->alarms, cluster->n_alarms);
     print_alarms("warning", cluster->warnings, cluster->n_warnings);
@@ -138,7 +138,8 @@ static bool is_voter(const Brood__ClusterServer *server)
 static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *what)
 {
     const Brood__ClusterServer *server = find_server(cluster, id);
-    command_fail(EXIT_TIMED_OUT, "timed out waiting for server %u to %s: it is %s", id, what,
+    command_fail(EXIT_TIMED_OUT, "timed out waiting for server %u to %s (current state: %s)", id,
+                 what,
                  server == NULL    ? "not a cluster member"
                  : server->awaited ? "being added, but has not been started"
                                    : server->role);

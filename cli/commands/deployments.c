@@ -180,11 +180,12 @@ static int run_promote(const struct invocation *call)
 
 const struct command promote_command = {
     .name = "promote",
-    .summary = "Continue a rollout after its canaries",
+    .summary = "Approve the canary replicas and continue the rollout",
     .usage = "SERVICE|DEPLOYMENT [OPTION...]",
     .description = "Rolls out the new revision to the remaining replicas and waits, with the\n"
-                   "same exit codes as 'brood apply --wait'. Naming a service promotes its whole\n"
-                   "deployment. To reject the canaries, use 'brood rollback'.\n\n"
+                   "same exit codes as 'brood apply --wait'. If you specify a service, the whole\n"
+                   "deployment that includes the service is promoted. To reject the canaries,\n"
+                   "use 'brood rollback'.\n\n"
                    "  brood apply -f deploy --canary 1 --wait   # exits with 12\n"
                    "  brood promote web",
     .arguments = {1, 1},

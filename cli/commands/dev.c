@@ -176,7 +176,8 @@ static void unit_ended(struct unit *unit, int status)
             unit->pid = adopted;
             unit->started_ms = uv_now(&dev->loop);
             dev_process_guard(adopted);
-            g_warning("%s %s; now running as pid %d", unit->name, how, (int)adopted);
+            g_warning("%s %s; its worker process (pid %d) has taken over as the warden", unit->name,
+                      how, (int)adopted);
             return;
         }
     }

@@ -47,7 +47,7 @@ static const struct cli_option dns_options[] = {
     {"listen", 0, OPTION_TEXT(&options.listen, "IP:PORT"),
      "Listen address for UDP and TCP (default: " LISTEN_DEFAULT ")"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
-     "How long clients may cache an answer (default: the cluster's lease)"},
+     "How long clients may cache an answer (default: the node lease duration)"},
     {"max-stale", 0, OPTION_DURATION(&options.max_stale_ms),
      "How long to serve cached records while no server is reachable (default: 7d; 0: no limit)"},
     {0},
@@ -62,7 +62,7 @@ static int run_dns(const struct invocation *call)
     servers.max_stale_ms = (uint64_t)options.max_stale_ms;
     struct dns_server *server = dns_server_open(servers, listen, options.ttl_ms, &error);
     if (server != NULL) {
-        g_message("serving .brood on %s", listen);
+        g_message("serving DNS for the .brood domain on %s", listen);
         brood_notify("READY=1");
         foreground_sleep(FOREGROUND_NO_LIMIT);
         dns_server_close(server);
@@ -75,8 +75,9 @@ const struct command dns_command = {
     .name = "dns",
     .summary = "Serve names and groups by DNS",
     .usage = "[OPTION...]",
-    .description = "Answers A, AAAA and SRV queries under .brood with the names and group members\n"
-                   "that are ready. See docs/guides/discovery.md.\n\n"
+    .description = "Answers A, AAAA and SRV queries for names and groups in the .brood domain.\n"
+                   "Answers include only those names and group members that are ready. See\n"
+                   "docs/guides/discovery.md.\n\n"
                    "  brood dns &\n"
                    "  dig @127.0.0.1 -p 4753 web.brood A _http._tcp.web.brood SRV",
     .options = {dns_options},
@@ -96,7 +97,7 @@ static const struct cli_option template_options[] = {
     {"interval", 0, OPTION_DURATION(&options.interval_ms),
      "Minimum time between two changes (default: 1s)"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
-     "Time limit for each command; with --once, also for the server request (default: 30s)"},
+     "Time limit for COMMAND and --check; with --once, also for server requests (default: 30s)"},
     {0},
 };
 
@@ -182,7 +183,7 @@ static bool send_signal(const struct writer *writer, GError **error)
         return error_set(error, ERROR_INVALID, "'%s' does not contain a process id",
                          options.pid_file);
     return kill((pid_t)pid, writer->signal) == 0 ||
-           fail_errno(error, "signal the process in", options.pid_file);
+           fail_errno(error, "signal the process whose id is in", options.pid_file);
 }
 
 static bool run_program(char **command, GError **error)
@@ -200,7 +201,7 @@ static bool passes_check(const struct writer *writer, const char *candidate, GEr
     g_ptr_array_add(arguments, (char *)candidate);
     g_ptr_array_add(arguments, NULL);
     if (run_program((char **)arguments->pdata, error)) return true;
-    g_prefix_error(error, "'%s' is unchanged: --check failed: ", writer->path);
+    g_prefix_error(error, "'%s' is unchanged because the --check command failed: ", writer->path);
     return false;
 }
 
@@ -263,13 +264,15 @@ static int write_once(struct writer *writer)
         int64_t left_ms = until_ms - monotonic_ms();
         if (left_ms <= 0 || !foreground_await(&writer->updated, left_ms))
             return command_fail(EXIT_NO_SERVER,
-                                "nothing was written: cannot get the members from the servers");
+                                "nothing was written: cannot get the template's names, groups and "
+                                "services from the servers");
     }
     if (outcome == TEMPLATE_TOO_MANY) return EXIT_FAILED; /* render() has logged the reason */
     if (outcome == TEMPLATE_DENIED)
         return command_fail(
             EXIT_DENIED,
-            "nothing was written: permission denied: the token may not read the members");
+            "nothing was written: permission denied: the token does not allow reading a name, "
+            "group or service that the template uses");
     if (writer->path == NULL) fputs(writer->text->str, stdout);
     else if (!write_if_changed(writer, &error) || !notify_reader(writer, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);

@@ -35,10 +35,10 @@ static const struct cli_option import_options[] = {
     {"all", 0, OPTION_FLAG(&chosen.all),
      "Also import services that the original supervisor does not start"},
     {"format", 0, OPTION_TEXT(&chosen.format, "NAME"),
-     "systemd, crontab, cron.d, supervisord, procfile, honcho, runit, s6, daemontools, pm2, "
-     "compose"},
+     "Input format: systemd, crontab, cron.d, supervisord, procfile, honcho, runit, s6, "
+     "daemontools, pm2 or compose"},
     {"name", 0, OPTION_TEXT(&chosen.name, "NAME"),
-     "Name of the unit or service directory, or a crontab's owner (default: from its path)"},
+     "Name of the imported unit or service; for a crontab, its user (default: from the path)"},
     {"env", 'e', OPTION_TEXTS(&chosen.env, "NAME[=VALUE]"),
      "Variable that was set in the original supervisor's environment (repeatable)"},
     {"require", 0, OPTION_TEXTS(&chosen.require, "CONSTRAINT"),
@@ -48,7 +48,7 @@ static const struct cli_option import_options[] = {
     {"formation", 0, OPTION_TEXT(&chosen.formation, "LIST"),
      "Procfile: number of processes of each type, such as all=1,web=2"},
     {"evaluate", 0, OPTION_FLAG(&options.evaluate),
-     "pm2: run a JavaScript ecosystem file with node"},
+     "pm2: evaluate a JavaScript ecosystem file with Node.js"},
     {"docker", 0, OPTION_FLAG(&chosen.docker), "compose: wrap each service in docker run"},
     {"healthchecks", 0, OPTION_FLAG(&chosen.healthchecks),
      "compose: restart a child whose healthcheck fails"},
@@ -380,7 +380,8 @@ static int convert(struct import *import, char **arguments)
     enum loss_kind worst = import_worst_loss(import);
     if (import->children->len == 0) return command_fail(EXIT_FAILED, "nothing was imported");
     if (options.strict && worst < LOSS_NOTE)
-        return command_fail(EXIT_FAILED, "some settings would be lost, and --strict was given");
+        return command_fail(EXIT_FAILED, "nothing was imported, because some settings would be "
+                                         "lost and --strict was given");
     int exit_code = options.check ? import_check(import) : EXIT_DONE;
     if (!print_manifests(import))
         return command_fail(EXIT_FAILED, "cannot write the manifest: %s", g_strerror(errno));
@@ -403,9 +404,9 @@ const struct command import_command = {
     .name = "import",
     .summary = "Convert systemd units, compose files and others to manifests",
     .usage = "[OPTION...] FILE|DIRECTORY|UNIT...",
-    .description = "Prints a manifest for systemd services and timers, crontabs,\n"
-                   "supervisord.conf, a Procfile, runit or s6 directories, a pm2 file or a\n"
-                   "compose file: in YAML, or in JSON with -o json. Differences in behaviour are\n"
+    .description = "Converts systemd services and timers, crontabs, supervisord.conf, a Procfile,\n"
+                   "runit or s6 directories, a pm2 file or a compose file to a manifest. Prints\n"
+                   "the manifest in YAML, or in JSON with -o json. Differences in behaviour are\n"
                    "printed to standard error, most serious first.\n\n"
                    "  brood import redis-server.service >redis.yaml",
     .arguments = {0, UNLIMITED},

@@ -76,8 +76,8 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
         bool responded = api_get_cluster(api, false, &response);
         if (responded && !is_in_effect(patch, response.cluster)) {
             return command_fail(EXIT_CONFLICT,
-                                "not all nodes applied the change before the setting was changed "
-                                "again or the maintenance window expired");
+                                "the change is no longer in effect: either another request changed "
+                                "the setting again, or the maintenance window has expired");
         }
         if (responded && response.cluster->lease_settled) return show(&response, print);
         if (monotonic_ms() >= deadline_ms)
@@ -148,7 +148,8 @@ static void print_maintenance(const Brood__Cluster *cluster)
         printf("maintenance is on until %.19sZ\n", until);
     }
     g_autofree char *nodes = pending_text(cluster);
-    if (cluster->n_lease_pending > 0) printf("not confirmed by these nodes: %s\n", nodes);
+    if (cluster->n_lease_pending > 0)
+        printf("the current lease settings are not confirmed by these nodes: %s\n", nodes);
 }
 
 static int run_maintenance(const struct invocation *call)

@@ -27,7 +27,7 @@ static const struct cli_option logs_options[] = {
     {"run", 0, OPTION_NUMBER(&options.run, "N"),
      "Show only the output of run N of a job (the last attempt, if the run was retried)"},
     {"previous", 'p', OPTION_FLAG(&options.previous),
-     "Show the output of the previous epoch, such as that of a rolled-back release"},
+     "Show the output of the previous epoch, for example to see why a release was rolled back"},
     {0},
 };
 
@@ -197,7 +197,7 @@ static int print_service(struct api *api, const struct resource *service, const 
     if (options.previous || options.epoch != ANY_EPOCH || options.run != ANY_RUN) {
         return command_fail(EXIT_USAGE,
                             "--previous, --epoch and --run require the name of one replica; run "
-                            "'brood ps --service %s'",
+                            "'brood ps --service %s' to list the replicas",
                             service->name);
     }
     return options.follow ? service_logs_follow(api, service, query, options.tail)
@@ -227,8 +227,8 @@ const struct command logs_command = {
     .name = "logs",
     .summary = "Print the output of a service or child",
     .usage = "NAME [OPTION...]",
-    .description = "Prints a child's output, or that of all replicas of a service with the\n"
-                   "replica's name before each line.",
+    .description = "Prints a child's output. For a service, prints the output of all replicas,\n"
+                   "and prefixes each line with the replica's name.",
     .arguments = {1, 1},
     .options = {logs_options},
     .run = run_logs,

@@ -178,7 +178,7 @@ const struct command drain_command = {
     .description = "Moves all children off a node and places none there until 'brood undrain'.\n"
                    "The replicas of a service move only as fast as its availability budget\n"
                    "allows. A child that is bound to its data is stopped, and starts again after\n"
-                   "'brood undrain'. A running job may finish, unless the deadline expires\n"
+                   "'brood undrain'. A running job is left to finish, unless --deadline expires\n"
                    "first. Exits with code 1 if the drain stopped a job, 5 if a child cannot be\n"
                    "placed on another node, and 4 if a replica cannot move because another\n"
                    "replica has failed. In each case the drain remains in effect.",

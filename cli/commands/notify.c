@@ -33,8 +33,8 @@ static const struct cli_option notify_options[] = {
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "Time limit for one delivery (default: 10s)"},
     {"state", 0, OPTION_TEXT(&options.state, "NAME"),
-     "Registered name that stores which problems have been reported "
-     "(default: $BROOD_NAME-state; required outside a child)"},
+     "Store the list of reported problems under this registered name. Required unless "
+     "'brood notify' runs as a child (default: $BROOD_NAME-state)"},
     {0},
 };
 
@@ -72,10 +72,12 @@ static bool load_state(struct follower *follower, struct api_response *response)
     if (send_request(follower, "GET", follower->state_path, NULL, response)) {
         if (!json_is(response->json, "address", STATE_ADDRESS))
             return reject_response(
-                response, g_strdup_printf("the name '%s' is in use; choose another with --state",
+                response, g_strdup_printf("cannot use '%s' for the notification state: the name "
+                                          "is in use; choose another with --state",
                                           follower->state_name));
         if (!notifier_restore(follower->notifier, json_member(response->json, "meta")))
-            g_warning("cannot parse part of the state in '%s'; messages may be repeated",
+            g_warning("cannot parse part of the state stored in the registered name '%s'; "
+                      "some problems may be reported again",
                       follower->state_name);
     } else if (!json_is(response->json, "code", "not_found")) {
         return false;
@@ -213,9 +215,8 @@ static int run_notify(const struct invocation *call)
     struct fault fault;
     const char *child = g_getenv("BROOD_NAME");
     if (options.state == NULL && child == NULL)
-        return command_fail(
-            EXIT_USAGE,
-            "--state is required outside a child: each notifier needs a name of its own");
+        return command_fail(EXIT_USAGE, "--state is required unless 'brood notify' runs as a "
+                                        "child: each notifier stores its state under its own name");
     g_autofree char *name =
         options.state != NULL ? g_strdup(options.state) : g_strconcat(child, "-state", NULL);
     if (!name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "--state: %s", fault.detail);

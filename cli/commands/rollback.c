@@ -106,17 +106,17 @@ const struct command rollback_command = {
     .name = "rollback",
     .summary = "Return to an earlier revision or release",
     .usage = "NAME | DEPLOYMENT... | --owner OWNER | --supervisor NAME [OPTION...]",
-    .description =
-        "Rolls out an earlier revision, and exits with 0 once every replica runs it. A\n"
-        "service or child returns to the previous revision that ran well, or to the one\n"
-        "given by --to. Later changes to the replica count and to secrets are kept.\n\n"
-        "  brood rollback web\n"
-        "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"
-        "With DEPLOYMENT, undoes that deployment, even if it is still in progress.\n"
-        "With --owner or --supervisor, undoes the latest release of that owner or\n"
-        "supervisor. Add --to to undo all releases after the given deployment.\n\n"
-        "  brood rollback d-46\n"
-        "  brood rollback --owner git:shop --to d-31",
+    .description = "Rolls out an earlier revision, and exits with 0 once every replica runs it. A\n"
+                   "service or child returns to the previous revision that ran well (see 'brood\n"
+                   "history'), or to the revision given by --to. Later changes to the replica\n"
+                   "count and to secrets are kept.\n\n"
+                   "  brood rollback web\n"
+                   "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"
+                   "With DEPLOYMENT, undoes that deployment, even if it is still in progress.\n"
+                   "With --owner or --supervisor, undoes the latest release of that owner or\n"
+                   "supervisor. Add --to to undo all releases after the given deployment.\n\n"
+                   "  brood rollback d-46\n"
+                   "  brood rollback --owner git:shop --to d-31",
     .arguments = {0, UNLIMITED},
     .options = {rollback_options, pace_options, rollout_wait_options},
     .run = run_rollback,

@@ -236,8 +236,9 @@ const struct command run_command = {
     .summary = "Run a command as a supervised child",
     .usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
     .description =
-        "Creates or updates a child and waits until it is running. A child that has\n"
-        "exited is started again. It counts as ready once it has run for a second.\n\n"
+        "Creates or updates a child and waits until it is ready. A child counts as ready\n"
+        "once it has run for a second. If the child exists but has exited, this command\n"
+        "starts it again.\n\n"
         "  brood run web --port http --env MODE=prod -- \\\n"
         "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
         "A job is a child with --restart transient or temporary. With --attach or\n"

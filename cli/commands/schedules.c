@@ -70,7 +70,8 @@ const struct command pause_command = {
     .name = "pause",
     .summary = "Pause the schedule of a job",
     .usage = "NAME",
-    .description = "Due times are skipped until 'brood resume'. A run in progress continues.",
+    .description = "Skips the job's scheduled runs until you run 'brood resume'. A run that is in\n"
+                   "progress continues.",
     .arguments = {1, 1},
     .run = run_pause,
 };

@@ -131,9 +131,10 @@ const struct command secret_set_command = {
     .name = "secret set",
     .summary = "Set a secret from standard input",
     .usage = "NAME VARIABLE [OPTION...]",
-    .description = "Sets a secret from standard input; on a terminal, prompts for it without\n"
-                   "echo. If the value is new, a running child is restarted. A service rolls it\n"
-                   "out as a new revision, and the command waits for that.\n\n"
+    .description = "Sets a secret from standard input. On a terminal, the command prompts for the\n"
+                   "value and hides what you type. If the value is new, a running child is\n"
+                   "restarted. For a service, the command rolls out a new revision and waits for\n"
+                   "the rollout to finish.\n\n"
                    "  brood secret set web DB_PASSWORD <password.txt",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
@@ -149,8 +150,8 @@ const struct command secret_remove_command = {
     .name = "secret rm",
     .summary = "Remove a secret",
     .usage = "NAME VARIABLE [OPTION...]",
-    .description = "Removes a secret. A running child is restarted. A service rolls out a new\n"
-                   "revision, and the command waits for that.\n\n"
+    .description = "Removes a secret. A running child is restarted. For a service, the command\n"
+                   "rolls out a new revision and waits for the rollout to finish.\n\n"
                    "  brood secret rm web DB_PASSWORD",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
@@ -255,8 +256,8 @@ static int report_reseal(struct api_response *response)
     return command_fail(EXIT_FAILED, "some secrets are not sealed with the key %s (%.0f left)%s",
                         key, count_remaining(response->json),
                         options.dry_run ? ""
-                                        : "; the leader cannot decrypt them: add their keys to "
-                                          "--secrets-key-file on all servers");
+                                        : "; the leader cannot decrypt them. Add the keys that "
+                                          "sealed them to --secrets-key-file on all servers");
 }
 
 /* One request re-seals as much as fits into a log entry, so repeat it while it makes progress. */

@@ -23,7 +23,8 @@ static const struct cli_option server_options[] = {
      "Directory for the Raft log and snapshots"},
     {"http", 0, OPTION_TEXT(&config.http, "HOST:PORT"),
      "Listen address for the API and the dashboard"},
-    {"raft", 0, OPTION_TEXT(&config.raft, "HOST:PORT"), "Listen address for the other servers"},
+    {"raft", 0, OPTION_TEXT(&config.raft, "HOST:PORT"),
+     "Listen address for Raft connections from the other servers"},
     {"advertise-http", 0, OPTION_TEXT(&config.advertise_http, "HOST:PORT"),
      "API address to advertise (default: --http)"},
     {"bootstrap-expect", 0, OPTION_NUMBER(&config.bootstrap_expect, "N"),
@@ -74,7 +75,7 @@ static const struct cli_option server_options[] = {
     {"secrets-key-file", 0, OPTION_TEXT(&secrets_key_file, "FILE"),
      "Key that encrypts the children's secrets; must be the same on all servers"},
     {"pid-file", 0, OPTION_TEXT(&config.pid_file, "FILE"),
-     "Write the process id here (default: DIR/server.pid)"},
+     "File to write the process id to (default: server.pid in the data directory)"},
     {0},
 };
 

@@ -82,14 +82,15 @@ static int recover(const struct raft_files *found)
     if (!raft_node_recover(options.data_dir, options.raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     printf("\nThis server is now the only member of its cluster. Agents will register again.\n"
-           "Running children that are recorded on this server keep running. Other children\n"
-           "are placed on nodes after one lease period.\n"
+           "Running children keep running if this server's state includes them. Other\n"
+           "children are placed on nodes after one lease period.\n"
            "Start the server %s.\n"
            "Start other servers with empty directories, new ids, and --join to this server.\n"
            "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
-           "Revoked tokens and nodes are valid again if this log lacks their revocation.\n"
-           "Check 'brood token', revoke them again, then run 'brood token confirm'.\n",
+           "A revoked token or node is valid again if this server missed the revocation.\n"
+           "List the tokens with 'brood token', repeat any missing revocations, and then\n"
+           "run 'brood token confirm'.\n",
            moved ? "with its new addresses" : "as before");
     return EXIT_DONE;
 }
@@ -145,7 +146,7 @@ const struct command server_recover_command = {
         "Makes a stopped server the only member of its cluster, after a majority of the\n"
         "servers is permanently lost.\n\n"
         "  brood server recover --data-dir /var/lib/brood --show\n\n"
-        "See docs/guides/recovery.md for when to use it, and on which server.",
+        "See docs/guides/recovery.md for when and where to run this command.",
     .options = {recover_options},
     .api = API_NONE,
     .run = run_server_recover,

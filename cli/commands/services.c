@@ -51,7 +51,7 @@ const struct command services_command = {
     .summary = "List the services",
     .usage = "[OPTION...]",
     .description = "Lists the services, that is, the manifest entries with a 'count'. To list the\n"
-                   "replicas of one: brood ps --service NAME",
+                   "replicas of a service, run 'brood ps --service NAME'.",
     .options = {services_options},
     .run = run_services,
 };

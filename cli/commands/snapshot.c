@@ -132,7 +132,7 @@ static void remove_at_end_signal(const struct new_file *file)
 
 static const struct cli_option save_options[] = {
     {"plain-secrets", 0, OPTION_FLAG(&options.plain_secrets),
-     "Save even if the file will hold secrets that are not sealed"},
+     "Save even if the file will hold secrets that are unencrypted (not sealed)"},
     {0},
 };
 
@@ -235,7 +235,8 @@ static bool restore_locked(const struct snapshot_file_contents *contents, GError
     if (lock < 0) return false;
     bool done = is_empty(options.data_dir, error);
     if (done && !make_server(contents, error)) {
-        g_prefix_error(error, "empty the directory '%s' and try again: ", options.data_dir);
+        g_prefix_error(error, "writing to '%s' failed (empty the directory before you try again): ",
+                       options.data_dir);
         done = false;
     }
     close(lock);

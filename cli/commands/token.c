@@ -189,9 +189,10 @@ static const struct cli_option create_options[] = {
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
-     "May save snapshots, which contain all specs, but only while no stored secret is unencrypted"},
+     "May save snapshots if all stored secrets are encrypted; a snapshot contains all specs"},
     {"user", 'u', OPTION_TEXTS(&options.users, "USER"),
-     "System user that the token's children may run as (repeatable); 'root' allows all users"},
+     "Allow the token to deploy children that run as this system user (repeatable); 'root' allows "
+     "all users"},
     {"no-programs", 0, OPTION_FLAG(&options.no_programs),
      "Instead of --user: the token may register names, but may not write service or child specs"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms), "Time until the token expires (default: never)"},
@@ -213,8 +214,8 @@ static int run_token_create(const struct invocation *call)
             takes_users
                 ? "a token with deploy rights can run programs on the nodes: use --user to name "
                   "the system user for those programs, or --no-programs to forbid them"
-                : "--user and --no-programs require --deploy, or --admin "
-                  "with a scope other than 'all'");
+                : "--user and --no-programs require --deploy or --admin; they do not apply to "
+                  "'--admin all'");
     }
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
     request.name = call->arguments[0];
@@ -397,8 +398,8 @@ const struct command token_revoke_command = {
     .name = "token revoke",
     .summary = "Revoke a token",
     .usage = "ID|NAME",
-    .description = "Revokes a token. Its blocking queries and streams are terminated. Tokens\n"
-                   "that it created remain valid.",
+    .description = "Revokes a token and terminates the blocking queries and streams that use it.\n"
+                   "Other tokens that were created with this token remain valid.",
     .arguments = {1, 1},
     .run = run_token_revoke,
 };
@@ -417,9 +418,10 @@ const struct command token_confirm_command = {
     .name = "token confirm",
     .summary = "Confirm the tokens of a recovered cluster",
     .usage = "[OPTION...]",
-    .description = "After a restore or a recovery, tokens and nodes that were revoked after the\n"
-                   "copy was made are valid again. Revoke them again, then run this command to\n"
-                   "clear the warning. The command does not change any token.",
+    .description = "If a cluster is restored or recovered from an older copy of its state, later\n"
+                   "revocations of tokens and nodes are lost. Repeat those revocations, then run\n"
+                   "this command to clear the warning about them. The command does not change any\n"
+                   "token.",
     .run = run_token_confirm,
 };
 
@@ -445,8 +447,8 @@ const struct command nodes_revoke_command = {
     .summary = "Revoke a node's token and certificates",
     .usage = "NODE [OPTION...]",
     .description = "Revokes a node's token, its unused join tokens, and all certificates issued\n"
-                   "to it so far. Its lease expires, and its children start elsewhere. It can\n"
-                   "return with a new join token.",
+                   "to the node so far. The node's lease then expires, and its children start\n"
+                   "elsewhere. The node can join again with a new join token.",
     .arguments = {1, 1},
     .options = {node_revoke_options},
     .run = run_nodes_revoke,

@@ -25,8 +25,8 @@ const struct cli_option manifest_set_options[] = {
     {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
      "Owner to record on the children, such as git:shop"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
-     "Remove children that the manifests do not list, if they have the same owner (or the same "
-     "supervisor, if no owner is set)"},
+     "Remove unlisted children that belong to a manifest's owner (or to its supervisor, if the "
+     "manifest has no owner)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
      "Prune even if a manifest lists no children"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),
@@ -45,10 +45,10 @@ const struct cli_option manifest_set_options[] = {
      "How long a new process must stay ready (update.stable_ms)"},
     {"deadline", 0,
      OPTION_FIELD(&options.of_manifest, field_duration, "update.deadline_ms", "DURATION"),
-     "Fail after this long without progress (update.deadline_ms)"},
+     "Fail the rollout if it makes no progress for this long (update.deadline_ms)"},
     {"max-failures", 0,
      OPTION_FIELD(&options.of_manifest, field_number, "update.max_failures", "N"),
-     "Fail when a new child has failed N times (update.max_failures)"},
+     "Fail the rollout when a new child has failed N times (update.max_failures)"},
     {"on-failure", 0, OPTION_FIELD(&options.of_manifest, field_text, "update.on_failure", "ACTION"),
      "Action on failure: rollback, pause or continue (update.on_failure)"},
     {"rollback", 0, OPTION_FLAG(&options.rollback), "The same as --on-failure rollback"},
@@ -304,7 +304,8 @@ static int check_no_overlap(const cJSON *report)
         if (g_hash_table_add(names, (char *)name)) continue;
         return command_fail(
             EXIT_CONFLICT,
-            "'%s' is moving to another supervisor; first apply the manifests without pruning",
+            "'%s' is moving to another supervisor, and its old manifest would prune it; first "
+            "apply the manifests without pruning",
             name);
     }
     return EXIT_DONE;
@@ -347,8 +348,8 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
                     *list = words_text(names);
     return command_fail(
         EXIT_CONFLICT,
-        "%s: 'prune' would remove %s, which may be listed in another file of owner '%s'; pass the "
-        "directory with all of the owner's files, or confirm with --prune",
+        "%s: 'prune' would remove %s, which another manifest with the owner '%s' may still list; "
+        "pass the directory with all of that owner's manifests, or confirm with --prune",
         place, list, json_string(manifest, "owner"));
 }
 

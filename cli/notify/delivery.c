@@ -33,7 +33,8 @@ struct delivery *delivery_open_program(char **command, GError **error)
 {
     g_autofree char *path = g_find_program_in_path(command[0]);
     if (path == NULL) {
-        error_set(error, ERROR_INVALID, "COMMAND: '%s' not found or not executable", command[0]);
+        error_set(error, ERROR_INVALID, "command '%s' was not found or is not executable",
+                  command[0]);
         return NULL;
     }
     struct delivery *delivery = g_new0(struct delivery, 1);

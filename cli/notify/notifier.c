@@ -267,8 +267,8 @@ void notifier_observe(struct notifier *notifier, const cJSON *problems, const cJ
     cJSON_ArrayForEach(count, unlisted) left_out += (unsigned)MAX(count->valueint, 0);
     if (left_out > 0) {
         g_autoptr(cJSON) own = cJSON_CreateArray();
-        g_autofree char *detail =
-            g_strdup_printf("further problems that are not reported individually: %u", left_out);
+        g_autofree char *detail = g_strdup_printf(
+            "there are too many problems to report individually (%u not reported)", left_out);
         notifier_add_own_problem(own, OVERFLOW_ID, "too_many_problems", detail, "brood status");
         note_present(notifier, own, present, now_ms, wall_ms);
     }

@@ -11,7 +11,7 @@ static bool parse_nothing(const struct cli_option *option, const char *text, GEr
 
 const struct cli_option config_file_options[] = {
     {"config", 0, OPTION(parse_nothing, NULL, "FILE"),
-     "Read options from 'name = value' lines; flags override them"},
+     "Read options from this file of 'name = value' lines; the command line overrides the file"},
     {0},
 };
 

@@ -53,7 +53,8 @@ static bool field_exit_codes(const struct cli_option *option, const char *text, 
 static bool field_restart_limit(const struct cli_option *option, const char *text, GError **error)
 {
     g_auto(GStrv) parts = g_strsplit(text, "/", 2);
-    if (g_strv_length(parts) != 2) return option_invalid(option, text, "of the form 5/1m", error);
+    if (g_strv_length(parts) != 2)
+        return option_invalid(option, text, "of the form N/DURATION, such as 5/1m", error);
     struct cli_option count = *option, period = *option;
     count.value.field = "restart_limit.max";
     period.value.field = "restart_limit.within_ms";
@@ -140,7 +141,7 @@ const struct cli_option spec_options[] = {
     {"restart-delay", 0, SPEC(field_duration, "backoff.min_ms", "DURATION"),
      "Minimum delay before every restart, even after a clean exit (default: 0)"},
     {"port", 'p', SPEC(field_ports, "ports", "LABEL[=N]"),
-     "Named port, passed in BROOD_PORT_LABEL (repeatable; default: any free port)"},
+     "Named port, passed in $BROOD_PORT_<LABEL>; without N, a free port is chosen (repeatable)"},
     {"require", 0, SPEC(field_texts, "placement.require", "CONSTRAINT"),
      "Run only on nodes that match, such as 'zone == a' or 'node == n1' (repeatable)"},
     {"prefer", 0, SPEC(field_texts, "placement.prefer", "CONSTRAINT"),
@@ -155,9 +156,9 @@ const struct cli_option spec_options[] = {
     {"meta", 0, SPEC(field_pairs, "meta", "KEY=VALUE"), "Metadata entry (repeatable)"},
     {"description", 0, SPEC(field_text, "description", "TEXT"), "Free-form description"},
     {"partition", 0, SPEC(field_text, "partition", "POLICY"),
-     "If the node is disconnected: fence (stop, then start elsewhere; default), hold (keep "
-     "running) or "
-     "overlap (keep running and start elsewhere)"},
+     "What happens to the child if its node is cut off: fence (kill it, then start it elsewhere; "
+     "default), hold (keep it running) or overlap (keep it running and start a second process "
+     "elsewhere)"},
     {"shutdown", 0, SPEC(field_shutdown, "shutdown_ms", "DURATION"),
      "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 5s)"},
     {"stop-signal", 0, SPEC(field_text, "stop_signal", "SIGNAL"),
@@ -182,7 +183,7 @@ const struct cli_option spec_options[] = {
     {"log-size", 0, SPEC(field_size, "logs.max_bytes", "SIZE"),
      "Rotate the log at this size (default: 10MiB)"},
     {"env-file", 0, SPEC(field_texts, "env_files", "FILE"),
-     "Read variables from this file on the node; a '-' prefix makes it optional (repeatable)"},
+     "Read variables from this file on the node; write -FILE if it may be missing (repeatable)"},
     {"expand-variables", 0, SPEC(field_flag, "process.expand_variables", NULL),
      "Expand environment variables ($X and ${X}) in commands, as systemd does"},
     {"directory", 0, SPEC(field_directories, "directories", "TYPE=PATH"),
@@ -197,11 +198,11 @@ const struct cli_option spec_options[] = {
     {"after-stop", 0, SPEC(field_hooks, "hooks.after_stop", "COMMAND"),
      "Run this command after each exit (repeatable)"},
     {"reload-command", 0, SPEC(field_hooks, "reload.commands", "COMMAND"),
-     "Run this command for a reload (repeatable)"},
+     "Run this command to reload the child (repeatable)"},
     {"reload-signal", 0, SPEC(field_text, "reload.signal", "SIGNAL"),
-     "Send this signal for a reload"},
+     "Send this signal to reload the child"},
     {"stop-mode", 0, SPEC(field_text, "stop_mode", "MODE"),
-     "Processes that receive the stop signal first: main (default) or all"},
+     "Send the stop signal to the main process first (main, the default) or to all at once (all)"},
     {"forking", 0, SPEC(field_flag, "process.forking", NULL),
      "The command forks a daemon and then exits"},
     {"pid-file", 0, SPEC(field_text, "process.pid_file", "FILE"),

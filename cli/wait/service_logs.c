@@ -252,7 +252,7 @@ int service_logs_follow(struct api *api, const struct resource *service, const c
         bool ended = cJSON_GetArraySize(replicas) > 0;
         if (!ended && !is_removed(api, service, index)) continue;
         fprintf(stderr, "brood: '%s' %s\n", service->name,
-                ended ? "has completed or failed on all replicas" : "was removed");
+                ended ? "has ended: every replica has completed or failed" : "was removed");
         break;
     }
     return merger.exit_code;

@@ -203,7 +203,7 @@ bool wait_child(struct api *api, const char *name, struct wait *wait, struct api
         if (is_another(child, wait)) {
             return conclude(
                 response, EXIT_CONFLICT,
-                g_strdup_printf("%s had not started yet when another request changed it", name));
+                g_strdup_printf("another request changed %s before it had started", name));
         }
         switch (wait_judge(child, wait->goal)) {
         case WAIT_REACHED:

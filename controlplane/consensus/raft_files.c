@@ -271,7 +271,7 @@ static void check_term(struct reading *reading)
         note_damage(reading, "metadata1, metadata2", "the term and the vote are missing");
     else if (log && found->last_term > found->term)
         note_damage(reading, "metadata1, metadata2",
-                    "the stored term is older than the last log entry");
+                    "the stored term is lower than the term of the last log entry");
 }
 
 bool raft_files_read(const char *files, struct raft_files *found, GError **error)

@@ -175,8 +175,8 @@ void raft_guard_watch_writes(struct raft_guard *guard)
     if (guard->waited_ticks < WRITE_LIMIT_MS / guard->tick_ms) return;
     raft_guard_count(guard, RAFT_GUARD_H16);
     raft_guard_freeze(guard, "a write to the Raft log timed out after 10s",
-                      "the disk is hung or too slow, or its file system lacks fallocate (as ext3 "
-                      "does), which makes every new segment slow to create");
+                      "the disk is hung or too slow, or creating a log file takes too long "
+                      "because the file system does not support fallocate (ext3, for example)");
 }
 
 struct guarded_put {

@@ -203,7 +203,8 @@ bool membership_may_remove(const struct membership_view *view, uint64_t id, stru
     if (peer == NULL || peer->role != MEMBERSHIP_VOTER || keeps_quorum(view, id)) return true;
     if (voters == 0) {
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "server %" G_GUINT64_FORMAT " is the only voter", id);
+                         "server %" G_GUINT64_FORMAT " is the only voter and cannot be removed",
+                         id);
     }
     return fault_set(
         fault, FAULT_CONFLICT, "",

@@ -13,23 +13,24 @@ static const char *const texts[PEER_REFUSALS] = {
     [PEER_REFUSED_PROTOCOL] = "does not use brood's peer protocol",
     [PEER_REFUSED_VERSION] = "uses a different version of the peer protocol",
     [PEER_REFUSED_CLUSTER] = "belongs to another cluster",
-    [PEER_REFUSED_SAME_ID] = "has the same id as its peer",
-    [PEER_REFUSED_OTHER_ID] = "expects a server with a different id at this address",
+    [PEER_REFUSED_SAME_ID] = "has the same id as the server at the other end",
+    [PEER_REFUSED_OTHER_ID] =
+        "expects a server with a different id at the address that it connected to",
     [PEER_REFUSED_ADDRESS] =
         "advertises an address that differs from the one registered for its id",
-    [PEER_REFUSED_MODE] = "has a different --peer-secret-file setting than its peer (set it on all "
-                          "servers or on none)",
+    [PEER_REFUSED_MODE] = "has a different --peer-secret-file setting than the server at the "
+                          "other end (set the option on all servers or on none)",
     [PEER_REFUSED_PROOF] = "does not have the cluster's peer secret",
     [PEER_REFUSED_TLS] = "failed the TLS handshake",
-    [PEER_REFUSED_NAME] =
-        "has a certificate that is not for its id (the name must be server-ID.brood)",
+    [PEER_REFUSED_NAME] = "has a certificate that is not for its id (the name in the certificate "
+                          "must be server-ID.brood, where ID is the server's id)",
     [PEER_REFUSED_SILENCE] = "did not complete the handshake in time",
     [PEER_REFUSED_CUT] = "closed the connection in the middle of a message",
     [PEER_REFUSED_CROWD] = "exceeds the limit on unauthenticated or incoming connections",
     [PEER_REFUSED_FRAME] = "sent an invalid Raft message",
     [PEER_REFUSED_STUCK] = "has stopped reading from the connection",
-    [PEER_REFUSED_TLS_MODE] = "has a different TLS setting than its peer (set --tls-cert, "
-                              "--tls-key and --tls-ca on all servers or on none)",
+    [PEER_REFUSED_TLS_MODE] = "has a different TLS setting than the server at the other end "
+                              "(set --tls-cert, --tls-key and --tls-ca on all servers or on none)",
     [PEER_REFUSED_AUTHORITY] = "has a certificate that is not signed by a CA in --tls-ca",
     [PEER_REFUSED_EXPIRED] = "has a certificate or CA that has expired or is not valid yet",
     [PEER_REFUSED_PURPOSE] = "has a certificate that does not allow both server and client use "

@@ -455,7 +455,8 @@ static bool check_guarded(const struct peer_stream *stream, GError **error)
     if (!address_is_loopback(stream->address))
         return error_set(error, ERROR_FAILED,
                          "anyone who can reach %s could join the cluster; give all servers the "
-                         "same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca",
+                         "same --peer-secret-file, or configure TLS with --tls-cert, --tls-key "
+                         "and --tls-ca",
                          stream->address);
     g_warning("no --peer-secret-file: any user of this machine can join the cluster");
     return true;

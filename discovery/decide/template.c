@@ -317,10 +317,12 @@ static bool render_field(struct renderer *renderer, const struct piece *field, s
     g_assert(scope.member != NULL); /* read_field refuses the field elsewhere */
     g_autofree char *value = value_of(scope.member, field->text);
     if (value != NULL ? !is_word(value) : field->fallback == NULL) {
-        g_string_append_printf(
-            renderer->notes, "member '%s' is omitted: its %s is %s\n", scope.member->name,
-            field->text,
-            value == NULL ? "missing" : "not a single word of letters, digits and " SAFE_MARKS);
+        g_string_append_printf(renderer->notes, "member '%s' is omitted: its %s is %s\n",
+                               scope.member->name, field->text,
+                               value == NULL
+                                   ? "missing"
+                                   : "not a single word that consists of letters, digits and the "
+                                     "characters " SAFE_MARKS);
         return false;
     }
     g_string_append(renderer->text, value != NULL ? value : field->fallback);

@@ -274,7 +274,7 @@ void agents_report(struct request *request)
     if (report.report == NULL) return;
     if (report.report->n_children > LIMIT_REPORT_CHILDREN) {
         response_problem(request, FAULT_INVALID, "/children",
-                         "a report must not exceed %d statuses", LIMIT_REPORT_CHILDREN);
+                         "a report must not list more than %d children", LIMIT_REPORT_CHILDREN);
     } else if (!report.report->has_session) {
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     } else {

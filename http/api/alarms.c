@@ -59,10 +59,10 @@ static const struct {
     {"moves_held",
      "bring the nodes back; if a node is permanently down, run 'brood nodes confirm-dead NODE'"},
     {"lease_unconfirmed",
-     "bring the nodes back; or check that they are powered off, and then confirm them dead"},
+     "bring the nodes back, or check that they are powered off before you confirm them dead"},
     {"era_unsettled",
-     "bring the nodes back; or check that they are powered off, and then confirm them dead"},
-    {"nodes_set_aside", "run 'brood nodes', then check the log of that node's agent"},
+     "bring the nodes back, or check that they are powered off before you confirm them dead"},
+    {"nodes_set_aside", "run 'brood nodes', then check the agent's log on each such node"},
     {"foreign_agents",
      "if this cluster was created by mistake, mount the servers' data directories and restart "
      "the servers; otherwise run 'brood agent status' on that node"},
@@ -316,8 +316,8 @@ static void of_unsettled_era(const struct alarms *alarms, const struct state *st
     if (count == 0) return; /* they have returned, and will report within a lease */
     g_autofree char *nodes = node_names_text(names, count, count);
     raise_alarm(alarms, "era_unsettled",
-                "the recovered cluster starts nothing until more witnesses report; waiting for %s. "
-                "If a node is dead, run 'brood nodes confirm-dead %s'",
+                "the recovered cluster starts no children until more witnesses contact the leader. "
+                "It is waiting for %s. If a node is dead, run 'brood nodes confirm-dead %s'",
                 nodes, count == 1 ? names[0] : "NODE");
 }
 
@@ -348,9 +348,10 @@ static void of_schedules(const struct alarms *alarms, const struct state *state)
     if (ahead.count > 0)
         raise_alarm(
             alarms, "schedules_ahead",
-            "%zu %s no runs, because the last recorded time is ahead of the leader's clock. "
-            "If the leader's clock is right, resume each job, for example with 'brood resume %s'",
-            ahead.count, ahead.count == 1 ? "schedule starts" : "schedules start",
+            "%zu %s not run, because the leader's clock is behind a time that the schedule has "
+            "already reached. If the leader's clock is right, resume each job, for example with "
+            "'brood resume %s'",
+            ahead.count, ahead.count == 1 ? "scheduled job does" : "scheduled jobs do",
             ahead.first_name);
 }
 
@@ -377,7 +378,8 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
     if (bad.lost > 0)
         raise_alarm(&alarms, "nodes_lost", "nodes that are silent or lost: %u", bad.lost);
     if (bad.aside > 0) {
-        raise_alarm(&alarms, "nodes_set_aside", "nodes set aside: %u (first: %s: %s)", bad.aside,
+        raise_alarm(&alarms, "nodes_set_aside",
+                    "nodes that are set aside: %u. The reason for node %s: %s", bad.aside,
                     bad.first_aside->name, bad.first_aside->aside_reason);
     }
     if (state_awaiting_data(state) > 0) {

@@ -55,7 +55,7 @@ void health_ready(struct request *request)
         ready =
             append_check(out, "log", !status->catching_up, "catching up with the leader") && ready;
         ready = append_check(out, "keys", !has_outdated_keys(request),
-                             "the cluster does not know this server's new secrets keys yet") &&
+                             "this server has not yet reported its changed secrets keys") &&
                 ready;
     }
     g_string_append(out, ready ? "ready\n" : "not ready\n");

@@ -63,7 +63,7 @@ static void wait_done(struct request *request, const Brood__Deployment *deployme
         return;
     }
     struct fault fault;
-    fault_set(&fault, FAULT_CONFLICT, "", "the state of %s is %s%s%s", deployment->id,
+    fault_set(&fault, FAULT_CONFLICT, "", "the state of deployment %s is %s%s%s", deployment->id,
               json_enum_name(&brood__deployment__state__descriptor, (int)deployment->state),
               deployment->reason[0] != '\0' ? ": " : "", deployment->reason);
     Brood__Problem problem = problem_from_fault(&fault);

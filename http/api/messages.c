@@ -220,7 +220,7 @@ static void handle_response(struct batch *batch, const struct client_response *r
     struct fault fault = {.code = FAULT_NONE};
     char detail[160];
 
-    g_snprintf(detail, sizeof detail, "the agent of its node responded with status %u",
+    g_snprintf(detail, sizeof detail, "the child's agent responded with status %u",
                response->status);
     if (response->status != MHD_HTTP_OK) {
         bool busy = response->status == 429;
@@ -242,14 +242,14 @@ static void fail_broken(struct batch *batch, const struct client_response *respo
     char detail[300];
 
     if (response->outcome == CLIENT_UNREACHABLE) {
-        g_snprintf(detail, sizeof detail, "the agent of its node cannot be reached: %.200s",
+        g_snprintf(detail, sizeof detail, "the child's agent cannot be reached: %.200s",
                    response->error);
         fail_all(batch, "error", FAULT_UNAVAILABLE, detail);
     } else if (passed_ms >= delivery->timeout_ms) {
-        fail_all(batch, "timeout", FAULT_TIMEOUT, "timed out waiting for the agent of its node");
+        fail_all(batch, "timeout", FAULT_TIMEOUT, "timed out waiting for the child's agent");
     } else {
         g_snprintf(detail, sizeof detail,
-                   "the agent of its node did not respond, so the message may or may not have been "
+                   "the child's agent did not respond, so the message may or may not have been "
                    "delivered: %.200s",
                    response->error);
         fail_all(batch, "error", FAULT_UNKNOWN_OUTCOME, detail);
@@ -418,7 +418,7 @@ static void to_one(struct request *request, bool call)
     request_read_unlock(request);
     if (registered) {
         response_problem(request, FAULT_CONFLICT, "",
-                         "'%s' is an external name, so it has no channel", name);
+                         "'%s' is a registered name, not a child, so it has no channel", name);
     } else if (child == NULL) {
         names_respond_not_found(request);
     } else {

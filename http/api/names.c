@@ -16,7 +16,8 @@ void names_respond_not_found(struct request *request)
     request->shown_index = index; /* the name may have been taken since the caller looked */
     if (is_service) {
         response_problem(request, FAULT_NOT_FOUND, "",
-                         "'%s' is a service: specify one of its replicas, or use it as a group",
+                         "'%s' is a service: specify one of its replicas, or use the group with "
+                         "the same name",
                          name);
     } else {
         response_problem(request, FAULT_NOT_FOUND, "", "name '%s' not found", name);
@@ -83,7 +84,8 @@ static void compare_fencing_token(struct request *request, struct operation *ope
         response_message(request, MHD_HTTP_OK, &response.base);
     } else if (is_external(request)) {
         response_problem(request, FAULT_CONFLICT, "",
-                         "'%s' is an external name, so it has no fencing token", name);
+                         "'%s' is a registered name, not a child, so it has no fencing token",
+                         name);
     } else {
         names_respond_not_found(request);
     }

@@ -53,15 +53,15 @@ static bool may_show_secrets(struct request *request, bool requested)
     if (!token_allows_all(token, BROOD__RULE__RIGHT__ADMIN)) {
         struct fault fault;
         token_lacks(token, BROOD__RULE__RIGHT__ADMIN,
-                    "a snapshot with secrets that were set without --secrets-key-file", NULL,
-                    &fault);
+                    "a snapshot that contains unencrypted secrets", NULL, &fault);
         return gate_refuse(request, &fault);
     }
     return requested ||
            response_problem(request, FAULT_CONFLICT, "/plain_secrets",
                             "the snapshot would expose unencrypted secrets that were set without "
                             "--secrets-key-file; give the servers a key and run 'brood secret "
-                            "reseal', or save it anyway with --plain-secrets or ?plain_secrets");
+                            "reseal', or save the snapshot anyway with --plain-secrets or "
+                            "?plain_secrets");
 }
 
 void snapshot_get(struct request *request)

@@ -49,7 +49,8 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
                           const char *own_id, uint64_t now_ms, struct fault *fault)
 {
     if (*own_id == '\0')
-        return fault_set(fault, FAULT_NO_LEADER, "", "this server does not know its cluster yet");
+        return fault_set(fault, FAULT_NO_LEADER, "",
+                         "this server does not know its cluster id yet");
     if (strcmp(claim->cluster_id, own_id) == 0) return true;
     if (!name_check(claim->node, "", fault)) return false;
     /* An id is also a valid name, which makes it safe to log. */

@@ -54,7 +54,8 @@ static bool merge_entries(Brood__ChildSpec *spec, const Brood__ChildSpec *stored
         Brood__SecretEntry *entry = spec->secrets[i];
         if (merge_entry(entry, secrets_find(stored, entry->key), at_ms)) continue;
         return json_path_refuse_key(&path, entry->key, fault,
-                                    "'%s' has no stored secret '%.64s' to keep: specify its value",
+                                    "'%s' has no stored secret '%.64s' to keep: specify the "
+                                    "secret's value",
                                     spec->name, entry->key);
     }
     return true;

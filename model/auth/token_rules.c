@@ -56,7 +56,7 @@ bool token_check_time(const Brood__Token *token, uint64_t now_ms, struct fault *
     /* A clock that is set back must not make an expired token valid again. */
     if (now_ms + CLOCK_SKEW_MS >= token->created_at) return true;
     return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                     "the token '%s' was created %" G_GUINT64_FORMAT
+                     "the creation time of the token '%s' is %" G_GUINT64_FORMAT
                      " s in the future: either this server's clock or the leader's clock is wrong",
                      token->name, (token->created_at - now_ms) / 1000);
 }

@@ -139,7 +139,8 @@ static bool decode_secret(const cJSON *item, const struct json_path *path, Brood
     return *secret != NULL ||
            json_path_refuse(
                path, fault,
-               "a secret must be a string, null to remove it, or {\"set\": true} to keep it");
+               "a secret must be a string; use null to remove the secret, or {\"set\": true} to "
+               "keep its stored value");
 }
 
 /* Reads one value into `member`, which is of the field's type. On failure it is left as it was. */

@@ -265,7 +265,7 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
                                     "'count' and 'schedule' cannot be used together: a scheduled "
-                                    "job runs once in the cluster");
+                                    "job cannot have replicas");
     /* Only its record keeps the next apply from running a finished job again. */
     spec->has_retain_ms = false;
     spec->retain_ms = 0;

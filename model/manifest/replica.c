@@ -47,14 +47,15 @@ int64_t replica_index(const char *service, const char *name)
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_ports; i++)
-        if (spec->ports[i]->value != 0) return "it has a fixed port";
-    if (spec_has_state_directory(spec)) return "both would write to its state directory";
+        if (spec->ports[i]->value != 0) return "both instances would use the same fixed port";
+    if (spec_has_state_directory(spec))
+        return "both instances would write to the same state directory";
     if (spec_is_bound(spec)) return "the child is bound to its data on one node";
     if (spec->process != NULL && spec->process->pid_file != NULL)
-        return "both would write to its pid file";
+        return "both instances would write to the same pid file";
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
         return "the child is temporary (restart: temporary)";
     if (strlen(name) + strlen(SURGE_SUFFIX) > LIMIT_NAME_SIZE)
-        return "its name is too long for the suffix '" SURGE_SUFFIX "'";
+        return "the second instance's name, which ends in '" SURGE_SUFFIX "', would be too long";
     return NULL;
 }

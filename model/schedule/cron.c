@@ -95,7 +95,8 @@ static bool refuse_syntax(const struct parser *parser)
     char next = g_ascii_toupper(*parser->at);
     if (next == '?') return refuse(parser, "is not supported; write '*'");
     if (next == '~' || strcmp(parser->item, "H") == 0)
-        return refuse(parser, "is not supported (random values); choose a fixed value");
+        return refuse(parser,
+                      "requests a random value, which is not supported; choose a fixed value");
     if (is_day && (next == 'L' || next == 'W'))
         return refuse(parser, "is not supported; list the possible days, such as '28-31', and test "
                               "the date in the command");

@@ -126,7 +126,9 @@ static bool check_target(Brood__Artifact *const *artifacts, size_t index,
         if ((!artifacts[i]->unpack && is_at_or_below(target, other)) ||
             (!artifact->unpack && is_at_or_below(other, target)))
             return json_path_refuse_key(at, "to", fault,
-                                        "the path '%.64s' conflicts with artifact %zu", target, i);
+                                        "the path '%.64s' conflicts with the path of the artifact "
+                                        "at index %zu",
+                                        target, i);
     }
     return true;
 }

@@ -21,7 +21,7 @@ enum constraint_kind {
     CONSTRAINT_IN, /* one of a list: `value` is "a, b" */
 };
 #define CONSTRAINT_FORMS                                                                           \
-    "'label == value', '!=', '<', '<=', '>', '>=', 'label in (a, b)', 'label' and '!label'"
+    "'label == value' (also with !=, <, <=, > or >=), 'label in (a, b)', 'label' and '!label'"
 /* In a constraint, this label stands for the name of the node, whatever labels the node has. */
 #define LABEL_NODE "node"
 struct constraint {

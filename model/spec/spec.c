@@ -547,7 +547,8 @@ static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_p
     if (g_strcmp0(target, spec->name) == 0)
         return json_path_refuse(&path, fault, "'same_node_as' cannot name the child itself");
     return !strings_contain(spec->placement->apart_from, spec->placement->n_apart_from, target) ||
-           json_path_refuse(&path, fault, "'%s' is also listed in apart_from", target);
+           json_path_refuse(&path, fault, "'%s' cannot be in both 'same_node_as' and 'apart_from'",
+                            target);
 }
 
 static bool check_limits(const Brood__Limits *limits, const struct json_path *spec,

@@ -266,7 +266,7 @@ static struct child_record *without_node(struct state *state, const struct child
         handoff_apply_end(state, next, status);
     }
     data_apply_end(next, status);
-    handoff_give_up(state, next, "its node was lost before the child responded");
+    handoff_give_up(state, next, "its node was lost before the child responded to the hand-off");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_set_prefetch(next, NULL);
@@ -404,11 +404,12 @@ bool check_report(const struct state *state, const Brood__Report *command,
     for (size_t i = 0; i < command->report->n_children; i++) {
         const Brood__ChildStatus *status = command->report->children[i];
         if (!data_marks_are_valid(status->marks, status->n_marks))
-            return fault_set(&result->fault, FAULT_INVALID, "/children", "'%s' has invalid marks",
-                             status->name);
+            return fault_set(&result->fault, FAULT_INVALID, "/children",
+                             "the report has invalid data directory marks for '%s'", status->name);
         if (!status->ended && !is_state_of_live(status->state)) {
             return fault_set(&result->fault, FAULT_INVALID, "/children",
-                             "'%s' cannot be %s while its assignment is active", status->name,
+                             "invalid report: '%s' has the state '%s', but its epoch has not ended",
+                             status->name,
                              json_enum_name(&brood__child_state__descriptor, (int)status->state));
         }
     }

@@ -47,7 +47,8 @@ bool check_delete_blob(const struct state *state, const Brood__DeleteBlob *comma
     if (!check_condition(command->condition, blob->modify_index, &result->fault)) return false;
     if (!state_uses_blob(state, blob->sha256)) return true;
     return fault_set(&result->fault, FAULT_CONFLICT, "",
-                     "blob %.12s is in use by a generation that is running or is kept for rollback",
+                     "blob %.12s is in use by a running child's spec, or by a spec that is kept "
+                     "for rollback",
                      blob->sha256);
 }
 

@@ -65,7 +65,7 @@ void child_settle(const struct state *state, struct child_record *next)
 
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
 {
-    handoff_give_up(state, next, "it was stopped before it responded");
+    handoff_give_up(state, next, "it was stopped before it responded to the hand-off request");
     child_set_prefetch(next, NULL);
     child_end_move_wait(next);
     next->want_down = true;

@@ -180,7 +180,7 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
     if (!command->has_format || command->format == state->format) return true;
     if (command->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
-                         "format %u is in use: the cluster cannot return to an older format",
+                         "the cluster already uses format %u and cannot return to an older format",
                          state->format);
     }
     for (size_t i = 0; i < state_server_count(state); i++) {

@@ -120,8 +120,8 @@ static void apply_response(struct state *state, struct child_record *next,
         type = "handoff_ignored";
         reason =
             state_node(state, next->node)->draining
-                ? "the child declined to move, but its node is being drained"
-                : "the child declined to move, but its placement rules exclude its current node";
+                ? "the child declined, but must move because its node is being drained"
+                : "the child declined, but must move because its placement rules exclude its node";
         break;
     default: break;
     }
@@ -177,5 +177,5 @@ void handoff_apply_end(struct state *state, struct child_record *next,
          status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART)) {
         apply_response(state, next, status->handoff);
     }
-    handoff_give_up(state, next, "it exited before it responded");
+    handoff_give_up(state, next, "it exited before it responded to the hand-off request");
 }

@@ -29,7 +29,7 @@ bool lease_settings_check(const struct state *state, const Brood__PutCluster *co
     if (command->terms == NULL) return true;
     if (command->terms->version != state->terms->version || state->era.settling)
         return fault_set(fault, FAULT_CONFLICT, "/terms",
-                         "the lease terms have changed since they were read");
+                         "the lease settings changed while this update was being prepared");
     return lease_terms_check(command->terms, "/terms", fault);
 }
 

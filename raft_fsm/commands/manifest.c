@@ -91,7 +91,8 @@ static bool check_adoption(struct checking *checking, const struct child_record 
         if (secrets_find(spec, own->secrets[i]->key) == NULL)
             return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
                              "the child '%s' would become a replica of '%s' and lose its secret "
-                             "'%s': give that secret to the service, or remove it",
+                             "'%s': give that secret to the service, or remove it from the "
+                             "child",
                              child->name, spec->name, own->secrets[i]->key);
     return check_owner(checking, child->name, child->spec, spec);
 }

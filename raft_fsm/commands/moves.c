@@ -185,7 +185,8 @@ static void drain_replica(struct state *state, struct drain *drain,
         begin_move(state, next, NULL);
     } else if (overrides) {
         g_autofree char *reason =
-            g_strdup_printf(MOVE_REASON_DRAIN ", regardless of the availability budget, because %s",
+            g_strdup_printf(MOVE_REASON_DRAIN "; it is stopped regardless of the availability "
+                                              "budget because %s",
                             override_cause(drain));
         begin_move(state, next, reason);
         if (drain->overridden++ < NAMED_MAX)

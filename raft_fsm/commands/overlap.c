@@ -88,7 +88,7 @@ bool overlap_apply_response(struct state *state, const char *node, const Brood__
     bool has_state = response->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME && size > 0 &&
                      size <= LIMIT_HANDOFF_BYTES;
     const char *why =
-        response->reason != NULL ? response->reason : "the older process had no state";
+        response->reason != NULL ? response->reason : "the older process had no state to hand over";
     struct child_record *next = child_copy(child);
     child_end_overlap(next, node);
     if (has_state && next->handoff_state == NULL) {

@@ -21,7 +21,8 @@ bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets 
                           struct apply_result *result)
 {
     if (command->key == NULL && command->n_items > 0)
-        return fault_set(&result->fault, FAULT_INVALID, "/key", "sealed values require a key");
+        return fault_set(&result->fault, FAULT_INVALID, "/key",
+                         "the request has encrypted secrets, but does not name their key");
     const Brood__ServerRecord *unknown = state_server_with_unknown_keys(state, 0);
     if (unknown != NULL) {
         return fault_set(&result->fault, FAULT_UNAVAILABLE, "",

@@ -75,7 +75,7 @@ static bool check_none_serves(const struct state *state, const struct spec *spec
                          "this would remove '%s' and leave '%s' without a running replica: %s",
                          child->name, spec->service,
                          plan->wanted > 0 ? "the remaining replicas are stopped; start one first"
-                                          : "no node meets its placement.require");
+                                          : "no node meets the service's placement.require");
     }
     return true;
 }
@@ -225,7 +225,7 @@ static bool plan_deployment(const struct state *state, const struct service_reco
 static bool check_stays(const struct change *change, struct fault *fault)
 {
     return change == NULL || (change->target != NULL && change->target->service != NULL) ||
-           fault_set(fault, FAULT_CONFLICT, "", "%s is removing the service '%s'",
+           fault_set(fault, FAULT_CONFLICT, "", "deployment %s is removing the service '%s'",
                      change->deployment->head->id, change->name);
 }
 

@@ -51,7 +51,8 @@ bool check_create_token(const struct state *state, const Brood__CreateToken *com
     if (!token_request_check(command->token, &result->fault)) return false;
     if (command->bootstrap && !state_check_bootstrap(state, &result->fault)) return false;
     if (state_token_by_hash(state, command->token->sha256) != NULL)
-        return fault_set(&result->fault, FAULT_EXISTS, "/sha256", "another token has this secret");
+        return fault_set(&result->fault, FAULT_EXISTS, "/sha256",
+                         "another token already has the same secret");
     bool replaces = command->token->kind == BROOD__TOKEN__KIND__NODE; /* its join token */
     return token_count(state) < LIMIT_TOKENS || replaces || longest_expired(state) != NULL ||
            too_many(&result->fault);

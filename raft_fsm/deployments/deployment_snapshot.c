@@ -164,7 +164,7 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, deployment, message->changes[i])) continue;
         deployment_unref(deployment);
-        return "a change of a deployment cannot be read";
+        return "one of the changes listed in a deployment cannot be read";
     }
     state_load_deployment(state, deployment);
     return NULL;
@@ -177,7 +177,7 @@ static const char *check_change(const struct state *state, const struct change *
     const struct service_record *service = state_service(state, change->name);
     bool agrees = service != NULL && spec_equal(service->spec, change->target) &&
                   service->count == change->count;
-    return agrees ? NULL : "a service and its deployment have different targets";
+    return agrees ? NULL : "a service's spec or count differs from that in its active deployment";
 }
 
 static const char *check_step(const struct state *state, const struct step *step)
@@ -210,7 +210,8 @@ const char *deployments_check_invariants(const struct state *state)
         const struct deployment *deployment = g_tree_node_key(at);
         const Brood__Deployment *head = deployment->head;
         if (head->create_index > head->modify_index || head->modify_index > state->revision)
-            return "a deployment is ahead of the cluster's revision";
+            return "a deployment's change indexes are out of order, or newer than the "
+                   "cluster's state";
         if (head->n_failing > LIMIT_FAILING) return "a deployment lists too many failing children";
         if (!has_true_counts(deployment)) return "a deployment's step counts are wrong";
         if (!deployment_is_active(deployment)) continue;

@@ -198,7 +198,8 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
 {
     if (ended->head->kind == DEPLOYMENT_KIND(SCALE)) {
         fault_set(fault, FAULT_CONFLICT, "",
-                  "%s only changed a count; run 'brood scale' to change it back", ended->head->id);
+                  "%s only changed the number of replicas; run 'brood scale' to change it back",
+                  ended->head->id);
         return NULL;
     }
     if (!check_has_past(ended, fault)) return NULL;

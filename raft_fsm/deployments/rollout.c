@@ -465,8 +465,8 @@ static bool keeps_token(struct state *state, struct deployment *deployment, cons
         return true;
     const struct token_record *record = state_token(state, deployment->token);
     g_autofree char *reason =
-        g_strdup_printf("%s%sits token %s has %s; use another token to resume or roll back the "
-                        "deployment",
+        g_strdup_printf("%s%sthe deployment's token %s has %s; use another token to resume or "
+                        "roll back the deployment",
                         failure != NULL ? failure : "", failure != NULL ? "; " : "",
                         deployment->token, record != NULL ? "expired" : "been revoked");
     deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);

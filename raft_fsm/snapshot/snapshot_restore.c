@@ -35,7 +35,7 @@ static const char too_old[] =
 
 static const char *restore_header(struct state *state, const Brood__SnapshotHeader *header)
 {
-    if (header->format < 1) return "it has no format";
+    if (header->format < 1) return "its header has no format version";
     if (header->format < STATE_FORMAT_OLDEST) return too_old;
     if (header->format > STATE_FORMAT) return too_new;
     state->format = header->format;
@@ -204,7 +204,7 @@ static const char *restore_prefetch(struct child_record *child,
 {
     if (message == NULL) return NULL;
     struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
-    if (outgoing == NULL) return "a child's outgoing spec cannot be read";
+    if (outgoing == NULL) return "a child's previous spec cannot be read";
     child_set_prefetch(child,
                        &(struct prefetch){outgoing, message->index, message->error, message->done});
     spec_unref(outgoing);
@@ -245,7 +245,8 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
 
 static const char *restore_proposer(struct state *state, const Brood__SnapshotProposer *message)
 {
-    if (state->proposer_count == PROPOSERS_MAX) return "it holds too many proposers";
+    if (state->proposer_count == PROPOSERS_MAX)
+        return "it lists too many sessions that have proposed commands";
     state->proposers[state->proposer_count++] = (struct proposer){
         .session = message->session, .sequence = message->sequence, .revision = message->revision};
     return NULL;
@@ -308,7 +309,7 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
 /* Restores the record at `*at` and steps over it. Returns what is wrong with it, or NULL. */
 static const char *restore_next(struct state *state, const uint8_t *bytes, size_t size, size_t *at)
 {
-    if (size - *at < 4) return "it is truncated within a record's length";
+    if (size - *at < 4) return "it ends in the middle of a record's length field";
     size_t length = (size_t)little_endian_get(bytes + *at, 4);
     if (length > size - *at - 4) return "it is truncated within a record";
     message_autofree Brood__SnapshotRecord *record =

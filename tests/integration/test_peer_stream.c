@@ -118,7 +118,7 @@ START_TEST(a_servers_own_id_is_refused)
     open_end(&one, 1, "127.0.0.1");
     open_end(&two, 1, "127.0.0.1");
     connect_to(&two, 1, &one);
-    expect_refusal("has the same id as its peer");
+    expect_refusal("has the same id as the server at the other end");
 }
 END_TEST
 

@@ -77,7 +77,7 @@ START_TEST(tls_and_plain_do_not_meet)
     turn_until(answered);
     ck_assert_int_eq(two.status, RAFT_NOCONNECTION);
     ck_assert_uint_eq(one.ins, 0);
-    expect_both_told("different TLS setting than its peer (set --tls-cert");
+    expect_both_told("different TLS setting than the server at the other end (set --tls-cert");
 }
 END_TEST
 

@@ -179,7 +179,7 @@ static bool try_out(const char **what)
     *what = "create a cgroup in";
     int directory = cgroup_make(&probe);
     if (directory < 0) return false;
-    *what = "find cgroup.kill (Linux 5.14) in";
+    *what = "find cgroup.kill (which requires Linux 5.14 or later) in";
     bool good = faccessat(directory, "cgroup.kill", W_OK, 0) == 0;
     if (good) {
         *what = "start a process in";

@@ -111,7 +111,8 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
     const char *name = assignment->spec->name;
     if (!supervisor->listed)
         return supervisor_stale(error, name,
-                                "assignment received before the warden listed its processes");
+                                "the assignment arrived before the warden had listed "
+                                "its processes");
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
     Brood__Assignment overridden = *assignment;
@@ -173,7 +174,8 @@ bool supervisor_step_acknowledged(struct supervisor *supervisor,
     }
     if (child == NULL || !child_state_is_final(child->state) || child->live_epoch != event->epoch)
         return supervisor_refuse(error, ERROR_NOT_FOUND, event->name,
-                                 "acknowledgement for an epoch that has not ended");
+                                 "the servers acknowledged the end of an epoch that is unknown "
+                                 "or has not ended on this node");
     supervisor_enter(supervisor, child, LIFE_ACKNOWLEDGED);
     return true;
 }

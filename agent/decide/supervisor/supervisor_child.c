@@ -364,8 +364,9 @@ void child_note_limit(struct child *child, const struct restart_decision *decisi
     g_autofree char *last = g_steal_pointer(&child->why);
     const char *times = decision->restarts == 1 ? "time" : "times";
     bool seconds = decision->within_ms % 1000 == 0;
-    child_set_why(child, "restarted %u %s in %" G_GINT64_FORMAT " %s; last: %s", decision->restarts,
-                  times, decision->within_ms / (seconds ? 1000 : 1), seconds ? "s" : "ms", last);
+    child_set_why(child, "restarted %u %s in %" G_GINT64_FORMAT " %s; last reason: %s",
+                  decision->restarts, times, decision->within_ms / (seconds ? 1000 : 1),
+                  seconds ? "s" : "ms", last);
 }
 
 void child_begin(struct child *child, uint64_t now_ms)
@@ -494,7 +495,7 @@ static void show_starting(struct child *child)
         how = child->passed_ms != 0 ? "ready; waiting for stable_ms to pass"
                                     : "started, but not ready yet";
     if (child->passed_ms != 0 && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__STARTED))
-        how = "started; waiting for its daemon or its after_start commands";
+        how = "started; waiting for its daemon to start or its after_start commands to finish";
     if (child->executed && !child_has_reached(child, BROOD__RUNNER_REPORT__STAGE__EXECUTING))
         how = "preparing to start: directories, sandbox, before_start commands";
     g_autofree char *reason =

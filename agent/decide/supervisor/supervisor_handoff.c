@@ -134,7 +134,8 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
         child->live_incarnation != event->incarnation || child->assignment->handoff_state == NULL ||
         child->assignment->handoff_state->index != event->handoff_state_index)
         return supervisor_stale(error, event->name,
-                                "the hand-off result is for another state or process");
+                                "the hand-off result is outdated: the child's process or the "
+                                "state to hand off has changed");
     Brood__ChildStatus *status = child->status;
     g_clear_pointer(&status->handoff_trouble, g_free);
     if (event->error_text != NULL) {

@@ -39,7 +39,8 @@ static bool step_not_started(struct supervisor *supervisor, struct child *child,
 {
     if (child->executed)
         return supervisor_stale(error, event->name,
-                                "start failure reported after a successful start");
+                                "a start failure was reported for a process that had "
+                                "already started");
     if (event->failure.unused) child_undo_begin(child);
     supervisor_enter(supervisor, child,
                      supervisor_decide_not_started(supervisor, child, &event->failure));
@@ -92,7 +93,8 @@ static bool step_unhealthy(struct supervisor *supervisor, struct child *child,
     bool judged = child->state == CHILD_RUNNING || child->state == CHILD_STARTING;
     if (!judged || !child->executed)
         return supervisor_stale(error, event->name,
-                                "check result for a process that is not being checked");
+                                "a check failed, but the process is not running or is "
+                                "already stopping");
     child_note_failing(child, event->failure.class, event->failure.reason);
     supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
     return true;
@@ -258,7 +260,8 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
 {
     if (supervisor->listed)
         return supervisor_stale(error, event->name,
-                                "process listed after the warden's list was complete");
+                                "the warden reported a process after it had finished listing "
+                                "its processes");
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     if (event->ended && is_dealt_with(child, event)) return true;
     bool known = child != NULL && child->state == CHILD_RECALLED && is_same(child, event);

@@ -79,8 +79,9 @@ static void decide(struct request *request)
         return;
     }
     fault_set(&fault, FAULT_CONFLICT, "",
-              "too few of the other servers have the blobs of server %" G_GUINT64_FORMAT
-              ": server %" G_GUINT64_FORMAT " %s",
+              "cannot remove server %" G_GUINT64_FORMAT
+              ", because too few of the other servers have its blobs: server %" G_GUINT64_FORMAT
+              " %s",
               removal->leaving->id, behind->id,
               behind->missing != NULL ? "has not copied them yet" : "does not respond");
     fault.retryable = is_silent || behind->missing != NULL;

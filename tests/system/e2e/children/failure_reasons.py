@@ -135,7 +135,7 @@ def each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             },
             ("backoff",),
             "crash",
-            ("restarted 1 time in 60 s; last: exited with code 4",),
+            ("restarted 1 time in 60 s; last reason: exited with code 4",),
         ),
         "start-timeout": (
             {"command": sleeper, "ready": {"type": "notify", "timeout_ms": 300}, "backoff": LATER},

@@ -183,7 +183,7 @@ def canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
 
     check(cluster, DONE, "deployments", "abort", canary(4))
     says(cluster, FAILED, "service web: mixed revisions: 2 of 3", "status")
-    says(cluster, DONE, "to go back: brood rollback web", "ps")
+    says(cluster, DONE, "to undo the update: brood rollback web", "ps")
     says(cluster, ROLLOUT_FAILED, "", "deployments", "watch", latest(cluster)["id"])
     check(cluster, DONE, "rollback", "web")
     expect_equal(releases(cluster), [2] * 3, "after the repair")
@@ -191,7 +191,7 @@ def canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
 
     # The policy still has a canary, but only an apply pauses for it.
     check(cluster, DONE, "deployments", "abort", canary(5))
-    finish = re.search(r"to finish: brood (.*)", cluster.run("status").stdout)[1]
+    finish = re.search(r"to finish the update: brood (.*)", cluster.run("status").stdout)[1]
     check(cluster, DONE, *finish.split())
     expect_equal(releases(cluster), [5] * 3, "after following the advice")
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")

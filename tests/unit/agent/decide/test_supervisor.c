@@ -155,7 +155,7 @@ START_TEST(a_spent_budget_is_given_back_to_the_control_plane)
     at(s, 20), exited(s, "web", 1), expect(s, "start web 1.2; report web starting");
     at(s, 30), exited(s, "web", 1), expect(s, "start web 1.3; report web starting");
     at(s, 40), exited(s, "web", 1), expect(s, "report web backoff ended limit");
-    expect_reason(s, "web", "restarted 2 times in 60 s; last: exited with code 1");
+    expect_reason(s, "web", "restarted 2 times in 60 s; last reason: exited with code 1");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
     ck_assert(!supervisor_any_alive(s->supervisor));
     acknowledged(s, "web", 1), expect(s, "forget web");
