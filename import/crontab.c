@@ -124,8 +124,8 @@ static void convert_schedule(const struct crontab *crontab, struct draft *child,
                    "brood applies this time zone, as cronie does; Debian's cron ignores it");
     if (text_matches(expression, "(?i)(?<!sun|0)-sun"))
         draft_lose(child, LOSS_LOST, place,
-                   "brood runs the job on the days of a range that ends in 'sun', while Debian's "
-                   "cron never matches such a range");
+                   "the weekday range ends in 'sun': Debian's cron never matches such a range, "
+                   "but brood runs the job on each day in it");
     if (json_member(crontab->variables, "RANDOM_DELAY") != NULL)
         draft_lose(child, LOSS_LOST, "RANDOM_DELAY",
                    "brood does not add a random delay; to spread load, choose another minute");

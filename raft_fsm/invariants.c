@@ -141,8 +141,8 @@ static bool audit_child(const struct child_record *child, void *data)
         audit->broken = "a child's restart history is too long";
     } else if (child->modify_index > state->revision || child->epoch > state->revision ||
                child->wanted_index > state->revision || child->create_index > child->modify_index) {
-        audit->broken = "a child's change indexes are out of order, or newer than the "
-                        "cluster's state";
+        audit->broken =
+            "a child has a modification index that is before its creation or in the future";
     } else if (child->node != NULL) {
         const struct node_slot *node = state_node_slot(state, child->node);
         if (node == NULL) audit->broken = "a child runs on a node that does not exist";
@@ -223,8 +223,8 @@ static bool audit_name(const struct name_record *record, uint64_t refreshed_inde
         audit->broken = "a registered name is also the name of a child";
     } else if (record->create_index > record->modify_index ||
                record->modify_index > refreshed_index || refreshed_index > revision) {
-        audit->broken = "a registered name's change indexes are out of order, or newer than the "
-                        "cluster's state";
+        audit->broken = "a registered name has a modification index that is before its creation or "
+                        "in the future";
     }
     return audit->broken == NULL;
 }

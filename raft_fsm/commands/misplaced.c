@@ -82,7 +82,7 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
             pinned
                 ? g_strdup_printf(
                       "%s; not moved because it is this node's replica of a per-node service", why)
-            : stays ? g_strdup_printf("%s; not moved because it is temporary", why)
+            : stays ? g_strdup_printf("%s; not moved because its restart policy is temporary", why)
             : child->spec->bound
                 ? g_strdup_printf("%s; not moved because it is bound to its data", why)
             : tied ? g_strdup_printf(

@@ -65,8 +65,8 @@ static const char *relation_text(enum relation relation)
     case RELATION_SUCCESSOR:
     case RELATION_NONE: break;
     case RELATION_COPY:
-        return "another instance of this agent is using this node name; that instance was started "
-               "after this one or from a copy of the data directory";
+        return "this node name is in use by a newer instance of this agent, or by an agent that "
+               "has a copy of its data directory";
     case RELATION_CLONE:
         return "an agent with the same id is using this node name on another machine: the data "
                "directory was copied between the machines";
@@ -102,12 +102,12 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
                          node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
     }
     if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
-        return fault_set(&result->fault, FAULT_EXISTS,
-                         relation == RELATION_NONE ? "/id" : "/instance",
-                         "%s (node '%s', id %s, at %s), and it may still run children: confirm "
-                         "that it is dead (brood nodes confirm-dead), or choose another name",
-                         relation_text(relation), node->name, node->registration->id,
-                         node->registration->address);
+        return fault_set(
+            &result->fault, FAULT_EXISTS, relation == RELATION_NONE ? "/id" : "/instance",
+            "%s (node '%s', id %s, at %s), and that agent may still run children: confirm "
+            "that it is dead (brood nodes confirm-dead), or choose another name",
+            relation_text(relation), node->name, node->registration->id,
+            node->registration->address);
     }
     return true;
 }

@@ -210,8 +210,8 @@ const char *deployments_check_invariants(const struct state *state)
         const struct deployment *deployment = g_tree_node_key(at);
         const Brood__Deployment *head = deployment->head;
         if (head->create_index > head->modify_index || head->modify_index > state->revision)
-            return "a deployment's change indexes are out of order, or newer than the "
-                   "cluster's state";
+            return "a deployment has a modification index that is before its creation or in the "
+                   "future";
         if (head->n_failing > LIMIT_FAILING) return "a deployment lists too many failing children";
         if (!has_true_counts(deployment)) return "a deployment's step counts are wrong";
         if (!deployment_is_active(deployment)) continue;
