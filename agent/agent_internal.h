@@ -43,7 +43,7 @@ struct agent {
     uv_work_t own_lookup;   /* of the agent's own user */
     GQueue queued_starts;   /* those of `awaited` that wait for their batch */
     uint64_t next_batch_ms; /* earliest next batch, so that a slow disk cannot hog the loop */
-    bool in_burst;          /* more assignments than a batch are being fed */
+    bool in_burst;          /* more than a batch of assignments or starts is being handled */
     bool looks_up_self;     /* own_lookup is in progress */
     struct child_checks *checks;
     struct artifact_needs *artifacts;

@@ -631,6 +631,14 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     }
 }
 
+static size_t count_starts(const GArray *effects)
+{
+    size_t count = 0;
+    for (guint i = 0; i < effects->len; i++)
+        count += g_array_index(effects, struct supervisor_effect, i).kind == EFFECT_START;
+    return count;
+}
+
 static void feed_one(struct agent *agent, const struct supervisor_event *event)
 {
     g_autoptr(GError) error = NULL;
@@ -638,9 +646,13 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
     if (!supervisor_step(agent->supervisor, clock_boot_ms(), clock_wall_ms(), event,
                          &agent->effects, &error))
         g_message("event ignored: %s", error->message);
+    /* One event can cause a burst too: a lease releases all starts that have waited for it. */
+    bool was_in_burst = agent->in_burst;
+    if (count_starts(agent->effects.items) > BATCH_STARTS) agent->in_burst = true;
     for (guint i = 0; i < agent->effects.items->len; i++)
         carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i),
                   event->kind);
+    agent->in_burst = was_in_burst;
 }
 
 /* A failed start may be retried and fail again at once, so limit the time that this takes. */
