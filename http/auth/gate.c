@@ -232,9 +232,10 @@ static bool check_route(const struct request *request, const struct state *state
     case RIGHT_BOOTSTRAP: /* a server that forwards it has checked the same */
         return request->from_server || request->certificate.role == TLS_CLIENT ||
                is_from_this_machine(request) ||
-               fault_set(fault, FAULT_FORBIDDEN, "",
-                         "permission denied: to create the first token, send the request from the "
-                         "server's own machine or use a client certificate");
+               fault_set(
+                   fault, FAULT_FORBIDDEN, "",
+                   "permission denied: creating the first token requires a client certificate, "
+                   "unless the request comes from the server's own machine");
     case RIGHT_READ:
     case RIGHT_OPERATE:
     case RIGHT_DEPLOY:
