@@ -99,7 +99,8 @@ static size_t expand_name(const struct section *section, const char *key, const 
                parts == NULL
                    ? "a literal % must be doubled (%%); a single % must begin an expansion such as "
                      "%(name)s"
-                   : text_format(import, "%s is not set; to set ENV_NAME, pass --env NAME=VALUE",
+                   : text_format(import,
+                                 "%s is not set; pass --env NAME=VALUE, without the prefix ENV_",
                                  parts[1]));
         return 1;
     }
@@ -248,7 +249,7 @@ static void require_variables(const struct section *global)
         if (json_member(global->names, key) == NULL) list_append(missing, key);
     }
     if (missing->child != NULL)
-        import_fail(import, "%s %s not set; to set ENV_NAME, pass --env NAME=VALUE",
+        import_fail(import, "%s %s not set; pass --env NAME=VALUE, without the prefix ENV_",
                     list_join(import, missing, ", "), missing->child->next ? "are" : "is");
 }
 

@@ -276,7 +276,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.names != state_name_count(state))
         return "the number of names in the refresh order does not match the state";
     if (state->era.index > state->revision)
-        return "the current era starts at a revision that the cluster has not reached";
+        return "the current era starts at an index that is higher than the cluster's index";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
     return deployments_check_invariants(state);
 }

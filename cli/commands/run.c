@@ -26,8 +26,8 @@ static const struct cli_option run_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.attach), "Same as --attach"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Return once the spec is accepted"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
-     "Maximum time to wait (default: 30s, plus the child's stop and startup time; no limit for a "
-     "job's exit)"},
+     "Maximum time to wait. The default is 30s plus the time that the child may take to stop and "
+     "start. When waiting for a job to exit, the default is no limit"},
     {0},
 };
 

@@ -59,22 +59,23 @@ static enum relation relation_of(const struct state *state, const struct node_re
     return heard ? RELATION_CLONE_OR_REBOOT : RELATION_SUCCESSOR;
 }
 
+/* A sentence about the registered agent, with a leading space; or "". */
 static const char *relation_text(enum relation relation)
 {
     switch (relation) {
     case RELATION_SUCCESSOR:
     case RELATION_NONE: break;
     case RELATION_COPY:
-        return "this node name is in use by a newer instance of this agent, or by an agent that "
-               "has a copy of its data directory";
+        return " That agent is a newer instance of this agent, or has a copy of this agent's data "
+               "directory.";
     case RELATION_CLONE:
-        return "an agent with the same id is using this node name on another machine: the data "
-               "directory was copied between the machines";
+        return " That agent has the same id on another machine, because the data directory was "
+               "copied between the machines.";
     case RELATION_CLONE_OR_REBOOT:
-        return "an agent with the same id contacted the servers after this machine booted, so it "
-               "may be running on another machine";
+        return " That agent has the same id, and contacted the servers after this machine booted, "
+               "so it may be running on another machine.";
     }
-    return "another agent is using this node name";
+    return "";
 }
 
 bool check_register_node(const struct state *state, const Brood__RegisterNode *command,
@@ -90,24 +91,23 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
     }
     enum relation relation = relation_of(state, node, command);
     if (relation == RELATION_SUCCESSOR) return true;
+    const char *path = relation == RELATION_NONE ? "/id" : "/instance";
+    g_autofree char *in_use =
+        g_strdup_printf("another agent is using this node name (node '%s', id %s, at %s)",
+                        node->name, node->registration->id, node->registration->address);
     if (node->state != BROOD__NODE_STATE__NODE_LOST &&
         node->state != BROOD__NODE_STATE__NODE_LEFT) {
         g_autofree char *advice = g_strdup_printf(
-            "; if no other machine runs that agent, run 'brood nodes confirm-dead %s'", node->name);
-        return fault_set(&result->fault, FAULT_EXISTS,
-                         relation == RELATION_NONE ? "/id" : "/instance",
-                         "%s (node '%s', id %s, at %s), and its lease may still be valid%s",
-                         relation_text(relation), node->name, node->registration->id,
-                         node->registration->address,
-                         node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
+            " If no other machine runs that agent, run 'brood nodes confirm-dead %s'.", node->name);
+        return fault_set(
+            &result->fault, FAULT_EXISTS, path, "%s, and its lease may still be valid.%s%s", in_use,
+            relation_text(relation), node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
     }
     if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
-        return fault_set(
-            &result->fault, FAULT_EXISTS, relation == RELATION_NONE ? "/id" : "/instance",
-            "%s (node '%s', id %s, at %s), and that agent may still run children: confirm "
-            "that it is dead (brood nodes confirm-dead), or choose another name",
-            relation_text(relation), node->name, node->registration->id,
-            node->registration->address);
+        return fault_set(&result->fault, FAULT_EXISTS, path,
+                         "%s, and may still run children.%s Confirm that it is dead (brood nodes "
+                         "confirm-dead), or choose another name.",
+                         in_use, relation_text(relation));
     }
     return true;
 }
