@@ -22,25 +22,39 @@ static const struct cli_option events_options[] = {
     {0},
 };
 
+/* One command can cause several events with the same index, and a stream can be cut between them.
+ * A stream therefore resumes before the last index, and skips what has been printed. */
 struct events {
     GString *line; /* the incomplete line received so far */
-    guint64 after;
+    guint64 after; /* all events up to this index have been printed */
     bool has_after;
+    unsigned printed; /* events with the index after + 1 */
+    unsigned to_skip; /* of those, in the current stream */
 };
+
+/* Counts an event. Returns false if an earlier stream has delivered it. */
+static bool is_new(struct events *events, guint64 index)
+{
+    if (!events->has_after || index != events->after + 1) {
+        *events = (struct events){.line = events->line, .after = index - 1, .has_after = true};
+    } else if (events->to_skip > 0) {
+        events->to_skip--;
+        return false;
+    }
+    events->printed++;
+    return true;
+}
 
 static void print_event(struct events *events)
 {
-    cJSON *event = cJSON_ParseWithLength(events->line->str, events->line->len);
-    if (event == NULL) return;
-    events->has_after = true;
-    events->after = MAX(events->after, (guint64)json_number(event, "index"));
+    g_autoptr(cJSON) event = cJSON_ParseWithLength(events->line->str, events->line->len);
+    if (event == NULL || !is_new(events, (guint64)json_number(event, "index"))) return;
     if (global_options.output == OUTPUT_JSON) {
         printf("%s\n", events->line->str);
     } else {
         g_autofree char *text = event_line(event);
         printf("%s\n", text);
     }
-    cJSON_Delete(event);
 }
 
 static void on_events(const char *bytes, size_t size, void *data)
@@ -85,6 +99,7 @@ static int read_events(struct api *api, struct events *events)
         struct api_request request = {.method = "GET", .path = path};
         g_auto(api_response) response = {0};
         g_string_truncate(events->line, 0);
+        events->to_skip = events->printed;
         api_stream(api, &request, on_events, events, &response);
         int64_t now_ms = monotonic_ms();
         if (response.begun) contact_ms = now_ms;
