@@ -631,11 +631,14 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
     }
 }
 
-static size_t count_starts(const GArray *effects)
+static size_t count_first_starts(const GArray *effects)
 {
     size_t count = 0;
-    for (guint i = 0; i < effects->len; i++)
-        count += g_array_index(effects, struct supervisor_effect, i).kind == EFFECT_START;
+    for (guint i = 0; i < effects->len; i++) {
+        const struct supervisor_effect *effect =
+            &g_array_index(effects, struct supervisor_effect, i);
+        if (effect->kind == EFFECT_START && effect->incarnation == 1) count++;
+    }
     return count;
 }
 
@@ -648,7 +651,7 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
         g_message("event ignored: %s", error->message);
     /* One event can cause a burst too: a lease releases all starts that have waited for it. */
     bool was_in_burst = agent->in_burst;
-    if (count_starts(agent->effects.items) > BATCH_STARTS) agent->in_burst = true;
+    if (count_first_starts(agent->effects.items) > BATCH_STARTS) agent->in_burst = true;
     for (guint i = 0; i < agent->effects.items->len; i++)
         carry_out(agent, &g_array_index(agent->effects.items, struct supervisor_effect, i),
                   event->kind);

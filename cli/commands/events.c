@@ -23,38 +23,35 @@ static const struct cli_option events_options[] = {
 };
 
 /* One command can cause several events with the same index, and a stream can be cut between them.
- * A stream therefore resumes before the last index, and skips what has been printed. */
+ * As server-sent events, only the last of them has an id. A command's events are printed when that
+ * event arrives, so that a new stream can resume after a whole command. */
 struct events {
-    GString *line; /* the incomplete line received so far */
-    guint64 after; /* all events up to this index have been printed */
+    GString *line;   /* the incomplete line received so far */
+    GString *output; /* the events of the incomplete command, formatted */
+    bool has_id;     /* the next event completes its command */
+    guint64 after;   /* the index of the last command printed */
     bool has_after;
-    unsigned printed; /* events with the index after + 1 */
-    unsigned to_skip; /* of those, in the current stream */
 };
 
-/* Counts an event. Returns false if an earlier stream has delivered it. */
-static bool is_new(struct events *events, guint64 index)
+static void read_event(struct events *events, const char *json)
 {
-    if (!events->has_after || index != events->after + 1) {
-        *events = (struct events){.line = events->line, .after = index - 1, .has_after = true};
-    } else if (events->to_skip > 0) {
-        events->to_skip--;
-        return false;
-    }
-    events->printed++;
-    return true;
+    g_autoptr(cJSON) event = cJSON_Parse(json);
+    if (event == NULL) return;
+    g_autofree char *text =
+        global_options.output == OUTPUT_JSON ? g_strdup(json) : event_line(event);
+    g_string_append_printf(events->output, "%s\n", text);
+    if (!events->has_id) return;
+    fputs(events->output->str, stdout);
+    g_string_truncate(events->output, 0);
+    events->has_id = false;
+    events->has_after = true;
+    events->after = MAX(events->after, (guint64)json_number(event, "index"));
 }
 
-static void print_event(struct events *events)
+static void read_line(struct events *events, const char *line)
 {
-    g_autoptr(cJSON) event = cJSON_ParseWithLength(events->line->str, events->line->len);
-    if (event == NULL || !is_new(events, (guint64)json_number(event, "index"))) return;
-    if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", events->line->str);
-    } else {
-        g_autofree char *text = event_line(event);
-        printf("%s\n", text);
-    }
+    if (g_str_has_prefix(line, "id: ")) events->has_id = true;
+    else if (g_str_has_prefix(line, "data: ")) read_event(events, line + strlen("data: "));
 }
 
 static void on_events(const char *bytes, size_t size, void *data)
@@ -65,7 +62,7 @@ static void on_events(const char *bytes, size_t size, void *data)
             if (events->line->len < LINE_SIZE_MAX) g_string_append_c(events->line, bytes[i]);
             continue;
         }
-        if (events->line->len > 0) print_event(events);
+        read_line(events, events->line->str);
         g_string_truncate(events->line, 0);
     }
     fflush(stdout);
@@ -92,14 +89,16 @@ static char *events_path(const struct events *events)
  * same indexes. */
 static int read_events(struct api *api, struct events *events)
 {
+    static const char *const headers[] = {"Accept: text/event-stream", NULL};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     if (options.follow) api_learn_servers(api);
     for (;;) {
         g_autofree char *path = events_path(events);
-        struct api_request request = {.method = "GET", .path = path};
+        struct api_request request = {.method = "GET", .path = path, .headers = headers};
         g_auto(api_response) response = {0};
         g_string_truncate(events->line, 0);
-        events->to_skip = events->printed;
+        g_string_truncate(events->output, 0);
+        events->has_id = false;
         api_stream(api, &request, on_events, events, &response);
         int64_t now_ms = monotonic_ms();
         if (response.begun) contact_ms = now_ms;
@@ -120,8 +119,10 @@ static int run_events(const struct invocation *call)
         events.has_after = true;
     }
     events.line = g_string_new(NULL);
+    events.output = g_string_new(NULL);
     int exit_code = read_events(call->api, &events);
     g_string_free(events.line, TRUE);
+    g_string_free(events.output, TRUE);
     return exit_code;
 }
 

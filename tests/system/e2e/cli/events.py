@@ -10,7 +10,7 @@ from harness import expect, expect_equal, scenario
 
 
 class CuttingProxy(http.server.BaseHTTPRequestHandler):
-    """Forwards event streams, but ends each stream two events later than the previous one. It
+    """Forwards event streams, but ends each stream five lines later than the previous one. It
     serves nothing else, so the client does not learn the server's own address."""
 
     def do_GET(self):
@@ -18,8 +18,9 @@ class CuttingProxy(http.server.BaseHTTPRequestHandler):
         if url.path != "/v1/events":
             self.send_error(404)
             return
-        self.server.limit += 2
-        response = self.server.cluster.get(self.path.replace("follow=true", "follow=false"))
+        self.server.limit += 5
+        path = self.path.replace("follow=true", "follow=false")
+        response = self.server.cluster.get(path, headers={"Accept": self.headers["Accept"]})
         lines = response.text.splitlines(keepends=True)
         self.send_response(200)
         for name, value in response.headers.items():
@@ -34,12 +35,12 @@ class CuttingProxy(http.server.BaseHTTPRequestHandler):
 
 @scenario(servers=1, agents=1)
 def followed_events_are_complete_if_the_stream_is_cut_within_a_command(cluster):
-    cluster.apply([{"name": "web", "count": 5, "command": ["/bin/sleep", "1000"]}])
-    cluster.wait_all_running(5)
+    cluster.apply([{"name": "web", "count": 6, "command": ["/bin/sleep", "1000"]}])
+    cluster.wait_all_running(6)
     command = ("events", "--topic", "child", "-o", "json")
     wanted = cluster.run(*command).stdout.splitlines(keepends=True)
     indexes = [json.loads(line)["index"] for line in wanted]
-    expect(indexes[1] == indexes[2], f"the first cut is not within a command: {indexes}")
+    expect(indexes[0] == indexes[5], f"the first cut is not within a command: {indexes}")
 
     with http.server.HTTPServer(("127.0.0.1", 0), CuttingProxy) as proxy:
         proxy.cluster, proxy.limit = cluster, 0
