@@ -118,9 +118,10 @@ static void replace_agent(void)
     uint64_t now_ms = clock_boot_ms();
     uint64_t took_ms = now_ms - reload.began_ms, left_ms = time_left_ms(now_ms);
     if (took_ms + took_ms / 2 > left_ms) {
-        fail(KEPT ": the machine or the servers are currently too slow. The check of the installed "
-                  "program took %llu ms, and a new agent would have only %llu ms to renew the "
-                  "lease",
+        fail(KEPT
+             ": a new agent might not renew the lease in time, because the machine or the "
+             "servers are too slow at the moment. A trial start took %llu ms, and only %llu ms "
+             "are left",
              (unsigned long long)took_ms, (unsigned long long)left_ms);
         return;
     }
