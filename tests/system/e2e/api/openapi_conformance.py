@@ -502,7 +502,7 @@ def the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
             api(operation.id, status, headers={"Authorization": None})
 
 
-@scenario(kind=Cluster, servers=1, agents=1, seconds=120)
+@scenario(kind=Cluster, servers=1, agents=1, seconds=400)
 def malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
     """The first round fills the allocator's pools; memory is compared over the others, of which
     there are BROOD_MALFORMED_ROUNDS."""

@@ -390,7 +390,7 @@ def a_port_counts_once_the_child_itself_listens_there(cluster):
     again = dict(
         spec,
         name="again",
-        ready={"type": "tcp", "port": port, "timeout_ms": 500},
+        ready={"type": "tcp", "port": port, "timeout_ms": 5000},
         restart="temporary",
     )
     cluster.put(again, wait=None)

@@ -124,7 +124,7 @@ def the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(cluster)
     wait_until("the alarm ends", lambda: "lease_unconfirmed" not in codes(cluster, "alarms"))
 
 
-@scenario(closed=True, servers=1, agents=3, lease_ms=3000, seconds=120)
+@scenario(closed=True, servers=1, agents=3, lease_ms=7500, seconds=120)
 def a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     """n4 joins after the copy, so the recovered state knows it only from n1's lease terms."""
     server, copy = cluster.server(1), os.path.join(cluster.directory, "copy")

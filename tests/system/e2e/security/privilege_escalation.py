@@ -5,7 +5,7 @@ import pathlib
 
 from harness import expect, expect_equal, remark, scenario, wait_until
 from programs import send_request
-from security.authorization import SPEC, bearer, holder, node_holder
+from security.authorization import SPEC, USER, bearer, holder, node_holder
 from security.secrets import all_answers
 from security.tls import https
 from security.tokens import output
@@ -161,7 +161,7 @@ def no_user_inherits_the_data_directory_of_another(cluster):
 def a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
     """After the removal, the child's name no longer belongs to the supervisor."""
     token = holder(cluster, "ci", "deploy supervisor:default")["Authorization"].split()[1]
-    cluster.put({"name": "web", "user": "nobody", "command": ["/bin/sleep", "600"]}, wait=None)
+    cluster.put({"name": "web", "user": USER, "command": ["/bin/sleep", "600"]}, wait=None)
     done = cluster.run("rm", "web", "--token", token)
     expect_equal(done.returncode, 0, f"exit code of brood rm: {done.stderr}")
 

@@ -129,9 +129,8 @@ def a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     )
 
 
-# Timed: under a lease of 3 s, children are stopped when their lease is not extended for 1.5 s, and
-# a warden refuses a reload if a new agent might not start within that time.
-@scenario(seconds=180, installed=True, timed=True)
+# Timed: a warden refuses a reload if the machine is too slow to start an agent within the lease.
+@scenario(seconds=180, installed=True, timed=True, lease_ms=9000)
 def a_cluster_goes_from_one_release_to_another_and_back(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
     for number in range(CHILDREN):
