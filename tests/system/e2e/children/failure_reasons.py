@@ -255,7 +255,7 @@ def processor_seconds(pid):
         ) / os.sysconf("SC_CLK_TCK")
 
 
-@scenario(servers=1, agents=1, lease_ms=10000, seconds=90)
+@scenario(servers=1, agents=1, lease_ms=10000, seconds=90, timed=True)
 def a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(cluster):
     """Who has it is looked for once for many of them: an agent that has no time for its lease loses
     all that runs."""
