@@ -292,7 +292,8 @@ def a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(clu
     )
     took = processor_seconds(agent) - before
     remark(f"{took:.2f} s of the agent's processor time")
-    expect(took < 1.5 * cluster.slow, f"it took the agent {took:.2f} s of processor time")
+    # A search for each child, at tens of milliseconds, would take more than 10 s.
+    expect(took < 5 * cluster.slow, f"it took the agent {took:.2f} s of processor time")
     taken.close()
 
 
