@@ -105,6 +105,9 @@ static int read_events(struct api *api, struct events *events)
         bool ended = response.exit_code == EXIT_DONE;
         bool resumes = options.follow && (ended || response.exit_code == EXIT_NO_SERVER) &&
                        now_ms - contact_ms < RESUME_LIMIT_MS;
+        if (!resumes && ended && (events->output->len > 0 || events->line->len > 0))
+            return command_fail(EXIT_NO_SERVER, "the list of events is incomplete: the response "
+                                                "was cut off, possibly by a proxy");
         if (!resumes) return ended ? EXIT_DONE : api_fail(&response);
         g_usleep(RESUME_PAUSE_MS * 1000);
     }

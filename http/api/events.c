@@ -26,6 +26,7 @@
 struct stream {
     struct http_thread *thread;
     bool sse, follow, over;
+    bool incomplete; /* events left the ring before they were sent */
     unsigned topics;
     const char *name;
     uint64_t index; /* everything up to it has been sent */
@@ -84,7 +85,7 @@ static void fill(struct request *request, struct stream *stream)
     stream->sent = 0;
     if (!collect_events(request, stream, events)) { /* too slow */
         if (stream->sse) g_string_append(stream->out, ": too slow, events were missed\n\n");
-        stream->over = true;
+        stream->over = stream->incomplete = true;
         return;
     }
     for (guint i = 0; i < events->len; i++) {
@@ -136,6 +137,8 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
         stream->sent += size;
         return (ssize_t)size;
     }
+    /* With `follow`, the client learns of the gap when it resumes. Without, it would not. */
+    if (!stream->follow && stream->incomplete) return MHD_CONTENT_READER_END_WITH_ERROR;
     if (stream->over || request->thread->closing) return MHD_CONTENT_READER_END_OF_STREAM;
     wait_for_events(request, stream);
     return 0;

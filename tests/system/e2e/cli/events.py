@@ -1,12 +1,14 @@
-"""`brood events --follow` prints each event once, wherever its stream is cut."""
+"""Event streams that are cut: a client resumes without loss, or learns that events are missing."""
 
+import http.client
 import http.server
 import json
+import socket
 import subprocess
 import threading
 import urllib.parse
 
-from harness import expect, expect_equal, scenario
+from harness import Failure, expect, expect_equal, scenario
 
 
 class CuttingProxy(http.server.BaseHTTPRequestHandler):
@@ -46,7 +48,12 @@ def followed_events_are_complete_if_the_stream_is_cut_within_a_command(cluster):
         proxy.cluster, proxy.limit = cluster, 0
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
         url = f"http://127.0.0.1:{proxy.server_port}"
-        follow = [cluster.brood, "--server", url, *command, "--follow"]
+        through_proxy = [cluster.brood, "--server", url, *command]
+        cut = subprocess.run(through_proxy, capture_output=True, text=True, check=False)
+        expect(cut.returncode != 0 and "incomplete" in cut.stderr, f"without --follow: {cut}")
+
+        proxy.limit = 0
+        follow = [*through_proxy, "--follow"]
         with subprocess.Popen(follow, stdout=subprocess.PIPE, text=True) as follower:
             try:
                 for line in wanted:
@@ -54,3 +61,28 @@ def followed_events_are_complete_if_the_stream_is_cut_within_a_command(cluster):
             finally:
                 follower.kill()
         proxy.shutdown()
+
+
+@scenario(servers=1, agents=0)
+def a_list_of_events_fails_if_its_reader_falls_behind_the_stored_events(cluster):
+    def fill_the_ring(prefix):
+        for number in range(9):
+            cluster.apply([{"name": f"{prefix}{number}", "count": 1000, "command": ["/bin/true"]}])
+
+    fill_the_ring("a")
+    host, port = cluster.address(1).split(":")
+    with socket.socket() as slow:
+        # Small segments also keep the server's send buffer small.
+        slow.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1000)
+        slow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        slow.connect((host, int(port)))
+        slow.sendall(b"GET /v1/events?follow=false HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        response = http.client.HTTPResponse(slow)
+        response.begin()
+        expect_equal(response.status, 200, "the status")
+        fill_the_ring("b")
+        try:
+            count = response.read().count(b"\n")
+        except http.client.IncompleteRead:
+            return
+    raise Failure(f"the list ended normally after {count} events")
