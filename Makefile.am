@@ -39,34 +39,34 @@ precompiled_copies = build-aux/precompiled.h.gch
 EXTRA_DIST += build-aux/precompiled.h
 CLEANFILES += $(precompiled_copies)/*
 if PRECOMPILE
-without_glib = unpack/% warden/% libbrood/% examples/% %warden_core.o
+without_glib = agent/unpack/% agent/warden/% lib/libbrood/% examples/% %warden_core.o
 PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include build-aux/precompiled.h)
 BUILT_SOURCES += $(precompiled)
 precompiled := $(precompiled_copies)/$(firstword $(shell echo $(CFLAGS) | cksum))
-$(precompiled): build-aux/precompiled.h model/brood.pb-c.h Makefile
+$(precompiled): build-aux/precompiled.h lib/model/brood.pb-c.h Makefile
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(filter-out -MMD -MP,$(COMPILE)) -o $@ $<
 endif
 
 # From left to right: a folder uses only what stands above it here.
-include base/local.mk
-include tls/local.mk
-include model/local.mk
+include lib/base/local.mk
+include lib/tls/local.mk
+include lib/model/local.mk
 include raft_fsm/local.mk
-include client/local.mk
-include http/serve/local.mk
-include discovery/local.mk
-include warden/local.mk
-include unpack/local.mk
+include lib/client/local.mk
+include lib/httpd/local.mk
+include cli/discovery/local.mk
+include agent/warden/local.mk
+include agent/unpack/local.mk
 include agent/local.mk
-include runner/local.mk
+include agent/runner/local.mk
 include controlplane/local.mk
-include blobs/local.mk
+include controlplane/blobs/local.mk
+include controlplane/server/local.mk
 include web/local.mk
 include http/local.mk
-include server/local.mk
-include import/local.mk
+include cli/import/local.mk
 include cli/local.mk
-include libbrood/local.mk
+include lib/libbrood/local.mk
 include tests/local.mk
 include docs/local.mk
 include examples/local.mk

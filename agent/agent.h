@@ -3,7 +3,7 @@
 #define BROOD_AGENT_AGENT_H
 
 #include "agent/logs/logs.h"
-#include "tls/watch.h"
+#include "lib/tls/watch.h"
 #include <stdint.h>
 
 /* Strings are borrowed until agent_main returns. A string may be NULL only where noted. */

@@ -1,14 +1,14 @@
 #include "agent/agent_http.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/message_request.h"
-#include "base/message.h"
-#include "base/origin.h"
-#include "http/serve/connections.h"
-#include "http/serve/driver.h"
-#include "http/serve/listener.h"
-#include "http/serve/problem.h"
-#include "model/json/json.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/base/origin.h"
+#include "lib/httpd/connections.h"
+#include "lib/httpd/driver.h"
+#include "lib/httpd/listener.h"
+#include "lib/httpd/problem.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <string.h>
 

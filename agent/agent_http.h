@@ -16,7 +16,7 @@
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
 #include "agent/usage/usage.h"
-#include "tls/watch.h"
+#include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <uv.h>

@@ -20,8 +20,8 @@
 #include "agent/store/store.h"
 #include "agent/usage/usage.h"
 #include "agent/warden_link.h"
-#include "base/deadline.h"
-#include "model/limits.h"
+#include "lib/base/deadline.h"
+#include "lib/model/limits.h"
 
 /* Added to the children's time limits in a leave, for the final kills. */
 #define LEAVE_SLACK_MS 1000

@@ -1,5 +1,5 @@
 #include "agent/data_watch.h"
-#include "base/files/directory_files.h"
+#include "lib/base/files/directory_files.h"
 #include <fcntl.h>
 #include <string.h>
 

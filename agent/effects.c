@@ -4,11 +4,11 @@
 #include "agent/decide/assignment_events.h"
 #include "agent/start/owner_change.h"
 #include "agent/start/runner_order.h"
-#include "base/clock.h"
-#include "base/error.h"
-#include "base/log/trace.h"
-#include "model/json/json.h"
-#include "model/spec/spec.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/log/trace.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

@@ -2,7 +2,7 @@
  * from discovery. It then stops them, releases the lease, reports to the servers, and lets the
  * warden exit. */
 #include "agent/agent_internal.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 
 #define ANNOUNCE_MS 1000 /* how long the stops wait for a server at most */
 #define REPORT_MS 3000   /* for the last report to reach a server */

@@ -66,6 +66,7 @@ agent_libagent_a_SOURCES = \
 	agent/session/lease_holder.c agent/session/lease_holder.h \
 	agent/session/witness_socket.c agent/session/witness_socket.h \
 	agent/decide/vouches.c agent/decide/vouches.h \
+	agent/decide/formats/runner_program.h \
 	agent/decide/formats/witness_packet.c agent/decide/formats/witness_packet.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/session.c agent/session/session.h \
@@ -83,7 +84,7 @@ agent_libagent_a_SOURCES = \
 	agent/usage/sampler.c agent/usage/sampler.h \
 	agent/usage/usage.c agent/usage/usage.h
 # A health command starts as its child does.
-agent_libagent_a_SOURCES += warden/kernel/spawn.c
+agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c
 # The agent and the runner read the kernel's files as the warden does.
-agent_libagent_a_SOURCES += warden/kernel/kernel_files.c warden/kernel/node_memory.c warden/kernel/own_cgroup.c
-AGENT_LIBS = agent/libagent.a $(HTTP_SERVE_LIBS) $(CLIENT_LIBS) $(NETTLE_LIBS)
+agent_libagent_a_SOURCES += agent/warden/kernel/kernel_files.c agent/warden/kernel/node_memory.c agent/warden/kernel/own_cgroup.c
+AGENT_LIBS = agent/libagent.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(NETTLE_LIBS)

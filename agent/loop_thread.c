@@ -1,5 +1,5 @@
 #include "agent/loop_thread.h"
-#include "base/threads/background.h"
+#include "lib/base/threads/background.h"
 
 struct loop_thread {
     uv_loop_t loop;

@@ -9,7 +9,7 @@
 
 #define ANCESTORS_MAX 64
 
-/* As warden/kernel/cgroup.c names it. */
+/* As agent/warden/kernel/cgroup.c names it. */
 static char *entry_of(const struct process_owner *owner)
 {
     return g_strdup_printf("/%s%s.%" PRIu64 ".%u", owner->prefix, owner->name, owner->epoch,

@@ -1,5 +1,5 @@
 #include "agent/status_socket.h"
-#include "base/error.h"
+#include "lib/base/error.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

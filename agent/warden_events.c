@@ -1,9 +1,9 @@
 /* warden_events.c — turns the warden's messages into events for the supervisor, and cleans up
  * after a warden that has died. */
 #include "agent/agent_internal.h"
-#include "base/clock.h"
-#include "base/files/interpreter.h"
-#include "model/spec/spec.h"
+#include "lib/base/clock.h"
+#include "lib/base/files/interpreter.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

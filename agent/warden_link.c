@@ -1,6 +1,6 @@
 #include "agent/warden_link.h"
-#include "base/error.h"
-#include "model/limits.h"
+#include "lib/base/error.h"
+#include "lib/model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/sockios.h>

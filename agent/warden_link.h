@@ -2,7 +2,7 @@
 #ifndef BROOD_AGENT_WARDEN_LINK_H
 #define BROOD_AGENT_WARDEN_LINK_H
 
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <uv.h>

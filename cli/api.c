@@ -1,10 +1,10 @@
 #include "cli/api.h"
-#include "base/message.h"
 #include "cli/command.h"
 #include "cli/token_lookup.h"
-#include "client/call.h"
-#include "client/endpoints.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/client/call.h"
+#include "lib/client/endpoints.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

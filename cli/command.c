@@ -1,6 +1,6 @@
 #include "cli/command.h"
-#include "base/error.h"
 #include "cli/options/config_file.h"
+#include "lib/base/error.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

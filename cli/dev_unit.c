@@ -1,6 +1,6 @@
 #include "cli/dev_unit.h"
-#include "base/error.h"
-#include "base/random.h"
+#include "lib/base/error.h"
+#include "lib/base/random.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/close_range.h>

@@ -1,6 +1,6 @@
 #include "cli/foreground.h"
-#include "base/error.h"
-#include "base/fail_errno.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>

@@ -76,11 +76,12 @@ brood_SOURCES = cli/main.c \
 	cli/commands/discovery.c \
 	cli/commands/manual.c \
 	cli/commands/server.c \
+	cli/commands/server_main.c cli/commands/server_main.h \
 	cli/commands/server_recover.c \
 	cli/commands/snapshot.c \
 	cli/commands/token.c
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
-brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) libbrood/libbrood.a
+brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a
 
 # The program generates its man pages and its completions from the table of commands.
 manualdir = $(mandir)/man1

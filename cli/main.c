@@ -2,10 +2,10 @@
  * command's row, parses its command line and runs it. */
 #include "config.h"
 
-#include "base/log/log.h"
 #include "cli/command.h"
 #include "cli/options/config_file.h"
-#include "model/nearest.h"
+#include "lib/base/log/log.h"
+#include "lib/model/nearest.h"
 #include <stdio.h>
 #include <string.h>
 

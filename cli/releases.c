@@ -1,5 +1,5 @@
 #include "cli/releases.h"
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 
 static const char *supervisor_of(const cJSON *deployment)
 {

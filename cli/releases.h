@@ -8,7 +8,7 @@
 #ifndef BROOD_CLI_RELEASES_H
 #define BROOD_CLI_RELEASES_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include <cjson/cJSON.h>
 
 /* The deployments of the latest release. Scaling, restarts, changes of secrets and deployments that

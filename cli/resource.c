@@ -1,6 +1,6 @@
 #include "cli/resource.h"
 #include "cli/command.h"
-#include "model/advice.h"
+#include "lib/model/advice.h"
 
 void resource_clear(struct resource *resource)
 {
@@ -51,7 +51,7 @@ const char *replica_service(const cJSON *child)
     return json_string(json_member(child, "spec"), "service");
 }
 
-/* The fields that model/advice.h reads. The name is borrowed. */
+/* The fields that lib/model/advice.h reads. The name is borrowed. */
 static Brood__Service mixed_service_of(const cJSON *json)
 {
     Brood__Service service = BROOD__SERVICE__INIT;

@@ -1,10 +1,10 @@
 #include "cli/secret_input.h"
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "base/files/small_file.h"
 #include "cli/command.h"
-#include "model/json/json_tree.h"
-#include "model/limits.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/small_file.h"
+#include "lib/model/json/json_tree.h"
+#include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>
 

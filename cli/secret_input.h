@@ -3,7 +3,7 @@
 #ifndef BROOD_CLI_SECRET_INPUT_H
 #define BROOD_CLI_SECRET_INPUT_H
 
-#include "model/auth/secret_sealing.h"
+#include "lib/model/auth/secret_sealing.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
 

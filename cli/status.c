@@ -1,8 +1,8 @@
 #include "cli/status.h"
 #include "cli/output/show.h"
 #include "cli/wait/rollout_wait.h"
-#include "model/json/json.h"
-#include "model/json/json_tree.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 #include <glib.h>
 #include <stdarg.h>
 #include <string.h>

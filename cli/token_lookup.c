@@ -1,11 +1,11 @@
 #include "cli/token_lookup.h"
 
-#include "base/files/new_file.h"
-#include "base/files/small_file.h"
-#include "base/random.h"
 #include "cli/command.h"
-#include "model/auth/token_rules.h"
-#include "model/json/json.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/files/small_file.h"
+#include "lib/base/random.h"
+#include "lib/model/auth/token_rules.h"
+#include "lib/model/json/json.h"
 #include <string.h>
 
 bool token_parse(const char *text, const char *source, char **secret)

@@ -1,12 +1,12 @@
 #include "controlplane/backups.h"
-#include "base/clock.h"
-#include "base/compare.h"
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "base/files/new_file.h"
-#include "base/threads/job_pool.h"
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/disk_reserve.h"
+#include "lib/base/clock.h"
+#include "lib/base/compare.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/threads/job_pool.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 
 #include <errno.h>

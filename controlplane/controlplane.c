@@ -1,7 +1,7 @@
 #include "controlplane/controlplane.h"
 
-#include "base/log/trace.h"
-#include "model/json/json.h"
+#include "lib/base/log/trace.h"
+#include "lib/model/json/json.h"
 #include <inttypes.h>
 
 #define TICK_MS 100

@@ -1,9 +1,4 @@
 #include "controlplane/leader_loop.h"
-#include "base/clock.h"
-#include "base/log/trace.h"
-#include "base/message.h"
-#include "base/random.h"
-#include "base/time_zone.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/due_times.h"
@@ -15,7 +10,12 @@
 #include "controlplane/decide/terms_planner.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
-#include "model/lease_terms.h"
+#include "lib/base/clock.h"
+#include "lib/base/log/trace.h"
+#include "lib/base/message.h"
+#include "lib/base/random.h"
+#include "lib/base/time_zone.h"
+#include "lib/model/lease_terms.h"
 #include "raft_fsm/schedules.h"
 
 #define POLL_MS 100          /* between two ticks */

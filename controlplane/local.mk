@@ -4,9 +4,9 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/backups.c controlplane/backups.h \
 	controlplane/controlplane.c controlplane/controlplane.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
-	controlplane/guard_switch.h \
+	controlplane/peers/guard_switch.h \
 	controlplane/leader_loop.c controlplane/leader_loop.h \
-	controlplane/loop_watch.c controlplane/loop_watch.h \
+	controlplane/consensus/loop_watch.c controlplane/consensus/loop_watch.h \
 	controlplane/membership_loop.c controlplane/membership_loop.h \
 	controlplane/proposals.c controlplane/proposals.h \
 	controlplane/peer_reports.c controlplane/peer_reports.h \

@@ -1,7 +1,7 @@
 #include "controlplane/membership_loop.h"
-#include "base/message.h"
 #include "controlplane/decide/membership.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 
 #define PEERS_MAX 16
 #define RETRY_TICKS 10 /* before a step that had no effect is repeated */

@@ -1,6 +1,6 @@
 #include "controlplane/peer_reports.h"
 
-#include "base/message.h"
+#include "lib/base/message.h"
 
 #include <string.h>
 

@@ -1,10 +1,11 @@
 /* peer_reports.h — what the other servers have last reported about themselves. These facts are not
  * replicated, since that would need the disk that may be full. The leader polls for them
- * (server/removal_watch.h) and keeps them in memory. Any thread; times are from clock_boot_ms. */
+ * (controlplane/server/removal_watch.h) and keeps them in memory. Any thread; times are from
+ * clock_boot_ms. */
 #ifndef BROOD_CONTROLPLANE_PEER_REPORTS_H
 #define BROOD_CONTROLPLANE_PEER_REPORTS_H
 
-#include "model/brood.pb-c.h"
+#include "lib/model/brood.pb-c.h"
 #include <glib.h>
 
 #define PEER_REPORT_INTERVAL_MS 3000

@@ -1,10 +1,10 @@
 #include "controlplane/proposals.h"
 
-#include "base/clock.h"
-#include "base/error.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
-#include "model/limits.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/model/limits.h"
 #include <pthread.h>
 #include <sys/random.h>
 

@@ -1,9 +1,9 @@
 #include "controlplane/server_status.h"
 
-#include "base/clock.h"
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/peers/peer_stream.h"
-#include "tls/identity.h"
+#include "lib/base/clock.h"
+#include "lib/tls/identity.h"
 #include <pthread.h>
 
 #define DAY_S (24 * 60 * 60)

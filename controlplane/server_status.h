@@ -4,7 +4,7 @@
 #define BROOD_CONTROLPLANE_SERVER_STATUS_H
 
 #include "controlplane/disk_watch.h"
-#include "controlplane/guard_switch.h"
+#include "controlplane/peers/guard_switch.h"
 
 /* See backups.h. */
 struct backup_status {

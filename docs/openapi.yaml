@@ -4492,7 +4492,7 @@ components:
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
     ChildStatus:
       type: object
-      description: "The main fields. ChildStatus in model/brood.proto also has those of hand-offs, artifacts, hooks, reloads and data"
+      description: "The main fields. ChildStatus in lib/model/brood.proto also has those of hand-offs, artifacts, hooks, reloads and data"
       properties:
         name: {"type": "string"}
         epoch: {"type": "integer", "format": "int64"}

@@ -22,7 +22,7 @@ dist_examplesdeploy_DATA = examples/ci/deploy/shop.yaml
 examplesexecdir = $(pkglibexecdir)/examples
 examplesexec_PROGRAMS = examples/hello
 examples_hello_SOURCES = examples/hello.c
-examples_hello_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/libbrood
+examples_hello_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/lib/libbrood
 examples_hello_LDADD = $(LIBBROOD_LIBS)
 
 # The specs contain the programs' paths: those in examples/ refer to the build, those in examples/installed to the installation.

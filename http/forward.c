@@ -4,7 +4,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 
 #include <string.h>
 

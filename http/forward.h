@@ -2,8 +2,8 @@
 #ifndef BROOD_HTTP_FORWARD_H
 #define BROOD_HTTP_FORWARD_H
 
-#include "client/call.h"
 #include "http/request.h"
+#include "lib/client/call.h"
 
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"    /* by the client, before it was forwarded */
 #define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index"   /* request.taken_revision */

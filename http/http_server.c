@@ -1,10 +1,10 @@
 #include "http/http_server.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 
-#include "blobs/blob_upkeep.h"
+#include "controlplane/blobs/blob_upkeep.h"
 #include "http/auth/audit.h"
 #include "http/http_thread.h"
-#include "http/serve/listener.h"
+#include "lib/httpd/listener.h"
 
 #include <glib.h>
 #include <signal.h>

@@ -7,7 +7,7 @@
 #define BROOD_HTTP_HTTP_SERVER_H
 
 #include "controlplane/controlplane.h"
-#include "tls/watch.h"
+#include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdint.h>
 
@@ -35,7 +35,8 @@ struct http_options {
     void (*transfer)(void *data);
     void *transfer_data;
     bool tokens; /* a request needs credentials */
-    /* See server/token_files.h; borrowed until it is closed; NULL or "": there is none. */
+    /* See controlplane/server/token_files.h; borrowed until it is closed; NULL or "": there is
+     * none. */
     const char *local_token_hash, *admin_token_hash;
     bool audit; /* logs the lines of audit.h */
 };

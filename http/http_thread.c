@@ -1,9 +1,9 @@
 #include "http/http_thread.h"
 
-#include "base/error.h"
-#include "base/threads/background.h"
 #include "http/forward.h"
-#include "model/limits.h"
+#include "lib/base/error.h"
+#include "lib/base/threads/background.h"
+#include "lib/model/limits.h"
 
 #include <string.h>
 #include <sys/resource.h>

@@ -3,7 +3,6 @@
 #ifndef BROOD_HTTP_HTTP_THREAD_H
 #define BROOD_HTTP_HTTP_THREAD_H
 
-#include "client/client.h"
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/agent_responses.h"
 #include "controlplane/decide/waiters.h"
@@ -12,7 +11,8 @@
 #include "http/http_server.h"
 #include "http/metrics.h"
 #include "http/request.h"
-#include "http/serve/driver.h"
+#include "lib/client/client.h"
+#include "lib/httpd/driver.h"
 #include <microhttpd.h>
 #include <uv.h>
 

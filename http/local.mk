@@ -51,4 +51,4 @@ http_libhttp_a_SOURCES = \
 	http/auth/foreign_agents.c http/auth/foreign_agents.h \
 	http/auth/gate.c http/auth/gate.h \
 	http/auth/sender.c http/auth/sender.h
-HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTP_SERVE_LIBS) $(BLOBS_LIBS)
+HTTP_LIBS = http/libhttp.a $(WEB_LIBS) $(HTTPD_LIBS) $(BLOBS_LIBS)

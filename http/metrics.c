@@ -1,8 +1,6 @@
 /* metrics.c — what the threads count, and /metrics in Prometheus' text form. */
 #include "http/metrics.h"
 
-#include "base/clock.h"
-#include "base/message.h"
 #include "controlplane/decide/token_review.h"
 #include "http/api/alarms.h"
 #include "http/api/cluster_leases.h"
@@ -14,6 +12,8 @@
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/runs.h"
 #include "raft_fsm/schedules.h"

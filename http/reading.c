@@ -3,8 +3,8 @@
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/era.h"
 
 #include <string.h>

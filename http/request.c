@@ -5,11 +5,11 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/serve/connections.h"
-#include "model/auth/secret_sealing.h"
-#include "model/auth/secrets.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/httpd/connections.h"
+#include "lib/model/auth/secret_sealing.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>

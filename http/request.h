@@ -10,8 +10,8 @@
 #include "http/auth/gate.h"
 #include "http/routes.h"
 #include "http/target.h"
-#include "model/fault.h"
-#include "tls/identity.h"
+#include "lib/model/fault.h"
+#include "lib/tls/identity.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
 #include <microhttpd.h>
@@ -93,7 +93,7 @@ struct request {
     char parsed[];
 };
 
-/* The driver's callbacks (http/serve/driver.h); `cls` is the thread, `data` the request. */
+/* The driver's callbacks (lib/httpd/driver.h); `cls` is the thread, `data` the request. */
 void *request_open(void *cls, const char *uri, struct MHD_Connection *connection);
 enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, const char *url,
                                const char *method, const char *version, const char *upload,

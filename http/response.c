@@ -1,10 +1,10 @@
 #include "http/response.h"
 
-#include "base/decimal.h"
-#include "base/message.h"
 #include "http/http_thread.h"
-#include "model/json/json.h"
-#include "model/json/json_text.h"
+#include "lib/base/decimal.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_text.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

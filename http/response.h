@@ -5,7 +5,7 @@
 
 #include "http/render.h"
 #include "http/request.h"
-#include "http/serve/problem.h"
+#include "lib/httpd/problem.h"
 #include "raft_fsm/state.h"
 
 /* JSON text; takes ownership of it (g_free). With request->etag set it carries an ETag, and a read

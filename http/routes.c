@@ -1,7 +1,7 @@
 #include "http/routes.h"
 
 #include "http/api/handlers.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 
 #include <glib.h>
 #include <string.h>

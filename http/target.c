@@ -1,6 +1,6 @@
 #include "http/target.h"
 
-#include "model/nearest.h"
+#include "lib/model/nearest.h"
 
 #include <glib.h>
 #include <string.h>

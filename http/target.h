@@ -6,7 +6,7 @@
 #ifndef BROOD_HTTP_TARGET_H
 #define BROOD_HTTP_TARGET_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -1,8 +1,8 @@
 #include "raft_fsm/access.h"
 
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/spec_privilege.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/era.h"

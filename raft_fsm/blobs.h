@@ -1,5 +1,5 @@
 /* blobs.h — the cluster's blobs, and the references to them from specs. The files themselves are
- * stored next to the log: see blobs/blob_store.h. Pure. */
+ * stored next to the log: see controlplane/blobs/blob_store.h. Pure. */
 #ifndef BROOD_RAFT_FSM_BLOBS_H
 #define BROOD_RAFT_FSM_BLOBS_H
 

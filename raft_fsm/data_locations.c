@@ -1,7 +1,7 @@
 #include "raft_fsm/data_locations.h"
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/data_marks.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/data_marks.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 

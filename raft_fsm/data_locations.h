@@ -4,7 +4,7 @@
  * A location is a node's name and the id of its agent. It is recorded when a child that is bound or
  * has a state directory is assigned, and it is a *binding* while the spec says so. It outlives a
  * spec without a state directory, which may be rolled back, and the child itself, which may be
- * created again. The state directories on that node are checked by runner/state_marks.h. */
+ * created again. The state directories on that node are checked by agent/runner/state_marks.h. */
 #ifndef BROOD_RAFT_FSM_DATA_LOCATIONS_H
 #define BROOD_RAFT_FSM_DATA_LOCATIONS_H
 

@@ -1,6 +1,6 @@
 #include "raft_fsm/era.h"
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 #include "raft_fsm/events.h"
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 
 struct events {
     size_t size_max;

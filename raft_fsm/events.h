@@ -4,8 +4,8 @@
 #ifndef BROOD_RAFT_FSM_EVENTS_H
 #define BROOD_RAFT_FSM_EVENTS_H
 
-#include "base/shared_string.h"
-#include "model/brood.pb-c.h"
+#include "lib/base/shared_string.h"
+#include "lib/model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* external_names.c — registered names of processes that brood does not run: the records, and the
  * order in which they were last refreshed. */
-#include "base/compare.h"
+#include "lib/base/compare.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 #include "raft_fsm/followers.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/services/services.h"
 #include "raft_fsm/state_internal.h"

@@ -4,7 +4,7 @@
 #ifndef BROOD_RAFT_FSM_FSM_H
 #define BROOD_RAFT_FSM_FSM_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include "raft_fsm/state.h"
 
 struct apply_result {

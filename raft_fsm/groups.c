@@ -1,5 +1,5 @@
 /* groups.c — the members of each group: a secondary index of the children. */
-#include "base/compare.h"
+#include "lib/base/compare.h"
 #include "raft_fsm/services/services.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>

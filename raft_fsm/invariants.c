@@ -1,6 +1,6 @@
 /* invariants.c — the invariants of the state as a whole. */
-#include "model/lease_terms.h"
-#include "model/limits.h"
+#include "lib/model/lease_terms.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/runs.h"

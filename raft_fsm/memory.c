@@ -1,5 +1,5 @@
 #include "raft_fsm/memory.h"
-#include "base/size_text.h"
+#include "lib/base/size_text.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "raft_fsm/placement_warnings.h"
-#include "base/size_text.h"
-#include "model/spec/constraint.h"
+#include "lib/base/size_text.h"
+#include "lib/model/spec/constraint.h"
 #include "raft_fsm/followers.h"
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_RECORDS_H
 #define BROOD_RAFT_FSM_RECORDS_H
 
-#include "base/shared_string.h"
+#include "lib/base/shared_string.h"
 #include "raft_fsm/state.h"
 
 /* From a canonical message, or from its packed bytes; NULL when they cannot be unpacked. */

@@ -1,6 +1,6 @@
 #include "raft_fsm/runs.h"
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "raft_fsm/sealed_secrets.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/state_internal.h"

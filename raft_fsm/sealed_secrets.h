@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_SEALED_SECRETS_H
 #define BROOD_RAFT_FSM_SEALED_SECRETS_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include "raft_fsm/state.h"
 
 /* The ids of the keys that stored secrets may need: those that were in use after the last re-seal,

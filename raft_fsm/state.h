@@ -7,8 +7,8 @@
 #ifndef BROOD_RAFT_FSM_STATE_H
 #define BROOD_RAFT_FSM_STATE_H
 
-#include "model/brood.pb-c.h"
-#include "model/fault.h"
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/fault.h"
 #include "raft_fsm/events.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -49,7 +49,7 @@ void spec_unref(struct spec *spec);
 /* Unpacks the message. For message_free. The name in it may not be its child's: see
  * child_unpack_spec. */
 Brood__ChildSpec *spec_unpack(const struct spec *spec);
-/* The same in an arena (model/arena.h), which then owns it. */
+/* The same in an arena (lib/model/arena.h), which then owns it. */
 Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator);
 
 #define TURN(turn) BROOD__CHILD_RARE__TURN__##turn
@@ -79,7 +79,8 @@ struct prefetch {
     bool done;             /* the node has the artifacts; a rollout decides when the child stops */
 };
 
-/* Its const strings are shared (base/shared_string.h). The order of the fields avoids padding. */
+/* Its const strings are shared (lib/base/shared_string.h). The order of the fields avoids padding.
+ */
 struct child_record {
     gatomicrefcount references;
     uint32_t place; /* among the children that were created by one command */

@@ -1,5 +1,5 @@
 /* state_servers.c — the servers of the control plane, and the ids of those that were removed. */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "raft_fsm/state_internal.h"
 
 size_t state_server_count(const struct state *state)

@@ -1,6 +1,6 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
-#include "base/message.h"
-#include "base/shared_string.h"
+#include "lib/base/message.h"
+#include "lib/base/shared_string.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/workload.h"

@@ -1,8 +1,8 @@
 #include "raft_fsm/tokens.h"
 
-#include "base/compare.h"
-#include "base/message.h"
-#include "model/spec/spec.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/state_internal.h"
 #include <string.h>
 

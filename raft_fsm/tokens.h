@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_TOKENS_H
 #define BROOD_RAFT_FSM_TOKENS_H
 
-#include "model/auth/token_rules.h"
+#include "lib/model/auth/token_rules.h"
 #include "raft_fsm/state.h"
 
 /* A node token's id is this prefix plus the node's name. Other ids are "t-" plus a revision. */

@@ -2,18 +2,18 @@
 # The limits are there for what hangs; a sanitizer on a busy machine is merely slow.
 # What is freed is overwritten: who still uses it fails at once, and not once in a while.
 AM_TESTS_ENVIRONMENT = CK_DEFAULT_TIMEOUT=60 CK_TIMEOUT_MULTIPLIER=4 MALLOC_PERTURB_=170; export CK_DEFAULT_TIMEOUT CK_TIMEOUT_MULTIPLIER MALLOC_PERTURB_;
-include tests/unit/base/local.mk
-include tests/unit/model/local.mk
+include tests/unit/lib/base/local.mk
+include tests/unit/lib/model/local.mk
 include tests/unit/raft_fsm/local.mk
-include tests/unit/client/local.mk
-include tests/unit/discovery/local.mk
-include tests/unit/warden/local.mk
+include tests/unit/lib/client/local.mk
+include tests/unit/cli/discovery/local.mk
+include tests/unit/agent/warden/local.mk
 include tests/unit/agent/local.mk
 include tests/unit/controlplane/local.mk
 include tests/unit/http/local.mk
-include tests/unit/server/local.mk
+include tests/unit/controlplane/server/local.mk
 include tests/unit/cli/local.mk
-include tests/unit/libbrood/local.mk
+include tests/unit/lib/libbrood/local.mk
 include tests/simulation/local.mk
 include tests/integration/local.mk
 include tests/system/e2e/local.mk

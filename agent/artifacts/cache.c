@@ -1,10 +1,10 @@
 #include "agent/artifacts/cache.h"
 #include "agent/artifacts/tree.h"
-#include "base/error.h"
-#include "base/hex.h"
-#include "base/message.h"
-#include "base/threads/job_pool.h"
-#include "model/spec/artifact.h"
+#include "lib/base/error.h"
+#include "lib/base/hex.h"
+#include "lib/base/message.h"
+#include "lib/base/threads/job_pool.h"
+#include "lib/model/spec/artifact.h"
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

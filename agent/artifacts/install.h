@@ -7,8 +7,8 @@
 #ifndef BROOD_AGENT_ARTIFACTS_INSTALL_H
 #define BROOD_AGENT_ARTIFACTS_INSTALL_H
 
-#include "client/download.h"
-#include "model/brood.pb-c.h"
+#include "lib/client/download.h"
+#include "lib/model/brood.pb-c.h"
 
 /* What to fetch, and from where. */
 struct artifact_order {

@@ -1,8 +1,8 @@
 #include "agent/artifacts/needs.h"
-#include "base/clock.h"
-#include "base/deadline.h"
-#include "base/message.h"
-#include "model/spec/artifact.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/artifact.h"
 
 #define RETRY_FIRST_MS 2000
 #define RETRY_LAST_MS 300000

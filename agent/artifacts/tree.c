@@ -1,7 +1,7 @@
 #include "agent/artifacts/tree.h"
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "model/spec/artifact.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/model/spec/artifact.h"
 #include <fcntl.h>
 #include <ftw.h>
 #include <string.h>

@@ -1,9 +1,9 @@
 #include "agent/checks/check_command.h"
 #include "agent/decide/last_words.h"
-#include "base/deadline.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
-#include "warden/kernel/spawn.h"
+#include "agent/warden/kernel/spawn.h"
+#include "lib/base/deadline.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>

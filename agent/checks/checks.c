@@ -7,11 +7,11 @@
 #include "agent/decide/secret_mask.h"
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/start/runner_order.h"
-#include "base/address.h"
-#include "base/clock.h"
-#include "base/deadline.h"
-#include "base/message.h"
-#include "model/spec/spec.h"
+#include "lib/base/address.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,5 +1,5 @@
 #include "agent/checks/notify_socket.h"
-#include "base/message.h"
+#include "lib/base/message.h"
 #include <errno.h>
 #include <glib.h>
 #include <string.h>

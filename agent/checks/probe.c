@@ -1,7 +1,7 @@
 #include "agent/checks/probe.h"
 #include "agent/checks/port_listener.h"
 #include "agent/decide/formats/http_response.h"
-#include "base/deadline.h"
+#include "lib/base/deadline.h"
 #include <string.h>
 
 #define WORDS_MS 200 /* to wait for the body of an error */

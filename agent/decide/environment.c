@@ -1,8 +1,8 @@
 #include "agent/decide/environment.h"
-#include "base/utc.h"
-#include "model/auth/secrets.h"
-#include "model/manifest/replica.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
+#include "lib/base/utc.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/manifest/replica.h"
 #include <stdbool.h>
 #include <string.h>
 

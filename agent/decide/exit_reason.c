@@ -1,6 +1,6 @@
 #include "agent/decide/exit_reason.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <signal.h>
 #include <string.h>

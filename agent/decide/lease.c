@@ -1,6 +1,6 @@
 #include "agent/decide/lease.h"
-#include "model/lease_terms.h"
-#include "model/limits.h"
+#include "lib/model/lease_terms.h"
+#include "lib/model/limits.h"
 #include <glib.h>
 
 #define PINGS_MIN 5

@@ -1,6 +1,6 @@
 #include "agent/decide/local_status.h"
 #include "agent/decide/reports.h"
-#include "base/message.h"
+#include "lib/base/message.h"
 
 #define STATE(name) BROOD__LOCAL_LEASE__STATE__##name
 

@@ -5,7 +5,7 @@
 
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/decide/vouches.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
 
 /* All borrowed. */
 struct local_status_input {

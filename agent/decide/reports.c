@@ -1,6 +1,6 @@
 #include "agent/decide/reports.h"
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include <glib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "agent/decide/restart_policy.h"
-#include "base/hash.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/base/hash.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 
 /* A shorter run never counts as good, whatever reset_after_ms says. */
 #define GOOD_RUN_MS 100

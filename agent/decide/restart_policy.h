@@ -4,8 +4,8 @@
 #ifndef BROOD_AGENT_DECIDE_RESTART_POLICY_H
 #define BROOD_AGENT_DECIDE_RESTART_POLICY_H
 
-#include "model/brood.pb-c.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
+#include "lib/model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 #include "agent/decide/secret_mask.h"
-#include "model/auth/secrets.h"
-#include "model/limits.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
 #include <string.h>
 
 #define MARK "***"

@@ -1,5 +1,5 @@
 #include "agent/decide/start_failure.h"
-#include "model/spec/artifact.h"
+#include "lib/model/spec/artifact.h"
 #include <errno.h>
 #include <glib.h>
 #include <inttypes.h>

@@ -2,8 +2,8 @@
 #ifndef BROOD_AGENT_DECIDE_START_FAILURE_H
 #define BROOD_AGENT_DECIDE_START_FAILURE_H
 
-#include "model/brood.pb-c.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
+#include "lib/model/brood.pb-c.h"
 #include <stdbool.h>
 
 #define START_FAILURE_REASON_SIZE 448

@@ -7,7 +7,7 @@
 #define BROOD_AGENT_DECIDE_VOUCHES_H
 
 #include "agent/decide/lease.h"
-#include "model/lease_terms.h"
+#include "lib/model/lease_terms.h"
 
 /* A plain value, indexed by the slots of the terms; all zero at first. Each time is that at which a
  * request was sent. */

@@ -1,6 +1,6 @@
 #include "agent/logs/log_file.h"
-#include "base/clock.h"
-#include "base/fail_errno.h"
+#include "lib/base/clock.h"
+#include "lib/base/fail_errno.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>

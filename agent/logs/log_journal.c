@@ -1,7 +1,7 @@
 #include "agent/logs/log_journal.h"
-#include "base/clock.h"
-#include "base/decimal.h"
-#include "base/threads/background.h"
+#include "lib/base/clock.h"
+#include "lib/base/decimal.h"
+#include "lib/base/threads/background.h"
 #include <inttypes.h>
 #include <string.h>
 

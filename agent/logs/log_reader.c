@@ -1,6 +1,6 @@
 #include "agent/logs/log_reader.h"
 #include "agent/logs/log_file.h"
-#include "model/json/json.h"
+#include "lib/model/json/json.h"
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>

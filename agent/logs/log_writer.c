@@ -2,9 +2,9 @@
 #include "agent/decide/formats/log_line.h"
 #include "agent/logs/log_file.h"
 #include "agent/session/waits.h"
-#include "base/clock.h"
-#include "base/threads/background.h"
-#include "model/limits.h"
+#include "lib/base/clock.h"
+#include "lib/base/threads/background.h"
+#include "lib/model/limits.h"
 #include <errno.h>
 
 #define SETTLE_MS 1000 /* how long a reader waits for queued output */

@@ -1,5 +1,5 @@
 /* log_writer.h — writes the children's output in a thread of its own, so that a stalled disk blocks
- * nothing else. LIMIT_OUTPUT_* in model/limits.h bound the queues. Loop thread only, except
+ * nothing else. LIMIT_OUTPUT_* in lib/model/limits.h bound the queues. Loop thread only, except
  * log_writer_settle. */
 #ifndef BROOD_AGENT_LOGS_LOG_WRITER_H
 #define BROOD_AGENT_LOGS_LOG_WRITER_H

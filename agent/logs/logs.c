@@ -5,10 +5,10 @@
 #include "agent/logs/log_file.h"
 #include "agent/logs/log_journal.h"
 #include "agent/logs/log_writer.h"
-#include "base/clock.h"
-#include "base/deadline.h"
-#include "base/fail_errno.h"
-#include "model/limits.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/fail_errno.h"
+#include "lib/model/limits.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

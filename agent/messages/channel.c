@@ -1,6 +1,6 @@
 #include "agent/messages/channel.h"
-#include "base/clock.h"
-#include "base/deadline.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <linux/sockios.h>

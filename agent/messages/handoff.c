@@ -1,6 +1,6 @@
 #include "agent/messages/handoff.h"
-#include "base/clock.h"
-#include "base/deadline.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
 #include <inttypes.h>
 #include <string.h>
 

@@ -1,8 +1,8 @@
 #include "agent/messages/message_request.h"
-#include "base/clock.h"
-#include "base/message.h"
-#include "model/json/json.h"
-#include "model/spec/spec.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <string.h>
 
 #define BODY_BYTES (512u * 1024) /* LIMIT_CALL_MEMBERS names, and the message */

@@ -11,7 +11,7 @@
 #define BROOD_AGENT_MESSAGES_MESSAGE_REQUEST_H
 
 #include "agent/messages/channel.h"
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include <glib.h>
 #include <microhttpd.h>
 #include <stdbool.h>

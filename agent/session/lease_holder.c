@@ -1,9 +1,9 @@
 #include "agent/session/lease_holder.h"
 #include "agent/warden_link.h"
-#include "base/clock.h"
-#include "base/deadline.h"
-#include "base/log/trace.h"
-#include "base/message.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/log/trace.h"
+#include "lib/base/message.h"
 
 struct lease_holder {
     struct lease_holder_options options;

@@ -6,7 +6,7 @@
 
 #include "agent/decide/vouches.h"
 #include "agent/session/witness_socket.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
 #include <stdatomic.h>
 
 /* The lease as other threads see it. A plain value. */

@@ -3,11 +3,11 @@
 #include "agent/session/request_slot.h"
 #include "agent/session/waits.h"
 #include "agent/warden_link.h"
-#include "base/address.h"
-#include "base/clock.h"
-#include "base/hash.h"
-#include "base/log/trace.h"
-#include "base/message.h"
+#include "lib/base/address.h"
+#include "lib/base/clock.h"
+#include "lib/base/hash.h"
+#include "lib/base/log/trace.h"
+#include "lib/base/message.h"
 
 #define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
 #define ACKNOWLEDGE_MS 20      /* after new terms: time for the warden to read them */

@@ -7,7 +7,7 @@
 #define BROOD_AGENT_SESSION_RENEWER_H
 
 #include "agent/session/lease_holder.h"
-#include "tls/watch.h"
+#include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

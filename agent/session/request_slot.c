@@ -1,5 +1,5 @@
 #include "agent/session/request_slot.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 
 #define CONNECT_TIMEOUT_MS 2000
 #define RESPONSE_BYTES_MAX (256u * 1024 * 1024)

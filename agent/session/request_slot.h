@@ -3,9 +3,9 @@
 #ifndef BROOD_AGENT_SESSION_REQUEST_SLOT_H
 #define BROOD_AGENT_SESSION_REQUEST_SLOT_H
 
-#include "base/deadline.h"
-#include "client/call.h"
-#include "client/endpoints.h"
+#include "lib/base/deadline.h"
+#include "lib/client/call.h"
+#include "lib/client/endpoints.h"
 
 struct request_slot {
     /* Set by the owner before request_slot_open; the pointers are borrowed. */

@@ -1,10 +1,10 @@
 #include "agent/session/session.h"
 #include "agent/session/renewer.h"
 #include "agent/session/request_slot.h"
-#include "base/clock.h"
-#include "base/error.h"
-#include "base/message.h"
-#include "model/spec/spec.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <malloc.h>
 

@@ -5,8 +5,8 @@
 
 #include "agent/decide/reports.h"
 #include "agent/session/lease_holder.h"
-#include "model/brood.pb-c.h"
-#include "tls/watch.h"
+#include "lib/model/brood.pb-c.h"
+#include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

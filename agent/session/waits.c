@@ -1,5 +1,5 @@
 #include "agent/session/waits.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 #include <glib.h>
 #include <string.h>
 

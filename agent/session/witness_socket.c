@@ -1,7 +1,7 @@
 #include "agent/session/witness_socket.h"
-#include "base/address.h"
-#include "base/error.h"
-#include "base/message.h"
+#include "lib/base/address.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
 #include <errno.h>
 #include <netdb.h>
 #include <string.h>

@@ -4,8 +4,8 @@
 #define BROOD_AGENT_START_ACCOUNT_H
 
 #include "agent/decide/start_failure.h"
-#include "base/threads/job_pool.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
+#include "lib/base/threads/job_pool.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

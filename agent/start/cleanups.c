@@ -2,10 +2,10 @@
 #include "agent/decide/exit_reason.h"
 #include "agent/start/launch.h"
 #include "agent/start/runner_order.h"
-#include "base/clock.h"
-#include "base/deadline.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/clock.h"
+#include "lib/base/deadline.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include <inttypes.h>
 
 /* For a runner that cannot be started, or is killed again. A hook that fails is not repeated. */

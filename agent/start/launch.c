@@ -4,11 +4,11 @@
 #include "agent/decide/restart_policy.h"
 #include "agent/start/account.h"
 #include "agent/start/port_owner.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/spec/artifact.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/spec/artifact.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

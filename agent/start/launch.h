@@ -6,8 +6,8 @@
 #include "agent/decide/start_failure.h"
 #include "agent/start/account.h"
 #include "agent/warden_link.h"
-#include "base/files/ownership.h"
-#include "model/brood.pb-c.h"
+#include "lib/base/files/ownership.h"
+#include "lib/model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 

@@ -1,10 +1,10 @@
 #include "agent/start/runner_order.h"
+#include "agent/decide/formats/runner_program.h"
 #include "agent/start/launch.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/spec/data_marks.h"
-#include "model/spec/spec.h"
-#include "runner/program.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/spec.h"
 
 #define CLEANUP_MS 1000 /* to kill what is left, and to remove directories */
 

@@ -1,10 +1,10 @@
-/* runner_order.h — rewrites a finished launch_order so that it starts a runner (runner/),
+/* runner_order.h — rewrites a finished launch_order so that it starts a runner (agent/runner/),
  * which then starts the command. Any thread; nothing blocks. */
 #ifndef BROOD_AGENT_START_RUNNER_ORDER_H
 #define BROOD_AGENT_START_RUNNER_ORDER_H
 
 #include "agent/warden_link.h"
-#include "model/brood.pb-c.h"
+#include "lib/model/brood.pb-c.h"
 
 /* Call it once, before the other functions. The runner is in the same directory as `warden`. */
 void runner_order_locate(const char *warden);

@@ -1,9 +1,9 @@
 #include "agent/store/record_file.h"
-#include "base/compare.h"
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "base/files/small_file.h"
-#include "base/hash.h"
+#include "lib/base/compare.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/small_file.h"
+#include "lib/base/hash.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 #include "agent/store/secret_files.h"
-#include "base/fail_errno.h"
-#include "base/files/small_file.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/small_file.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>

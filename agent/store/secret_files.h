@@ -5,7 +5,7 @@
 #define BROOD_AGENT_STORE_SECRET_FILES_H
 
 #include "agent/store/record_file.h"
-#include "model/auth/secret_sealing.h"
+#include "lib/model/auth/secret_sealing.h"
 
 struct secret_files;
 /* Removes the files of children that are not in `records`. Borrows `keys`; NULL: no sealing. */

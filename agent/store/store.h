@@ -10,9 +10,9 @@
 #define BROOD_AGENT_STORE_STORE_H
 
 #include "agent/store/agent_identity.h"
-#include "model/auth/secret_sealing.h"
-#include "model/brood.pb-c.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
+#include "lib/model/auth/secret_sealing.h"
+#include "lib/model/brood.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

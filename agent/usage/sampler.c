@@ -1,9 +1,9 @@
 #include "agent/usage/sampler.h"
 #include "agent/decide/usage/process_sums.h"
 #include "agent/process_owner.h"
-#include "base/clock.h"
-#include "warden/kernel/kernel_files.h"
-#include "warden/kernel/own_cgroup.h"
+#include "agent/warden/kernel/kernel_files.h"
+#include "agent/warden/kernel/own_cgroup.h"
+#include "lib/base/clock.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>

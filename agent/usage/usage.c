@@ -1,8 +1,8 @@
 #include "agent/usage/usage.h"
 #include "agent/decide/usage/usage_metrics.h"
 #include "agent/usage/sampler.h"
-#include "base/clock.h"
-#include "base/threads/job_pool.h"
+#include "lib/base/clock.h"
+#include "lib/base/threads/job_pool.h"
 #include <string.h>
 
 /* All that the sampling thread touches. It outlives the `usage` if that is closed during a round.

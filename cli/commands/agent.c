@@ -3,18 +3,18 @@
 
 #include "agent/agent.h"
 #include "agent/status_socket.h"
-#include "base/address.h"
-#include "base/error.h"
-#include "base/files/new_file.h"
-#include "base/log/log.h"
+#include "agent/warden/protocol.h"
 #include "cli/command.h"
 #include "cli/secret_input.h"
 #include "cli/token_lookup.h"
-#include "client/endpoints.h"
-#include "model/limits.h"
-#include "model/spec/constraint.h"
-#include "model/spec/spec.h"
-#include "warden/protocol.h"
+#include "lib/base/address.h"
+#include "lib/base/error.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/log/log.h"
+#include "lib/client/endpoints.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/constraint.h"
+#include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <grp.h>
 #include <signal.h>

@@ -1,10 +1,10 @@
 /* agent status: a node's lease and children, from its own agent and without a server. */
 #include "agent/status_socket.h"
-#include "base/message.h"
 #include "cli/command.h"
 #include "cli/output/human.h"
 #include "cli/output/show.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 

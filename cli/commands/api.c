@@ -1,6 +1,6 @@
 /* api: sends any request to the REST API. */
 #include "cli/command.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>
 

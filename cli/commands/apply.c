@@ -8,7 +8,7 @@
 #include "cli/wait/job.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
-#include "model/manifest/replica.h"
+#include "lib/model/manifest/replica.h"
 #include <stdio.h>
 
 static struct {

@@ -1,9 +1,9 @@
 /* push, blobs, blobs rm: files that the servers keep for the nodes. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "client/client.h"
-#include "client/summed_file.h"
-#include "model/limits.h"
+#include "lib/client/client.h"
+#include "lib/client/summed_file.h"
+#include "lib/model/limits.h"
 #include <fcntl.h>
 #include <stdio.h>
 

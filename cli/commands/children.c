@@ -5,7 +5,7 @@
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
-#include "model/manifest/replica.h"
+#include "lib/model/manifest/replica.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/pages.h"
-#include "model/json/json.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 

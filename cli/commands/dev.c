@@ -1,9 +1,9 @@
 /* dev: runs a cluster of real processes on this machine. A single event loop handles process exits
  * (SIGCHLD), restart timers, stop signals (SIGINT, SIGTERM, SIGHUP) and the shutdown timeout. */
-#include "base/files/folder.h"
-#include "base/log/log.h"
 #include "cli/command.h"
 #include "cli/dev_unit.h"
+#include "lib/base/files/folder.h"
+#include "lib/base/log/log.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,16 +1,16 @@
 /* dns, template: names and groups for programs that know nothing of brood. Both run until they
  * receive SIGTERM or SIGINT. */
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "base/files/new_file.h"
-#include "base/log/log.h"
 #include "cli/command.h"
+#include "cli/discovery/decide/template.h"
+#include "cli/discovery/dns_server.h"
 #include "cli/foreground.h"
-#include "discovery/decide/template.h"
-#include "discovery/dns_server.h"
-#include "libbrood/brood.h"
-#include "model/limits.h"
-#include "model/spec/signals.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/log/log.h"
+#include "lib/libbrood/brood.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/signals.h"
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>

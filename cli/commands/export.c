@@ -4,7 +4,7 @@
 #include "cli/manifest/manifest_vars.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
-#include "model/json/yaml.h"
+#include "lib/model/json/yaml.h"
 #include <stdio.h>
 
 static int get_all(struct api *api, cJSON *manifests)

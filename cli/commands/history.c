@@ -1,6 +1,5 @@
 /* history: the revisions of a service, or the generations of a child; diff: between two of them, or
  * between manifests and the cluster. */
-#include "base/message.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_set.h"
@@ -8,11 +7,12 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
-#include "model/json/json.h"
-#include "model/json/yaml.h"
-#include "model/manifest/manifest.h"
-#include "model/spec/spec.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/yaml.h"
+#include "lib/model/manifest/manifest.h"
+#include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_diff.h"
 #include <stdio.h>
 
 static const cJSON *newest(const struct api_response *response)

@@ -1,9 +1,9 @@
 /* cluster set, maintenance: change the lease settings, and wait until the nodes have them. */
-#include "base/message.h"
 #include "cli/command.h"
 #include "cli/output/human.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>
 

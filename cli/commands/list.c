@@ -1,10 +1,10 @@
 /* ps: the children, problems first; show: one of them, or a service. */
-#include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "lib/base/clock.h"
 #include <stdio.h>
 #include <string.h>
 

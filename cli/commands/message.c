@@ -1,7 +1,7 @@
 /* call, send: messages to a child's channel by its name, or to all members of a group. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -1,11 +1,11 @@
 /* next: the next due times of a cron expression or of a scheduled job. */
-#include "base/clock.h"
-#include "base/time_zone.h"
-#include "base/utc.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
-#include "model/schedule/cron.h"
+#include "lib/base/clock.h"
+#include "lib/base/time_zone.h"
+#include "lib/base/utc.h"
+#include "lib/model/schedule/cron.h"
 #include <stdio.h>
 
 #define COUNT_MAX 10000

@@ -1,13 +1,13 @@
 /* nodes, nodes set, nodes rm, nodes confirm-dead, cordon, uncordon, drain, undrain, rebalance: list
  * the nodes; change, remove or empty one; spread the children evenly. */
-#include "base/message.h"
-#include "base/size_text.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/wait/drain_wait.h"
 #include "cli/wait/wait.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/base/size_text.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -1,14 +1,14 @@
 /* notify: reports the cluster's problems, and their end, to a webhook or a program. What it has
  * reported is stored in the metadata of a registered name; see docs/guides/monitoring.md. */
-#include "base/clock.h"
-#include "base/error.h"
-#include "base/log/log.h"
 #include "cli/command.h"
 #include "cli/foreground.h"
 #include "cli/notify/delivery.h"
 #include "cli/notify/notifier.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/log/log.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 
 #define URL_VARIABLE "WEBHOOK_URL"
 #define STATE_ADDRESS "notify.invalid" /* a name needs an address; this one marks it as ours */

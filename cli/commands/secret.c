@@ -1,10 +1,10 @@
 /* secret: list, set and remove the secrets of services and children; make a sealing key, and
  * re-seal all secrets with it. */
-#include "base/files/new_file.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/rollout_request.h"
 #include "cli/secret_input.h"
+#include "lib/base/files/new_file.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

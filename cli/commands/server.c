@@ -1,9 +1,9 @@
-/* server: the options; the program itself is in server/server_main.c. server check: inspects the
- * data directory of a stopped server. */
+/* server: the options; the program itself is in cli/commands/server_main.c. server check: inspects
+ * the data directory of a stopped server. */
 #include "cli/command.h"
+#include "cli/commands/server_main.h"
 #include "cli/secret_input.h"
 #include "controlplane/consensus/raft_inspect.h"
-#include "server/server_main.h"
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>

@@ -4,8 +4,8 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
-#include "server/config.h"
-#include "server/identity_file.h"
+#include "controlplane/server/config.h"
+#include "controlplane/server/identity_file.h"
 #include <glib.h>
 #include <stdio.h>
 #include <string.h>

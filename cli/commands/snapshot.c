@@ -1,19 +1,19 @@
 /* snapshot save, inspect, restore: save the cluster's state to a file, and create a single-server
  * cluster from such a file. */
-#include "base/address.h"
-#include "base/clock.h"
-#include "base/error.h"
-#include "base/files/new_file.h"
-#include "base/message.h"
 #include "cli/command.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/decide/token_review.h"
-#include "model/json/json.h"
+#include "controlplane/server/config.h"
+#include "controlplane/server/first_start.h"
+#include "controlplane/server/identity_file.h"
+#include "lib/base/address.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
-#include "server/config.h"
-#include "server/first_start.h"
-#include "server/identity_file.h"
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>

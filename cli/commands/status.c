@@ -4,7 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/pages.h"
-#include "client/endpoints.h"
+#include "lib/client/endpoints.h"
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS 10000 /* the usual timeout of a monitoring check */

@@ -1,9 +1,9 @@
 /* tls: makes a cluster's certificate authority and its certificates. Needs no server. */
-#include "base/address.h"
-#include "base/error.h"
 #include "cli/command.h"
-#include "model/spec/spec.h"
-#include "tls/issue.h"
+#include "lib/base/address.h"
+#include "lib/base/error.h"
+#include "lib/model/spec/spec.h"
+#include "lib/tls/issue.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

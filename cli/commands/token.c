@@ -1,10 +1,10 @@
 /* token, nodes revoke, server recover-token: manage tokens and their rights. */
-#include "base/message.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/token_lookup.h"
-#include "server/token_files.h"
+#include "controlplane/server/token_files.h"
+#include "lib/base/message.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "cli/manifest/manifest_export.h"
 #include "cli/resource.h"
-#include "model/limits.h"
-#include "model/manifest/replica.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include <string.h>
 
 /* NULL for a service without one, and for a child. */

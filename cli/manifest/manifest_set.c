@@ -5,7 +5,7 @@
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
 #include "cli/secret_input.h"
-#include "model/manifest/manifest.h"
+#include "lib/model/manifest/manifest.h"
 #include <string.h>
 
 static struct {

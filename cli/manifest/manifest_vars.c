@@ -1,8 +1,8 @@
 #include "cli/manifest/manifest_vars.h"
 #include "cli/api.h"
-#include "model/json/json_path.h"
-#include "model/limits.h"
-#include "model/nearest.h"
+#include "lib/model/json/json_path.h"
+#include "lib/model/limits.h"
+#include "lib/model/nearest.h"
 #include <string.h>
 
 #define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"

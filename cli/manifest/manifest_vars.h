@@ -5,7 +5,7 @@
 #ifndef BROOD_CLI_MANIFEST_MANIFEST_VARS_H
 #define BROOD_CLI_MANIFEST_MANIFEST_VARS_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include <cjson/cJSON.h>
 
 /* Moves the declarations ("vars") of a manifest and of its children into the object `vars`: name →

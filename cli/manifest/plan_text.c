@@ -1,6 +1,6 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 #include <string.h>
 
 unsigned plan_count(const cJSON *report, const char *action)

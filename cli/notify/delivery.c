@@ -1,7 +1,7 @@
 #include "cli/notify/delivery.h"
-#include "base/error.h"
 #include "cli/foreground.h"
-#include "client/client.h"
+#include "lib/base/error.h"
+#include "lib/client/client.h"
 #include <string.h>
 
 struct delivery {

@@ -3,7 +3,7 @@
 #ifndef BROOD_CLI_NOTIFY_DELIVERY_H
 #define BROOD_CLI_NOTIFY_DELIVERY_H
 
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 #include <stdint.h>
 #include <uv.h>
 

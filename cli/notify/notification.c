@@ -1,5 +1,5 @@
 #include "cli/notify/notification.h"
-#include "base/utc.h"
+#include "lib/base/utc.h"
 
 /* These keep the text within what chat servers and an environment variable accept. */
 #define LISTED_MAX 20

@@ -2,7 +2,7 @@
 #ifndef BROOD_CLI_NOTIFY_NOTIFICATION_H
 #define BROOD_CLI_NOTIFY_NOTIFICATION_H
 
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 #include <stdint.h>
 
 /* The beginning or the end of a problem. */

@@ -1,6 +1,6 @@
 #include "cli/notify/notifier.h"
 #include "cli/notify/notification.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include <inttypes.h>
 #include <string.h>
 

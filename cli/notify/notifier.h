@@ -6,7 +6,7 @@
 #ifndef BROOD_CLI_NOTIFY_NOTIFIER_H
 #define BROOD_CLI_NOTIFY_NOTIFIER_H
 
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 #include <stdint.h>
 
 /* The rate limit: this many messages at once, and one more for each interval. */

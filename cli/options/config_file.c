@@ -1,5 +1,5 @@
 #include "cli/options/config_file.h"
-#include "base/error.h"
+#include "lib/base/error.h"
 #include <string.h>
 
 /* config_file_expand has read the file before the options are parsed. */

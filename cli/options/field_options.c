@@ -1,5 +1,5 @@
 #include "cli/options/field_options.h"
-#include "base/error.h"
+#include "lib/base/error.h"
 #include <string.h>
 
 static cJSON *document_of(const struct cli_option *option)

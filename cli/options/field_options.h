@@ -8,7 +8,7 @@
 #define BROOD_CLI_OPTIONS_FIELD_OPTIONS_H
 
 #include "cli/options/options.h"
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 
 #define OPTION_FIELD(document, parser, path, word)                                                 \
     {.parse = (parser),                                                                            \

@@ -1,6 +1,6 @@
 #include "cli/options/options.h"
-#include "base/error.h"
 #include "cli/output/human.h"
+#include "lib/base/error.h"
 #include <string.h>
 
 /* ---------------------------------------------------------------- types */

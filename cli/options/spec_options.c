@@ -1,6 +1,6 @@
 #include "cli/options/spec_options.h"
-#include "base/error.h"
 #include "cli/secret_input.h"
+#include "lib/base/error.h"
 #include <string.h>
 
 /* ---------------------------------------------------------------- special values */

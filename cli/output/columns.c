@@ -1,6 +1,6 @@
 #include "cli/output/columns.h"
-#include "base/clock.h"
 #include "cli/output/show.h"
+#include "lib/base/clock.h"
 #include <string.h>
 
 struct table *columns_table(const struct column *columns, const cJSON *items)

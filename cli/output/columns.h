@@ -10,7 +10,7 @@
 #define BROOD_CLI_OUTPUT_COLUMNS_H
 
 #include "cli/output/table.h"
-#include "model/json/json_tree.h"
+#include "lib/model/json/json_tree.h"
 
 /* Adds exactly one cell to the table. `value` is NULL if the field is missing. */
 typedef void cell_function(struct table *table, const cJSON *value);

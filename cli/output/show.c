@@ -1,10 +1,10 @@
 #include "cli/output/show.h"
-#include "base/clock.h"
 #include "cli/command.h"
 #include "cli/output/human.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "lib/base/clock.h"
 #include <glib.h>
 #include <stdarg.h>
 #include <stdio.h>

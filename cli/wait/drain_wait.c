@@ -1,8 +1,8 @@
 #include "cli/wait/drain_wait.h"
-#include "base/clock.h"
 #include "cli/output/human.h"
 #include "cli/pages.h"
 #include "cli/wait/wait.h"
+#include "lib/base/clock.h"
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS (5 * 60 * 1000)

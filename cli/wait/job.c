@@ -1,10 +1,10 @@
 #include "cli/wait/job.h"
-#include "base/error.h"
 #include "cli/command.h"
 #include "cli/wait/log_follower.h"
 #include "cli/wait/wait.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/base/error.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #include "cli/command.h"
 #include "cli/output/table.h"
 #include "cli/wait/wait.h"
-#include "model/advice.h"
+#include "lib/model/advice.h"
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>

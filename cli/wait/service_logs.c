@@ -3,8 +3,8 @@
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/wait/log_follower.h"
-#include "client/call.h"
-#include "client/endpoints.h"
+#include "lib/client/call.h"
+#include "lib/client/endpoints.h"
 #include <string.h>
 
 #define LINE_BYTES 65536 /* a longer line is split */

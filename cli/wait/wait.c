@@ -1,7 +1,7 @@
 #include "cli/wait/wait.h"
-#include "base/clock.h"
 #include "cli/output/human.h"
 #include "cli/output/show.h"
+#include "lib/base/clock.h"
 #include <glib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 #include "controlplane/consensus/aio_release.h"
-#include "base/threads/job_pool.h"
+#include "lib/base/threads/job_pool.h"
 
 #include <glib.h>
 #include <linux/aio_abi.h>

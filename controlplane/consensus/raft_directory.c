@@ -1,7 +1,7 @@
 #include "controlplane/consensus/raft_directory.h"
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "base/files/new_file.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
 #include "raft_fsm/format.h"
 
 #include <errno.h>

@@ -1,6 +1,6 @@
 #include "controlplane/consensus/raft_files.h"
-#include "base/error.h"
 #include "controlplane/consensus/raft_segment.h"
+#include "lib/base/error.h"
 
 #include <glib/gstdio.h>
 #include <limits.h>

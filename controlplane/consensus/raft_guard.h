@@ -10,7 +10,7 @@
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H
 
 #include "controlplane/consensus/raft_node.h"
-#include "controlplane/guard_switch.h"
+#include "controlplane/peers/guard_switch.h"
 
 #include <raft.h>
 #include <stdbool.h>

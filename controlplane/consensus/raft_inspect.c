@@ -1,10 +1,10 @@
 #include "controlplane/consensus/raft_inspect.h"
 
-#include "base/error.h"
-#include "base/fail_errno.h"
-#include "base/files/folder.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/folder.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 

@@ -3,8 +3,8 @@
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_NODE_H
 
-#include "controlplane/guard_switch.h"
-#include "controlplane/loop_watch.h"
+#include "controlplane/consensus/loop_watch.h"
+#include "controlplane/peers/guard_switch.h"
 #include "controlplane/peers/peer_options.h"
 #include "raft_fsm/fsm.h"
 #include <glib.h>

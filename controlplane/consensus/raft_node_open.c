@@ -1,12 +1,12 @@
 /* raft_node_open.c — how a node is opened and closed. */
 #include "controlplane/consensus/raft_node_internal.h"
 
-#include "base/error.h"
-#include "base/log/log.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
+#include "lib/base/error.h"
+#include "lib/base/log/log.h"
 
 #include <raft/uv.h>
 #include <string.h>

@@ -1,10 +1,10 @@
 #include "controlplane/consensus/raft_recovery.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 
-#include "base/error.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_node.h"
+#include "lib/base/error.h"
 #include "raft_fsm/era.h"
 
 #include <sys/random.h>

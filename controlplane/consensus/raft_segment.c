@@ -1,6 +1,6 @@
 #include "controlplane/consensus/raft_segment.h"
 
-#include "base/little_endian.h"
+#include "lib/base/little_endian.h"
 #include <string.h>
 
 #define FORMAT 1

@@ -1,8 +1,8 @@
 #include "controlplane/decide/agent_responses.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/spec/data_marks.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/records.h"
 #include "raft_fsm/runs.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "controlplane/decide/bad_nodes.h"
-#include "base/message.h"
 #include "controlplane/decide/commands.h"
+#include "lib/base/message.h"
 #include "raft_fsm/flapping.h"
 #include <string.h>
 

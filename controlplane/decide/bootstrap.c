@@ -1,6 +1,6 @@
 #include "controlplane/decide/bootstrap.h"
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include <glib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 #include "controlplane/decide/commands.h"
-#include "base/message.h"
+#include "lib/base/message.h"
 
 Brood__Command *commands_add(GPtrArray *commands, Brood__Command__KindCase kind)
 {

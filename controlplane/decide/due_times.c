@@ -1,7 +1,7 @@
 #include "controlplane/decide/due_times.h"
-#include "base/message.h"
 #include "controlplane/decide/commands.h"
-#include "model/schedule/cron.h"
+#include "lib/base/message.h"
+#include "lib/model/schedule/cron.h"
 #include "raft_fsm/schedules.h"
 
 /* Every server applies a command in one turn, and renewals wait behind the leader's work. */

@@ -8,7 +8,7 @@
 
 #include "raft_fsm/state.h"
 
-/* As time_zone_load in base/time_zone.h. */
+/* As time_zone_load in lib/base/time_zone.h. */
 typedef GTimeZone *(*zone_loader)(const char *name, GError **error);
 
 /* Appends one command (commands.h) that advances the schedules which are due at `at_ms` (wall

@@ -1,7 +1,7 @@
 #include "controlplane/decide/leases.h"
-#include "base/message.h"
 #include "controlplane/decide/witness_reports.h"
-#include "model/lease_terms.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 #include <glib.h>
 
 #define JUMP_MS 1000 /* a tick comes every 100 ms; a gap this long means that the loop stalled */

@@ -7,7 +7,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
 #define BROOD_CONTROLPLANE_DECIDE_MEMBERSHIP_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

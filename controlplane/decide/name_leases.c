@@ -1,6 +1,6 @@
 #include "controlplane/decide/name_leases.h"
-#include "base/message.h"
 #include "controlplane/decide/commands.h"
+#include "lib/base/message.h"
 #include <string.h>
 
 #define JUMP_MS 1000      /* a longer gap between two calls means that the loop stalled */

@@ -1,8 +1,8 @@
 /* rebalance.c — the leader's part in a rebalance: when the next child is moved. */
 #include "controlplane/decide/rebalance.h"
-#include "base/message.h"
 #include "controlplane/decide/commands.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include <string.h>
 
 #define MOVE_MAX_MS 60000 /* a slower move no longer blocks the others */

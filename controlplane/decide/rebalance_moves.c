@@ -1,10 +1,10 @@
 /* rebalance_moves.c — which children to move so that the nodes are even. */
-#include "base/message.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
 #include "controlplane/decide/spread.h"
-#include "model/arena.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/arena.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/followers.h"
 #include "raft_fsm/memory.h"
 #include "raft_fsm/services/waiting_moves.h"

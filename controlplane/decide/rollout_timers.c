@@ -1,6 +1,6 @@
 #include "controlplane/decide/rollout_timers.h"
-#include "base/message.h"
 #include "controlplane/decide/commands.h"
+#include "lib/base/message.h"
 #include "raft_fsm/deployments/deployments.h"
 
 /* A longer gap between two ticks does not count: a report of a crash may be waiting unread. */

@@ -1,7 +1,7 @@
 #include "controlplane/decide/terms_planner.h"
-#include "base/message.h"
 #include "controlplane/decide/spread.h"
-#include "model/lease_terms.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,7 @@
 #include "controlplane/decide/tolerance.h"
-#include "base/address.h"
-#include "base/message.h"
-#include "model/lease_terms.h"
+#include "lib/base/address.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 #include <glib.h>
 
 #define SHORT_OUTAGE_MS 3600000 /* a lower max_outage_ms is worth a mention */

@@ -3,7 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
 #define BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
 
-#include "model/brood.pb-c.h"
+#include "lib/model/brood.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

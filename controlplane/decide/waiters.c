@@ -1,6 +1,6 @@
 #include "controlplane/decide/waiters.h"
 
-#include "model/manifest/replica.h"
+#include "lib/model/manifest/replica.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 #include "controlplane/decide/witness_reports.h"
-#include "model/lease_terms.h"
+#include "lib/model/lease_terms.h"
 #include <glib.h>
 
 uint64_t clock_drift_min_ms(uint64_t duration_ms)

@@ -1,5 +1,5 @@
 #include "controlplane/peers/peer_frame.h"
-#include "base/little_endian.h"
+#include "lib/base/little_endian.h"
 #include <glib.h>
 #include <string.h>
 

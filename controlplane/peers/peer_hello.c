@@ -1,6 +1,6 @@
 #include "controlplane/peers/peer_hello.h"
-#include "base/address.h"
-#include "base/little_endian.h"
+#include "lib/base/address.h"
+#include "lib/base/little_endian.h"
 #include <glib.h>
 #include <string.h>
 

@@ -6,7 +6,7 @@
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_INTERNAL_H
 
-#include "controlplane/guard_switch.h"
+#include "controlplane/peers/guard_switch.h"
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_proof.h"

@@ -2,7 +2,7 @@
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_OPTIONS_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_OPTIONS_H
 
-#include "tls/watch.h"
+#include "lib/tls/watch.h"
 
 struct peer_options {
     /* The secrets, the certificate, or both; borrowed. The certificate is for server-ID.brood, and

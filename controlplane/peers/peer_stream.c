@@ -1,7 +1,7 @@
 #include "controlplane/peers/peer_stream.h"
-#include "base/address.h"
-#include "base/error.h"
 #include "controlplane/peers/peer_internal.h"
+#include "lib/base/address.h"
+#include "lib/base/error.h"
 
 #include <netdb.h>
 #include <netinet/in.h>

@@ -1,6 +1,6 @@
 #include "controlplane/peers/peer_tls.h"
-#include "base/decimal.h"
-#include "tls/verify.h"
+#include "lib/base/decimal.h"
+#include "lib/tls/verify.h"
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>

@@ -5,7 +5,7 @@
 
 #include "controlplane/peers/peer_hello.h"
 #include "controlplane/peers/peer_proof.h"
-#include "tls/credentials.h"
+#include "lib/tls/credentials.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,12 +1,12 @@
 /* blobs.c — the records of blobs. Their content is transferred by http/api/blobs/. */
 #include "raft_fsm/blobs.h"
-#include "base/message.h"
-#include "blobs/blob_store.h"
+#include "controlplane/blobs/blob_store.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 
 bool blobs_interest(struct request *request, struct waiter_interest *interest)
 {

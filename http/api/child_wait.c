@@ -1,12 +1,12 @@
 #include "http/api/child_wait.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 
 #include "http/api/children.h"
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/runs.h"
 

@@ -1,7 +1,5 @@
 /* children.c — children: read, list, write, remove; start, stop, restart, move, signal. */
 #include "http/api/children.h"
-#include "base/message.h"
-#include "base/time_zone.h"
 #include "controlplane/decide/scheduler.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"
@@ -9,9 +7,11 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/limits.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/base/time_zone.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 

@@ -1,7 +1,4 @@
 /* cluster.c — the cluster: its leader, settings and alarms; adding and removing servers. */
-#include "base/address.h"
-#include "base/log/trace.h"
-#include "base/message.h"
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/blobs/server_removal.h"
@@ -11,6 +8,9 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "lib/base/address.h"
+#include "lib/base/log/trace.h"
+#include "lib/base/message.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/format.h"
 

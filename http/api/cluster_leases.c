@@ -1,11 +1,11 @@
 #include "http/api/cluster_leases.h"
-#include "base/clock.h"
-#include "base/message.h"
 #include "controlplane/decide/terms_planner.h"
 #include "controlplane/decide/tolerance.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
-#include "model/lease_terms.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 
 /* False if the node holds no lease. One that has just registered has no status yet. */
 static bool get_live_status(struct http_thread *thread, const struct node_record *node,

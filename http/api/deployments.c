@@ -1,14 +1,14 @@
 /* deployments.c — /v1/deployments: list, read, pause, resume, promote, abort, roll back, restore.
  */
 #include "http/api/deployments.h"
-#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/api/logs.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/deployments/deployments.h"
 
 #include <string.h>

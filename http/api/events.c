@@ -9,8 +9,8 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 
 #include <string.h>
 

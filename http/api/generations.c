@@ -1,11 +1,11 @@
 /* generations.c — the specs that a child has had, and the revisions of a service. */
-#include "base/message.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/services.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/deployments/history.h"
 

@@ -6,7 +6,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/spec/spec.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/auth/secret_sealing.h"
+#include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/sealed_secrets.h"
 
 #include <string.h>

@@ -2,8 +2,8 @@
 #ifndef BROOD_HTTP_API_LOGS_H
 #define BROOD_HTTP_API_LOGS_H
 
-#include "client/client.h"
 #include "http/request.h"
+#include "lib/client/client.h"
 
 /* Sets request->call to a GET of `path`, with the callbacks and limits of `call`; their `data` is
  * the request. False if the node is not known any more. Takes the read lock. */

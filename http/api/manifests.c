@@ -1,14 +1,14 @@
 /* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
-#include "base/message.h"
 #include "http/api/children.h"
 #include "http/api/deployments.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/limits.h"
-#include "model/manifest/manifest.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/deployments/deployments.h"
 
 #include <string.h>

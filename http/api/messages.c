@@ -3,15 +3,15 @@
  * They bypass the log: the server sends one request to the agent of each node concerned. Each
  * child's epoch goes along, so that an agent that no longer runs it can say so. */
 
-#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/json/json_text.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_text.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 

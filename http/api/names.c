@@ -1,11 +1,11 @@
 /* names.c — look a name up, check a fencing token, register an external name. */
-#include "base/message.h"
 #include "http/api/child_wait.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 
 void names_respond_not_found(struct request *request)
 {

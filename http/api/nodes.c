@@ -1,15 +1,15 @@
 /* nodes.c — nodes: list, read, label, cordon, drain, confirm dead, rebalance. */
-#include "base/clock.h"
-#include "base/message.h"
 #include "controlplane/decide/rebalance.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/limits.h"
-#include "model/spec/constraint.h"
-#include "model/spec/spec.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/constraint.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 

@@ -1,12 +1,12 @@
 #include "http/api/problems.h"
 
-#include "base/clock.h"
-#include "base/message.h"
 #include "controlplane/decide/problems.h"
 #include "http/api/alarms.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
 
 static void add_alarm(const Brood__Alarm *alarm, void *search)
 {

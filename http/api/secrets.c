@@ -1,12 +1,12 @@
 /* secrets.c — POST /v1/secrets/reseal: the leader seals every stored secret with its first key. */
-#include "model/auth/secrets.h"
-#include "base/compare.h"
-#include "base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/auth/secret_sealing.h"
-#include "model/limits.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secret_sealing.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/sealed_secrets.h"
 
 #define BATCH_BYTES (LIMIT_COMMAND_BYTES / 2) /* of the items of one command */

@@ -1,12 +1,12 @@
 /* services.c — /v1/services: read, list, remove; requests to all replicas at once; and scale,
  * restart, secrets and rollback, which a deployment carries out. */
 #include "http/api/services.h"
-#include "base/message.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/deployments/deployments.h"
 
 #include <string.h>

@@ -1,10 +1,10 @@
 /* snapshot.c — downloads a snapshot of the whole state. The file is encoded while it is sent, so it
  * is never in memory as a whole, and other requests are served between its pieces. */
-#include "base/clock.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "lib/base/clock.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
 
 #include <string.h>

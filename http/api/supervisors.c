@@ -1,11 +1,11 @@
 /* supervisors.c — named sets of children: list, read, write, remove. */
-#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 

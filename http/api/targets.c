@@ -1,11 +1,11 @@
 /* targets.c — ready children and agents as scrape targets, in the format of Prometheus' HTTP
  * service discovery. docs/guides/monitoring.md lists the labels. */
-#include "base/compare.h"
-#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "model/json/json.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 
 #include <string.h>
 

@@ -1,12 +1,12 @@
 /* tokens.c — creates, lists and revokes tokens, including the first admin token and node tokens;
  * lists the routes. */
-#include "base/message.h"
-#include "base/random.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/base/random.h"
+#include "lib/model/spec/spec.h"
 
 #include <string.h>
 

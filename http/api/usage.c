@@ -1,12 +1,12 @@
 /* usage.c — the resource usage of nodes and children. The servers store none of it: each request
  * asks the agents concerned, concurrently, and returns what has arrived by its deadline. */
 
-#include "base/message.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/access.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "http/auth/audit.h"
 
-#include "base/log/log.h"
+#include "lib/base/log/log.h"
 #include <glib.h>
 #include <pthread.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "http/auth/certificate_expiry.h"
-#include "model/limits.h"
-#include "tls/watch.h"
+#include "lib/model/limits.h"
+#include "lib/tls/watch.h"
 #include <pthread.h>
 #include <string.h>
 

@@ -4,8 +4,8 @@
 #ifndef BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
 #define BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
 
+#include "lib/tls/identity.h"
 #include "raft_fsm/state.h"
-#include "tls/identity.h"
 
 struct agent_certificates;
 struct agent_certificates *agent_certificates_new(void);

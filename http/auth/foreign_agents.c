@@ -1,5 +1,5 @@
 #include "http/auth/foreign_agents.h"
-#include "model/spec/spec.h"
+#include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #ifndef BROOD_HTTP_AUTH_FOREIGN_AGENTS_H
 #define BROOD_HTTP_AUTH_FOREIGN_AGENTS_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include <stdint.h>
 
 /* The request header in which an agent names its cluster. */

@@ -1,15 +1,15 @@
 #include "http/auth/gate.h"
 
-#include "base/address.h"
-#include "base/clock.h"
-#include "base/message.h"
-#include "base/proxy.h"
 #include "http/auth/audit.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "http/serve/connections.h"
-#include "model/spec/spec.h"
+#include "lib/base/address.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/base/proxy.h"
+#include "lib/httpd/connections.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/deployments/deployments.h"
 
 #include <string.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_AUTH_GATE_H
 #define BROOD_HTTP_AUTH_GATE_H
 
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/access.h"
 #include <netinet/in.h>
 

@@ -1,8 +1,8 @@
 #include "http/auth/sender.h"
 
-#include "base/origin.h"
 #include "http/http_thread.h"
-#include "http/serve/connections.h"
+#include "lib/base/origin.h"
+#include "lib/httpd/connections.h"
 
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* assignments.c — an assignment from start to end: placement, the agent's reports, release. */
-#include "base/message.h"
-#include "model/json/json.h"
-#include "model/limits.h"
-#include "model/spec/data_marks.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/data_marks.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/runs.h"

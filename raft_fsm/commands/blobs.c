@@ -1,8 +1,8 @@
 /* blobs.c — a blob is recorded once the servers have its file, and kept while a spec uses it. */
 #include "raft_fsm/blobs.h"
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/artifact.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
 #include "raft_fsm/commands/apply_internal.h"
 
 bool check_put_blob(const struct state *state, const Brood__PutBlob *command,

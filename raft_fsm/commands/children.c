@@ -1,11 +1,11 @@
 /* children.c — an operator's requests for a child: put, start, stop, restart, move, signal,
  * remove. */
-#include "base/message.h"
-#include "model/arena.h"
-#include "model/json/json.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/message.h"
+#include "lib/model/arena.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/rollout.h"

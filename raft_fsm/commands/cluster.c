@@ -1,6 +1,6 @@
 /* cluster.c — the cluster's servers and settings. The leader makes Raft's configuration follow the
  * list of servers: see controlplane/decide/membership.h. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/sealed_secrets.h"
 

@@ -1,7 +1,7 @@
 /* era.c — begins and settles an era, and compares what nodes run with a recovered state. See
  * era.h. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/rollout.h"

@@ -1,6 +1,6 @@
 /* groups.c — children that join groups at run time, and leave them. */
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* handoff.c — a child that moves hands over its state. Its response is kept in the replicated
  * state, safe from any crash, until the next process of that name has received it. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/runs.h"
 #include <string.h>

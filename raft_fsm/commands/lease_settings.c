@@ -1,7 +1,7 @@
 /* lease_settings.c — the cluster's lease settings, the maintenance window, and the lease terms that
  * the leader derives from them (docs/guides/outages.md). */
-#include "base/message.h"
-#include "model/lease_terms.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

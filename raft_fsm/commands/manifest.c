@@ -1,12 +1,12 @@
 /* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its services and
  * children, their order. */
-#include "model/manifest/manifest.h"
-#include "base/little_endian.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
-#include "model/spec/spec_diff.h"
+#include "lib/model/manifest/manifest.h"
+#include "lib/base/little_endian.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>

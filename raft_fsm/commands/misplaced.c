@@ -2,10 +2,10 @@
  * other children have changed. They keep running, since a mistyped label must not stop anything,
  * and their reason names the command that moves them. A change to the child's own spec does move
  * it: see spec_change.c. */
-#include "base/hash.h"
+#include "lib/base/hash.h"
 #include "raft_fsm/commands/apply_internal.h"
 
-#include "model/arena.h"
+#include "lib/model/arena.h"
 #include <string.h>
 
 char *place_refusal_text(const char *node, const char *unmet, const char *apart_from,

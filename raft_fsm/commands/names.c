@@ -1,8 +1,8 @@
 /* names.c — registers, refreshes, deletes and expires names of processes that brood does not
  * run. */
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

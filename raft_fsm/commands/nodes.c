@@ -1,6 +1,6 @@
 /* nodes.c — a node registers, falls silent, is lost, drained, edited or removed. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/flapping.h"
 #include <string.h>

@@ -1,7 +1,7 @@
 /* overlap.c — the partition policy `overlap`: a child of a lost node starts elsewhere while the old
  * process may still run. When the node returns, the old process hands its state to the new one and
  * is stopped. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

@@ -2,9 +2,9 @@
  * them. Until then the outgoing generation remains assigned, so a slow or failed fetch causes no
  * outage, and a rollback to that generation restarts nothing. A job keeps its outgoing generation
  * in the same way, but until its run has ended. */
-#include "model/limits.h"
-#include "model/spec/artifact.h"
-#include "model/spec/spec_diff.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/runs.h"

@@ -1,7 +1,7 @@
 /* reseal.c — replaces the stored form of secrets. The specs mean the same afterwards, so no
  * generation, modify index or assignment changes, and no agent is notified. */
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"

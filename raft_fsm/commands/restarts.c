@@ -1,8 +1,8 @@
 /* restarts.c — how often children were started again: the streak of each, the window of their
  * supervisor, and what happens at max_restarts. Documented in docs/reference/restarts.md. */
-#include "base/message.h"
-#include "model/arena.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/arena.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* same_node_as.c — checks the targets of the specs that a command writes. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

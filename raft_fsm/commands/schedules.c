@@ -1,7 +1,7 @@
 /* schedules.c — turns due times into runs, and handles requests to a job that has a schedule. See
  * raft_fsm/schedules.h. */
 #include "raft_fsm/schedules.h"
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/runs.h"
 

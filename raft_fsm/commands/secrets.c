@@ -1,7 +1,7 @@
 /* secrets.c — completes the specs of a command with the secrets that are stored. This is part of
  * applying it, so that two writes at once cannot undo each other's secrets. */
-#include "model/auth/secrets.h"
-#include "base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/base/message.h"
 #include "raft_fsm/access.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/deployments_internal.h"

@@ -1,9 +1,9 @@
 /* services.c — an operator's requests for a service, and the checks that its replicas have room. */
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/limits.h"
-#include "model/manifest/manifest.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>

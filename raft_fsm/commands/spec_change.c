@@ -1,10 +1,10 @@
 /* spec_change.c — plans the effects of a new spec on its child. A dry run shows this plan and the
  * real command follows it, so the two cannot differ. */
-#include "base/compare.h"
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/placement_warnings.h"
 #include "raft_fsm/runs.h"

@@ -1,6 +1,6 @@
 /* start_elsewhere.c — a child that a node could not start at all is tried on a few others. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include <string.h>
 

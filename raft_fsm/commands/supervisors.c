@@ -1,7 +1,7 @@
 /* supervisors.c — creates, updates and deletes supervisors, and enforces max_children. */
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>

@@ -1,8 +1,8 @@
 /* tokens.c — creates and revokes tokens, and exchanges a join token for a node token. */
 #include "raft_fsm/tokens.h"
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/apply_internal.h"
 #include "raft_fsm/deployments/rollout.h"
 #include <string.h>

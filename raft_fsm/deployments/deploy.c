@@ -1,9 +1,9 @@
 /* deploy.c — begins deployments: creates the deployment of a manifest or finds an existing one, and
  * supersedes conflicting deployments. */
-#include "base/hash.h"
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/manifest/manifest.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>

@@ -1,9 +1,9 @@
 /* deployment_requests.c — an operator's requests for a deployment: pause, resume, promote, abort,
  * roll back, restore. */
-#include "base/message.h"
-#include "model/json/json.h"
-#include "model/limits.h"
-#include "model/manifest/manifest.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest.h"
 #include "raft_fsm/deployments/rollout.h"
 
 #define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind

@@ -1,7 +1,7 @@
 /* deployment_snapshot.c — deployments in a snapshot, and their invariants. */
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/message_check.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/message_check.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 
 static ProtobufCBinaryData bytes_of(struct spec *spec)

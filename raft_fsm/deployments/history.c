@@ -1,8 +1,8 @@
 #include "raft_fsm/deployments/history.h"
-#include "base/delta.h"
-#include "base/message.h"
-#include "model/arena.h"
-#include "model/limits.h"
+#include "lib/base/delta.h"
+#include "lib/base/message.h"
+#include "lib/model/arena.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/deployments/workload.h"
 #include "raft_fsm/records.h"
 #include <string.h>

@@ -4,7 +4,7 @@
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_HISTORY_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_HISTORY_H
 
-#include "model/spec/artifact.h"
+#include "lib/model/spec/artifact.h"
 #include "raft_fsm/services/services.h"
 
 /* A blob that a history refers to, and the newest generation that refers to it. */

@@ -1,7 +1,7 @@
 /* rollback.c — rolling back an ended deployment creates a new deployment whose targets are earlier
  * specs. That deployment can itself be rolled back. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/deployments/rollout.h"
 #include <string.h>
 

@@ -6,8 +6,8 @@
  * on the very state that it changes, and a new leader has nothing to work out. The leader adds only
  * what needs a clock: that stable_ms or deadline_ms has passed. */
 #include "raft_fsm/deployments/rollout.h"
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/services/services_internal.h"
 #include "raft_fsm/tokens.h"
 #include <string.h>

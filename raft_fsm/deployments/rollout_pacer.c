@@ -1,9 +1,9 @@
 /* rollout_pacer.c — when a waiting step may begin: after the entries that it names, within
  * max_parallel and the number of canaries, and as far as the availability budget allows. */
-#include "base/hash.h"
-#include "base/message.h"
-#include "model/limits.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/runs.h"
 #include <string.h>

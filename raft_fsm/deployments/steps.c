@@ -1,7 +1,7 @@
 /* steps.c — derives the steps of a change by comparing the children that it requires with those
  * that exist. A rollback or an amendment derives them again, and so accounts for any progress. */
-#include "base/message.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "raft_fsm/deployments/workload.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/runs.h"

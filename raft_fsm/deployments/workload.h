@@ -8,7 +8,7 @@
 #ifndef BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
 #define BROOD_RAFT_FSM_DEPLOYMENTS_WORKLOAD_H
 
-#include "model/fault.h"
+#include "lib/model/fault.h"
 #include "raft_fsm/deployments/history.h"
 
 /* Borrowed until the state changes. */

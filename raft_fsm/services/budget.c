@@ -1,5 +1,5 @@
 #include "raft_fsm/services/budget.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 
 /* The replicas of one service, or the members of one group. */
 struct peers {

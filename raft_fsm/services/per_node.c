@@ -1,5 +1,5 @@
 /* per_node.c — keeps one replica of each per-node service on every node that matches it. */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "raft_fsm/deployments/rollout.h"
 #include "raft_fsm/services/services_internal.h"
 #include <string.h>

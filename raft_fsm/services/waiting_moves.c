@@ -1,6 +1,6 @@
 #include "raft_fsm/services/waiting_moves.h"
-#include "base/compare.h"
-#include "base/message.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
 #include "raft_fsm/runs.h"
 #include "raft_fsm/state_internal.h"
 

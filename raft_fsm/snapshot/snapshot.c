@@ -1,6 +1,6 @@
 #include "raft_fsm/snapshot/snapshot.h"
-#include "base/little_endian.h"
-#include "base/message.h"
+#include "lib/base/little_endian.h"
+#include "lib/base/message.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"

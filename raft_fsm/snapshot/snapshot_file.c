@@ -1,7 +1,7 @@
 #include "raft_fsm/snapshot/snapshot_file.h"
 
-#include "base/error.h"
-#include "base/hex.h"
+#include "lib/base/error.h"
+#include "lib/base/hex.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 

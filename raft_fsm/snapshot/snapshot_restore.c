@@ -1,8 +1,8 @@
 /* snapshot_restore.c — bytes → state. The bytes may be damaged, so everything is validated. */
-#include "base/error.h"
-#include "base/little_endian.h"
-#include "base/message.h"
-#include "model/spec/artifact.h"
+#include "lib/base/error.h"
+#include "lib/base/little_endian.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/artifact.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/deployments/deployments_internal.h"
 #include "raft_fsm/deployments/history.h"

@@ -4,7 +4,7 @@
  *
  * In an input the byte 1 stands for the id of the call, 2 for that of the question. */
 #include "agent/messages/channel.h"
-#include "model/json/json.h"
+#include "lib/model/json/json.h"
 #include "tests/fuzz/fuzz.h"
 #include <fcntl.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* fuzz_cron.c — any bytes as a cron expression. One that is accepted survives formatting, and its
  * due times around a change of the clock equal those found by watching the clock minute by minute.
  */
-#include "base/time_zone.h"
-#include "model/schedule/cron.h"
+#include "lib/base/time_zone.h"
+#include "lib/model/schedule/cron.h"
 #include "tests/fuzz/fuzz.h"
 
 static const struct change {

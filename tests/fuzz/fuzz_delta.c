@@ -1,6 +1,6 @@
 /* fuzz_delta.c — any bytes as a delta stay within their bounds, and any two strings have a delta
  * that leads from one to the other. */
-#include "base/delta.h"
+#include "lib/base/delta.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
 

@@ -1,9 +1,9 @@
 /* fuzz_import.c — any bytes as a file of any format, and as the files that it names: nothing
  * crashes, the YAML says what the JSON says, and a server would accept it. */
-#include "import/import.h"
-#include "model/json/json_tree.h"
-#include "model/json/yaml.h"
-#include "model/manifest/manifest.h"
+#include "cli/import/import.h"
+#include "lib/model/json/json_tree.h"
+#include "lib/model/json/yaml.h"
+#include "lib/model/manifest/manifest.h"
 #include "tests/fuzz/fuzz.h"
 #include <glob.h>
 #include <string.h>

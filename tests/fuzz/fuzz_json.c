@@ -1,11 +1,11 @@
 /* fuzz_json.c — any bytes as the body of any request: nothing crashes, and what is accepted can be
  * shown and read again. Built with fuzz_main.c by default; with clang's -fsanitize=fuzzer it needs
  * no other file. */
-#include "base/message.h"
-#include "model/json/json.h"
-#include "model/manifest/manifest.h"
-#include "model/spec/spec.h"
-#include "model/spec/spec_diff.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/manifest/manifest.h"
+#include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_diff.h"
 #include "tests/fuzz/fuzz.h"
 #include <glib.h>
 #include <string.h>

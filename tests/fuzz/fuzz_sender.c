@@ -1,8 +1,8 @@
 /* fuzz_sender.c — the texts by which a request says who sent it: a certificate's names, a forwarded
  * identity, Host and Origin. The input has one on each line. */
-#include "base/origin.h"
+#include "lib/base/origin.h"
+#include "lib/tls/identity.h"
 #include "tests/fuzz/fuzz.h"
-#include "tls/identity.h"
 #include <string.h>
 
 void fuzz_seed(GPtrArray *corpus)

@@ -1,8 +1,8 @@
 /* fuzz_token.c — any bytes as an Authorization header, and as a request for a token. What the admin
  * of a scope may make of them allows nothing that it may not do itself. */
-#include "base/message.h"
-#include "model/auth/token_rules.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/token_rules.h"
+#include "lib/model/json/json.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* fuzz_variables.c — any bytes as an environment file, and its lines as the words of a command. */
-#include "model/limits.h"
-#include "model/spec/variables.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/variables.h"
 #include "tests/fuzz/fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -3,21 +3,21 @@
  * and cgroups are numbers.
  *
  * An input is a row of events: one byte says which, two how long the message is that follows. */
+#include "agent/warden/dispatch.h"
+#include "agent/warden/fence.h"
+#include "agent/warden/guardian.h"
+#include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/limits.h"
+#include "agent/warden/kernel/members.h"
+#include "agent/warden/kernel/spawn.h"
+#include "agent/warden/link.h"
+#include "agent/warden/loop.h"
+#include "agent/warden/output_drain.h"
+#include "agent/warden/process.h"
+#include "agent/warden/start.h"
+#include "agent/warden/stop.h"
+#include "agent/warden/warden_log.h"
 #include "tests/fuzz/fuzz.h"
-#include "warden/dispatch.h"
-#include "warden/fence.h"
-#include "warden/guardian.h"
-#include "warden/kernel/cgroup.h"
-#include "warden/kernel/limits.h"
-#include "warden/kernel/members.h"
-#include "warden/kernel/spawn.h"
-#include "warden/link.h"
-#include "warden/loop.h"
-#include "warden/output_drain.h"
-#include "warden/process.h"
-#include "warden/start.h"
-#include "warden/stop.h"
-#include "warden/warden_log.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>

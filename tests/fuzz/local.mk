@@ -7,40 +7,40 @@ check_PROGRAMS += tests/fuzz/fuzz_json
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_json_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_CORPUS=\"json\"
 tests_fuzz_fuzz_json_LDADD = $(MODEL_LIBS)
-tests_fuzz_fuzz_json_DEPENDENCIES = model/libmodel.a
+tests_fuzz_fuzz_json_DEPENDENCIES = lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_token
 tests_fuzz_fuzz_token_SOURCES = tests/fuzz/fuzz_token.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_token_LDADD = $(MODEL_LIBS)
-tests_fuzz_fuzz_token_DEPENDENCIES = model/libmodel.a
+tests_fuzz_fuzz_token_DEPENDENCIES = lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_peer
 tests_fuzz_fuzz_peer_SOURCES = tests/fuzz/fuzz_peer.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_peer_LDADD = controlplane/libcontrolplane.a $(MODEL_LIBS)
-tests_fuzz_fuzz_peer_DEPENDENCIES = controlplane/libcontrolplane.a model/libmodel.a
+tests_fuzz_fuzz_peer_DEPENDENCIES = controlplane/libcontrolplane.a lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_variables
 tests_fuzz_fuzz_variables_SOURCES = tests/fuzz/fuzz_variables.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_variables_LDADD = $(MODEL_LIBS)
-tests_fuzz_fuzz_variables_DEPENDENCIES = model/libmodel.a
+tests_fuzz_fuzz_variables_DEPENDENCIES = lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_cron
 tests_fuzz_fuzz_cron_SOURCES = tests/fuzz/fuzz_cron.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_cron_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_cron_LDADD = $(MODEL_LIBS)
-tests_fuzz_fuzz_cron_DEPENDENCIES = model/libmodel.a
+tests_fuzz_fuzz_cron_DEPENDENCIES = lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_delta
 tests_fuzz_fuzz_delta_SOURCES = tests/fuzz/fuzz_delta.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_delta_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_delta_LDADD = $(BASE_LIBS)
-tests_fuzz_fuzz_delta_DEPENDENCIES = base/libbase.a
+tests_fuzz_fuzz_delta_DEPENDENCIES = lib/base/libbase.a
 
 check_PROGRAMS += tests/fuzz/fuzz_discovery
 tests_fuzz_fuzz_discovery_SOURCES = tests/fuzz/fuzz_discovery.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_discovery_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_discovery_LDADD = $(DISCOVERY_LIBS)
-tests_fuzz_fuzz_discovery_DEPENDENCIES = discovery/libdiscovery.a model/libmodel.a
+tests_fuzz_fuzz_discovery_DEPENDENCIES = cli/discovery/libdiscovery.a lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_sender
 tests_fuzz_fuzz_sender_SOURCES = tests/fuzz/fuzz_sender.c $(FUZZ_DRIVER)
@@ -53,18 +53,18 @@ check_PROGRAMS += tests/fuzz/fuzz_log tests/fuzz/fuzz_snapshot
 tests_fuzz_fuzz_log_SOURCES = tests/fuzz/fuzz_log.c $(FUZZ_STATE) $(FUZZ_DRIVER)
 tests_fuzz_fuzz_log_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_log_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
-tests_fuzz_fuzz_log_DEPENDENCIES = raft_fsm/libraft_fsm.a model/libmodel.a
+tests_fuzz_fuzz_log_DEPENDENCIES = raft_fsm/libraft_fsm.a lib/model/libmodel.a
 tests_fuzz_fuzz_snapshot_SOURCES = tests/fuzz/fuzz_snapshot.c $(FUZZ_STATE) $(FUZZ_DRIVER)
 tests_fuzz_fuzz_snapshot_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_snapshot_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
-tests_fuzz_fuzz_snapshot_DEPENDENCIES = raft_fsm/libraft_fsm.a model/libmodel.a
+tests_fuzz_fuzz_snapshot_DEPENDENCIES = raft_fsm/libraft_fsm.a lib/model/libmodel.a
 endif
 
 # The warden's own files but for those that ask the kernel for processes and cgroups.
 check_PROGRAMS += tests/fuzz/fuzz_warden
 tests_fuzz_fuzz_warden_SOURCES = tests/fuzz/fuzz_warden.c $(FUZZ_DRIVER) \
-	warden/process.c warden/lease_clock.c warden/link.c warden/loop.c warden/dispatch.c \
-	warden/request_check.c warden/start.c base/log/trace.c warden/fence.c warden/stop.c warden/process_table.c libbrood/notify.c
+	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/loop.c agent/warden/dispatch.c \
+	agent/warden/request_check.c agent/warden/start.c lib/base/log/trace.c agent/warden/fence.c agent/warden/stop.c agent/warden/process_table.c lib/libbrood/notify.c
 tests_fuzz_fuzz_warden_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_warden_LDADD = $(GLIB_LIBS)
 
@@ -72,16 +72,16 @@ check_PROGRAMS += tests/fuzz/fuzz_channel
 tests_fuzz_fuzz_channel_SOURCES = tests/fuzz/fuzz_channel.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_channel_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_channel_LDADD = agent/libagent.a $(MODEL_LIBS) $(UV_LIBS)
-tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a model/libmodel.a
+tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_witness
 tests_fuzz_fuzz_witness_SOURCES = tests/fuzz/fuzz_witness.c tests/lib/terms.c tests/lib/terms.h $(FUZZ_DRIVER)
 tests_fuzz_fuzz_witness_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_witness_LDADD = $(AGENT_LIBS)
-tests_fuzz_fuzz_witness_DEPENDENCIES = agent/libagent.a model/libmodel.a
+tests_fuzz_fuzz_witness_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a
 
 check_PROGRAMS += tests/fuzz/fuzz_import
 tests_fuzz_fuzz_import_SOURCES = tests/fuzz/fuzz_import.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_import_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=3000
 tests_fuzz_fuzz_import_LDADD = $(IMPORT_LIBS)
-tests_fuzz_fuzz_import_DEPENDENCIES = import/libimport.a model/libmodel.a
+tests_fuzz_fuzz_import_DEPENDENCIES = cli/import/libimport.a lib/model/libmodel.a

@@ -4,7 +4,7 @@
 #define BROOD_TESTS_CONTROLPLANE_RIG_H
 
 #include "controlplane/controlplane.h"
-#include "server/server.h"
+#include "controlplane/server/server.h"
 #include <check.h>
 #include <pthread.h>
 #include <semaphore.h>

@@ -1,7 +1,7 @@
 #include "tests/integration/cores_rig.h"
 #include "controlplane/decide/agent_responses.h"
-#include "model/json/json.h"
-#include "model/spec/spec.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <signal.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* raft_rig_cluster.c — the test's view of the members. */
-#include "base/files/folder.h"
+#include "lib/base/files/folder.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/state.h"
 #include "tests/integration/peer_files.h"

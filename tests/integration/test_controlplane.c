@@ -1,8 +1,8 @@
 /* The control plane as http sees it: many threads call it at once, it is stopped, killed and
  * started again. */
-#include "base/clock.h"
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "tests/integration/controlplane_rig.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/raft_fsm/build.h"

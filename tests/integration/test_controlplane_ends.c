@@ -1,6 +1,6 @@
 /* The ends and starts of a control plane: stopped under load, killed, started twice, without a
  * quorum, never run. */
-#include "base/clock.h"
+#include "lib/base/clock.h"
 #include "tests/integration/controlplane_rig.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <signal.h>

@@ -1,6 +1,6 @@
 /* test_raft_guard_files.c — the guard against those holes of libraft that show on real files only:
  * H1, H2, H5, H6, H21. The others: tests/unit/controlplane/test_raft_guard*.c. */
-#include "base/files/folder.h"
+#include "lib/base/files/folder.h"
 #include "tests/integration/files_rig.h"
 #include "tests/lib/ports.h"
 

@@ -1,9 +1,9 @@
 /* test_raft_node_alone.c — one raft node, in the test's own process. */
-#include "base/error.h"
-#include "base/files/folder.h"
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_inspect.h"
+#include "lib/base/error.h"
+#include "lib/base/files/folder.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"

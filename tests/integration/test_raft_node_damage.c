@@ -1,11 +1,11 @@
 /* test_raft_node_damage.c — every kind of damage to the files of a server alone is found, none is
  * changed for it, and what may pass is not taken for damage; a lost quorum. */
-#include "base/error.h"
-#include "base/files/folder.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/consensus/raft_segment.h"
+#include "lib/base/error.h"
+#include "lib/base/files/folder.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"
 

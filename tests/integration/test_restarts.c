@@ -1,7 +1,7 @@
 /* What docs/reference/restarts.md says, with the state machine, the reconciler and the agents'
  * supervisors.
  */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/integration/cores_rig.h"
 #include "tests/integration/test_supervision.h"
 #include <signal.h>

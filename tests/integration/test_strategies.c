@@ -1,5 +1,5 @@
 /* one_for_all and rest_for_one, over nodes: what stops and starts in which order, whoever leads. */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/integration/cores_rig.h"
 #include "tests/integration/test_supervision.h"
 #include <signal.h>

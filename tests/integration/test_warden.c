@@ -1,6 +1,6 @@
 /* What an agent may ask of a warden, with real processes and real cgroups. */
 #include "tests/integration/test_warden.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "tests/integration/warden_rig.h"
 #include "tests/lib/cases.h"
 #include <errno.h>

@@ -13,7 +13,7 @@
 
 #define LEASE_MS 6000 /* long enough for a machine that is busy with other tests */
 /* Nor does it always give the warden its turn in time, or the one that dies. To the millisecond the
- * fence is looked at in tests/unit/warden and in the simulation. */
+ * fence is looked at in tests/unit/agent/warden and in the simulation. */
 #define LATE_MS 3000
 #define HOUR_MS 3600000
 

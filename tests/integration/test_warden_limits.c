@@ -1,8 +1,8 @@
 /* Limits of memory, processor time and processes: in force before the program runs, by whatever
  * this machine has, and gone with the child. */
+#include "agent/warden/protocol.h"
 #include "tests/integration/test_warden.h"
 #include "tests/integration/warden_rig.h"
-#include "warden/protocol.h"
 #include <dirent.h>
 #include <signal.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #ifndef BROOD_TESTS_INTEGRATION_WARDEN_RIG_H
 #define BROOD_TESTS_INTEGRATION_WARDEN_RIG_H
 
+#include "agent/warden/protocol.h"
 #include "tests/lib/timeout.h"
-#include "warden/protocol.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>

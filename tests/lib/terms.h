@@ -2,8 +2,8 @@
 #ifndef BROOD_TESTS_LIB_TERMS_H
 #define BROOD_TESTS_LIB_TERMS_H
 
-#include "base/message.h"
-#include "model/lease_terms.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 
 #define TERMS_KILL_BUDGET_MS 500
 

@@ -2,11 +2,11 @@
  * (output, HTTP, status, usage), and agent/warden_link.h over the simulated kernel. */
 #include "agent/loop_thread.h"
 #include "agent/stop_signal.h"
-#include "base/error.h"
+#include "agent/warden/kernel/node_memory.h"
+#include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/scheduled_jobs.h"
-#include "warden/kernel/node_memory.h"
 #include <signal.h>
 #include <string.h>
 
@@ -516,7 +516,7 @@ bool warden_link_shutdown(struct warden_link *link, GError **error)
     return send_message(link, &message, sizeof message, error);
 }
 
-/* ---- warden/kernel/node_memory.h */
+/* ---- agent/warden/kernel/node_memory.h */
 
 uint64_t node_memory_for_children(void)
 {

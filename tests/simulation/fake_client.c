@@ -1,5 +1,5 @@
-/* fake_client.c — client/client.h over the simulated network. */
-#include "client/client.h"
+/* fake_client.c — lib/client/client.h over the simulated network. */
+#include "lib/client/client.h"
 #include "tests/simulation/http.h"
 #include "tests/simulation/loop.h"
 #include "tests/simulation/node.h"

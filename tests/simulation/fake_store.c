@@ -1,9 +1,9 @@
 /* fake_store.c — agent/store/store.h over a simulated disk. */
 #include "agent/decide/formats/end_mark.h"
 #include "agent/store/store.h"
-#include "base/clock.h"
-#include "base/error.h"
-#include "model/limits.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/model/limits.h"
 #include "tests/simulation/node.h"
 #include <string.h>
 

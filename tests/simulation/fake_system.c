@@ -1,6 +1,6 @@
 /* fake_system.c — replaces the C library's clocks and randomness for simulated processes. Outside
  * the events of a simulated process, the real functions are used. */
-#include "base/log/trace.h"
+#include "lib/base/log/trace.h"
 #include "tests/simulation/world.h"
 #include <string.h>
 #include <sys/random.h>

@@ -1,5 +1,5 @@
 #include "tests/simulation/faults.h"
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/network.h"

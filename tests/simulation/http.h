@@ -1,11 +1,11 @@
 /* http.h — requests from agents, operators and servers to servers over the simulated network.
  *
  * A server that is not the leader forwards the request, as http/forward.c does. fake_client.c
- * replaces client/client.c. */
+ * replaces lib/client/client.c. */
 #ifndef BROOD_SIMULATION_HTTP_H
 #define BROOD_SIMULATION_HTTP_H
 
-#include "model/brood.pb-c.h"
+#include "lib/model/brood.pb-c.h"
 #include "raft_fsm/fsm.h"
 #include "tests/simulation/world.h"
 

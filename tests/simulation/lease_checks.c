@@ -1,6 +1,6 @@
 #include "tests/simulation/lease_checks.h"
-#include "base/clock.h"
-#include "base/message.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
 #include "raft_fsm/era.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"

@@ -7,8 +7,8 @@ check_DATA = $(SIMULATION)
 CLEANFILES += $(SIMULATION)
 tests_simulation_warden_core_so_SOURCES = tests/simulation/warden_core.c tests/simulation/warden_kernel.h \
 	tests/simulation/warden_syscalls.h \
-	warden/process.c warden/lease_clock.c warden/link.c warden/request_check.c \
-	warden/dispatch.c warden/start.c warden/fence.c warden/stop.c warden/process_table.c
+	agent/warden/process.c agent/warden/lease_clock.c agent/warden/link.c agent/warden/request_check.c \
+	agent/warden/dispatch.c agent/warden/start.c agent/warden/fence.c agent/warden/stop.c agent/warden/process_table.c
 tests_simulation_warden_core_so_CPPFLAGS = $(AM_CPPFLAGS) -include $(srcdir)/tests/simulation/warden_syscalls.h
 tests_simulation_warden_core_so_CFLAGS = $(AM_CFLAGS) -fPIC
 tests_simulation_warden_core_so_LDFLAGS = $(AM_LDFLAGS) -shared
@@ -43,10 +43,10 @@ if !SANITIZERS
 tests_simulation_simulate_SOURCES += tests/simulation/allocator.c tests/simulation/packed_renewals.c
 tests_simulation_simulate_LDFLAGS += -Wl,--wrap=trace_note -Wl,--wrap=json_encode_text -Wl,--wrap=json_decode_tolerant
 endif
-tests_simulation_simulate_LDADD = agent/libagent.a client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) -ldl
+tests_simulation_simulate_LDADD = agent/libagent.a lib/client/libclient.a $(CONTROLPLANE_LIBS) $(CURL_LIBS) -ldl
 tests_simulation_simulate_DEPENDENCIES = tests/simulation/warden_core.so agent/libagent.a \
-	client/libclient.a controlplane/libcontrolplane.a \
-	raft_fsm/libraft_fsm.a model/libmodel.a tls/libtls.a base/libbase.a
+	lib/client/libclient.a controlplane/libcontrolplane.a \
+	raft_fsm/libraft_fsm.a lib/model/libmodel.a lib/tls/libtls.a lib/base/libbase.a
 dist_check_SCRIPTS = tests/simulation/check
 TESTS += tests/simulation/check
 EXTRA_DIST += tests/simulation/catchers tests/simulation/mutants tests/simulation/scenarios

@@ -1,7 +1,7 @@
 /* packed_renewals.c — renewals and grants travel as protobuf in base64, because their JSON took a
  * tenth of the simulation's time. A build with sanitizers leaves this file out (see local.mk). */
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include <glib.h>
 #include <string.h>
 

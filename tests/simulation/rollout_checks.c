@@ -1,6 +1,6 @@
 #include "tests/simulation/rollout_checks.h"
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/world.h"

@@ -1,6 +1,6 @@
 #include "tests/simulation/run.h"
-#include "base/message.h"
 #include "controlplane/decide/bad_nodes.h"
+#include "lib/base/message.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/fake_channel.h"
 #include "tests/simulation/network.h"

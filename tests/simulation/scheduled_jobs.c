@@ -1,5 +1,5 @@
 #include "tests/simulation/scheduled_jobs.h"
-#include "base/utc.h"
+#include "lib/base/utc.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/schedules.h"
 #include "tests/simulation/coverage.h"

@@ -1,6 +1,6 @@
-/* server.h — a simulated server, assembled as in server/server.c. It runs the real proposals,
- * leader_loop, raft_node with its guard, libraft and state machine. server_requests.c replaces the
- * HTTP layer. */
+/* server.h — a simulated server, assembled as in controlplane/server/server.c. It runs the real
+ * proposals, leader_loop, raft_node with its guard, libraft and state machine. server_requests.c
+ * replaces the HTTP layer. */
 #ifndef BROOD_SIMULATION_SERVER_H
 #define BROOD_SIMULATION_SERVER_H
 

@@ -2,7 +2,7 @@
  * http/reading.c and http/request.c, which run in their own threads and cannot be simulated.
  * Responses to agents come from the real controlplane/decide/agent_responses.c. */
 #include "controlplane/decide/agent_responses.h"
-#include "model/json/json.h"
+#include "lib/model/json/json.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"

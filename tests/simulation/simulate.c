@@ -5,7 +5,7 @@
  *                                         many worlds, in J processes; --first: up to a failure
  *     simulate [--trace] SCENARIO.txt...  hand-written scenarios: see scenario.h
  *     simulate --shrink N                 the fewest faults with which seed N still fails */
-#include "base/files/folder.h"
+#include "lib/base/files/folder.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/run.h"
 #include "tests/simulation/scenario.h"

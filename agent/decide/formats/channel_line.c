@@ -1,5 +1,5 @@
 #include "agent/decide/formats/channel_line.h"
-#include "model/json/json.h"
+#include "lib/model/json/json.h"
 #include <string.h>
 
 #define ENVELOPE_DEPTH 1

@@ -8,9 +8,9 @@
 #ifndef BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
 #define BROOD_AGENT_DECIDE_FORMATS_CHANNEL_LINE_H
 
-#include "model/fault.h"
-#include "model/json/json_text.h"
-#include "model/limits.h"
+#include "lib/model/fault.h"
+#include "lib/model/json/json_text.h"
+#include "lib/model/limits.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

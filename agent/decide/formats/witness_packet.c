@@ -1,5 +1,5 @@
 #include "agent/decide/formats/witness_packet.h"
-#include "base/little_endian.h"
+#include "lib/base/little_endian.h"
 #include <glib.h>
 #include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>

@@ -14,7 +14,7 @@
 #ifndef BROOD_AGENT_DECIDE_FORMATS_WITNESS_PACKET_H
 #define BROOD_AGENT_DECIDE_FORMATS_WITNESS_PACKET_H
 
-#include "model/lease_terms.h"
+#include "lib/model/lease_terms.h"
 
 #define WITNESS_PACKET_BYTES 96
 

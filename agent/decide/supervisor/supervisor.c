@@ -1,7 +1,7 @@
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/decide/supervisor/supervisor_internal.h"
-#include "base/compare.h"
-#include "base/error.h"
+#include "lib/base/compare.h"
+#include "lib/base/error.h"
 #include <string.h>
 
 static gint compare_deadlines(gconstpointer a, gconstpointer b, gpointer data)

@@ -1,9 +1,9 @@
 /* supervisor_assignments.c — handles the events that determine what should run: a new, changed or
  * withdrawn assignment, the acknowledgement of an exit, and the node's leave. */
 #include "agent/decide/supervisor/supervisor_internal.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/spec/spec.h"
 
 /* Begins an epoch that has no process yet. */
 static void begin_epoch(struct supervisor *supervisor, struct child *child,

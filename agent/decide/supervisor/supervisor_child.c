@@ -1,9 +1,9 @@
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/decide/exit_reason.h"
-#include "base/message.h"
-#include "model/spec/data_marks.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <signal.h>
 #include <stdarg.h>

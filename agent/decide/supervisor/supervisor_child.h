@@ -6,8 +6,8 @@
 #include "agent/decide/restart_policy.h"
 #include "agent/decide/start_failure.h"
 #include "agent/decide/supervisor/supervisor_life.h"
-#include "model/brood.pb-c.h"
-#include "warden/protocol.h"
+#include "agent/warden/protocol.h"
+#include "lib/model/brood.pb-c.h"
 
 #define NO_DEADLINE UINT64_MAX
 

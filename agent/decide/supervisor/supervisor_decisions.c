@@ -1,7 +1,7 @@
 /* supervisor_decisions.c — decides which event of the life table applies: may a child start now,
  * and does its end lead to a restart, a back-off or a final state? */
 #include "agent/decide/supervisor/supervisor_internal.h"
-#include "model/spec/spec.h"
+#include "lib/model/spec/spec.h"
 
 #define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
 

@@ -2,8 +2,8 @@
  * the old process, and delivered to the next one, here or elsewhere, once that is ready. The
  * control plane keeps the state in between. */
 #include "agent/decide/supervisor/supervisor_internal.h"
-#include "base/error.h"
-#include "base/message.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
 #include <string.h>
 
 static Brood__HandoffResponse *response_copy(const Brood__HandoffResponse *response)

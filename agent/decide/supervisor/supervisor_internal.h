@@ -7,7 +7,7 @@
 
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/decide/supervisor/supervisor_child.h"
-#include "base/error.h"
+#include "lib/base/error.h"
 
 /* The newest epoch of a name that has ended on this node. */
 struct ended_epoch {

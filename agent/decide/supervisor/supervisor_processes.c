@@ -1,9 +1,9 @@
 /* supervisor_processes.c — events about a child's process, from the warden, its checks and its
  * runner; and the adoption of the processes that a new agent finds. */
 #include "agent/decide/supervisor/supervisor_internal.h"
-#include "base/message.h"
-#include "model/spec/data_marks.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/spec.h"
 
 static bool is_same(const struct child *child, const struct supervisor_event *event)
 {

@@ -1,8 +1,8 @@
 /* supervisor_transition.c — moves a child to its next state by the life table, and adds the effects
  * that follow from that. */
 #include "agent/decide/supervisor/supervisor_internal.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 
 #define ENDED_EPOCHS_MAX 16384u
 #define UNHEALTHY_STOP_MS 30000

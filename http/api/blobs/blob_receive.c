@@ -1,12 +1,12 @@
 /* blob_receive.c — the body of PUT /v1/blobs/{sum} goes to this server's disk: one buffer fills
  * while the other is written. The request is then forwarded to the leader without its body
  * (blob_replicate.c). */
-#include "client/summed_file.h"
 #include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/limits.h"
+#include "lib/client/summed_file.h"
+#include "lib/model/limits.h"
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>

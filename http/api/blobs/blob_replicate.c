@@ -1,12 +1,12 @@
 /* blob_replicate.c — the leader's part of a push: it has every server copy the file from the one
  * that received it, and only then enters the blob into the state. */
-#include "client/call.h"
 #include "http/api/blobs/blob_transfer.h"
 #include "http/api/handlers.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/limits.h"
+#include "lib/client/call.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/blobs.h"
 
 #define POLL_MS 500

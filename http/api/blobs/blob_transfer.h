@@ -3,9 +3,9 @@
 #ifndef BROOD_HTTP_API_BLOBS_BLOB_TRANSFER_H
 #define BROOD_HTTP_API_BLOBS_BLOB_TRANSFER_H
 
-#include "blobs/blob_store.h"
+#include "controlplane/blobs/blob_store.h"
 #include "http/request.h"
-#include "model/spec/artifact.h"
+#include "lib/model/spec/artifact.h"
 
 /* The first member of a handler's own struct. */
 struct transfer {

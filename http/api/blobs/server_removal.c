@@ -1,9 +1,9 @@
 #include "http/api/blobs/server_removal.h"
-#include "client/call.h"
 #include "http/http_thread.h"
 #include "http/response.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/client/call.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/blobs.h"
 
 #define RESPONSE_MS 2000

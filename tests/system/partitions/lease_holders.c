@@ -9,9 +9,9 @@
  * least_left_ms  the least that was ever left of a lease */
 #include "agent/session/lease_holder.h"
 #include "agent/session/request_slot.h"
-#include "base/clock.h"
-#include "base/hash.h"
-#include "base/message.h"
+#include "lib/base/clock.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>

@@ -1,7 +1,7 @@
 #include "tests/unit/agent/checks_rig.h"
 #include "agent/start/runner_order.h"
-#include "base/clock.h"
-#include "base/files/folder.h"
+#include "lib/base/clock.h"
+#include "lib/base/files/folder.h"
 #include <check.h>
 #include <glib.h>
 #include <stdlib.h>

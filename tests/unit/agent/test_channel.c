@@ -1,5 +1,5 @@
 #include "agent/messages/channel.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>

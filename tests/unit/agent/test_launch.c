@@ -1,6 +1,6 @@
 #include "agent/start/account.h"
 #include "agent/start/launch.h"
-#include "base/files/folder.h"
+#include "lib/base/files/folder.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>

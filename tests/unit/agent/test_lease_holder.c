@@ -1,7 +1,7 @@
 /* Three lease holders that are each other's witnesses, over UDP on loopback. The test is their
  * leader and their wardens. It backdates grants instead of waiting for them to become overdue. */
 #include "agent/session/lease_holder.h"
-#include "base/clock.h"
+#include "lib/base/clock.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/terms.h"
 #include "tests/lib/timeout.h"

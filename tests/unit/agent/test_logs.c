@@ -2,9 +2,9 @@
 #include "agent/logs/log_journal.h"
 #include "agent/logs/log_reader.h"
 #include "agent/logs/logs.h"
-#include "base/clock.h"
-#include "base/files/folder.h"
-#include "model/limits.h"
+#include "lib/base/clock.h"
+#include "lib/base/files/folder.h"
+#include "lib/model/limits.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>

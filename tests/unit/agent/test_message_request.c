@@ -1,8 +1,8 @@
 /* test_message_request.c — POST /v1/messages of the agent's HTTP, over real sockets to children
  * that the test plays. */
 #include "agent/agent_http.h"
-#include "base/clock.h"
-#include "client/client.h"
+#include "lib/base/clock.h"
+#include "lib/client/client.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 #include "agent/process_owner.h"
+#include "agent/warden/protocol.h"
 #include "tests/unit/agent/suites.h"
-#include "warden/protocol.h"
 #include <glib.h>
 #include <sys/wait.h>
 #include <unistd.h>

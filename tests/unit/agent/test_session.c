@@ -1,6 +1,6 @@
 #include "agent/session/session.h"
-#include "base/clock.h"
-#include "client/endpoints.h"
+#include "lib/base/clock.h"
+#include "lib/client/endpoints.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/fake_server.h"

@@ -1,6 +1,6 @@
 #include "agent/decide/start_failure.h"
 #include "agent/start/launch.h"
-#include "base/files/interpreter.h"
+#include "lib/base/files/interpreter.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 #include <glib/gstdio.h>

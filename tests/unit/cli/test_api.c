@@ -3,7 +3,7 @@
 #include "cli/command.h"
 #include "cli/wait/job.h"
 #include "tests/unit/cli/suites.h"
-#include "tests/unit/client/http_peer.h"
+#include "tests/unit/lib/client/http_peer.h"
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>

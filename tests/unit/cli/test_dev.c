@@ -1,6 +1,6 @@
 /* What `brood dev` starts, and how it deals with processes. */
-#include "base/files/folder.h"
 #include "cli/dev_unit.h"
+#include "lib/base/files/folder.h"
 #include "tests/unit/cli/suites.h"
 #include <errno.h>
 #include <glib/gstdio.h>

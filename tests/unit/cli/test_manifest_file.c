@@ -1,6 +1,6 @@
 /* Manifests from files and folders. */
-#include "base/files/folder.h"
 #include "cli/manifest/manifest_file.h"
+#include "lib/base/files/folder.h"
 #include "tests/unit/cli/suites.h"
 #include <glib/gstdio.h>
 #include <string.h>

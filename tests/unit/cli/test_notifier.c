@@ -1,8 +1,8 @@
 /* Which messages `brood notify` sends, and when. */
-#include "base/message.h"
 #include "cli/notify/notifier.h"
-#include "model/json/json.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include "tests/unit/cli/suites.h"
 
 #define REPORT_S 30

@@ -1,8 +1,8 @@
 /* What brood status makes of the servers' responses. */
-#include "base/message.h"
 #include "cli/api.h"
 #include "cli/status.h"
-#include "model/json/json_tree.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json_tree.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 

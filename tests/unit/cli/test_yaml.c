@@ -1,5 +1,5 @@
 /* Reading and writing YAML. */
-#include "model/json/yaml.h"
+#include "lib/model/json/yaml.h"
 #include "tests/unit/cli/suites.h"
 #include <stdbool.h>
 #include <string.h>

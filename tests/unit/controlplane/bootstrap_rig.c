@@ -1,5 +1,5 @@
 #include "tests/unit/controlplane/bootstrap_rig.h"
-#include "model/json/json.h"
+#include "lib/model/json/json.h"
 #include <check.h>
 #include <glib.h>
 #include <string.h>

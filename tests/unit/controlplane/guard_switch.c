@@ -1,5 +1,5 @@
 /* guard_switch.c — how a test program takes a countermeasure out. */
-#include "controlplane/guard_switch.h"
+#include "controlplane/peers/guard_switch.h"
 
 #include <glib.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 #include "tests/unit/controlplane/tenant_commands.h"
-#include "base/message.h"
-#include "model/json/json.h"
-#include "model/manifest/manifest.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/manifest/manifest.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/tokens.h"
 

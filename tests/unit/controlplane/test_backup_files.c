@@ -1,6 +1,6 @@
 /* test_backup_files.c — which copies of the state stay, and which go. */
-#include "base/error.h"
 #include "controlplane/backups.h"
+#include "lib/base/error.h"
 
 #include <check.h>
 #include <glib/gstdio.h>

@@ -1,10 +1,10 @@
 /* test_backups.c — the status of backups while their disk hangs or pruning fails. The control
  * plane is a fake. */
-#include "base/clock.h"
-#include "base/files/folder.h"
-#include "base/files/new_file.h"
 #include "controlplane/backups.h"
 #include "controlplane/controlplane.h"
+#include "lib/base/clock.h"
+#include "lib/base/files/folder.h"
+#include "lib/base/files/new_file.h"
 
 #include <check.h>
 #include <glib/gstdio.h>

@@ -1,7 +1,7 @@
 /* Which nodes are set aside, and for what they are not. */
-#include "base/message.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/scheduler.h"
+#include "lib/base/message.h"
 #include "raft_fsm/penalties.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

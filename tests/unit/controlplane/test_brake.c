@@ -1,7 +1,7 @@
 /* When the leader calls a node silent, and what it does not do when most nodes are lost at once. */
-#include "base/message.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/leases.h"
+#include "lib/base/message.h"
 #include "tests/unit/controlplane/decisions.h"
 
 /* Looks every 100 ms from `from` until just before `to`, while the first `alive` of n1, n2, …

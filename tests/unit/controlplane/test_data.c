@@ -1,9 +1,9 @@
 /* Children that are bound to their data: the state machine and the leader's decisions together. */
-#include "base/message.h"
 #include "controlplane/decide/agent_responses.h"
 #include "controlplane/decide/rebalance.h"
-#include "model/limits.h"
-#include "model/spec/spec.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/data_locations.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/tokens.h"

@@ -1,8 +1,8 @@
 /* A node that is lost repeatedly: when it is set aside, for how long, and what it still receives.
  */
-#include "base/message.h"
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/rebalance.h"
+#include "lib/base/message.h"
 #include "raft_fsm/flapping.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

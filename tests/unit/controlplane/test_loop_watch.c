@@ -1,4 +1,4 @@
-#include "controlplane/loop_watch.h"
+#include "controlplane/consensus/loop_watch.h"
 
 #include <check.h>
 #include <stdlib.h>

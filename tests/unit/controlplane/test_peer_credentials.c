@@ -1,7 +1,7 @@
 /* test_peer_credentials.c — the files by which servers know each other, and what is told of them.
  */
 #include "controlplane/controlplane.h"
-#include "tls/peer_secret.h"
+#include "lib/tls/peer_secret.h"
 
 #include <check.h>
 #include <glib/gstdio.h>

@@ -1,7 +1,7 @@
 /* Memory limits against the memory of nodes, followers, and warnings about a placement. */
-#include "base/message.h"
 #include "controlplane/decide/rebalance.h"
-#include "model/manifest/replica.h"
+#include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
 #include "raft_fsm/memory.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

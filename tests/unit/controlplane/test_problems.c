@@ -1,6 +1,6 @@
 /* What counts as a problem, from the commands that lead to it. Time is a number here. */
-#include "base/message.h"
 #include "controlplane/decide/problems.h"
+#include "lib/base/message.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

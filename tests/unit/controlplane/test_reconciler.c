@@ -1,5 +1,5 @@
 /* The work list, waits and lost nodes. */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

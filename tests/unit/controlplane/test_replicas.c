@@ -1,8 +1,8 @@
 /* Where the replicas of a service run, and how they are moved within its availability budget. */
-#include "base/message.h"
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
+#include "lib/base/message.h"
 #include "raft_fsm/services/services.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Due times, from the leader's evaluation to the records of the state. Time is a number here. */
-#include "base/error.h"
-#include "base/message.h"
 #include "controlplane/decide/due_times.h"
-#include "model/spec/spec.h"
+#include "lib/base/error.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/runs.h"

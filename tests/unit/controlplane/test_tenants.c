@@ -3,12 +3,12 @@
  * gains no other scope, user or secret. docs/guides/tokens.md has the rules and their exceptions.
  * scope_mutants shows that these tests fail without any one of the checks in raft_fsm/access.c.
  */
-#include "base/message.h"
 #include "controlplane/decide/due_times.h"
 #include "controlplane/decide/name_leases.h"
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
-#include "model/auth/secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "raft_fsm/access.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/records.h"
@@ -336,7 +336,7 @@ static bool append_name(const struct child_record *child, void *text)
 }
 
 /* What DNS finds for `query`: the first reading that exists, in the order that
- * discovery/decide/dns_answer.c has. */
+ * cli/discovery/decide/dns_answer.c has. */
 static void describe_dns(GString *text, const char *query)
 {
     static const struct {
@@ -436,7 +436,7 @@ struct audit {
     char *finding; /* the first one, or NULL */
 };
 
-/* Independent of model/auth/token_rules.c. */
+/* Independent of lib/model/auth/token_rules.c. */
 static bool is_in_scope(const char *scope, const char *name, const struct spec *spec)
 {
     if (g_str_has_prefix(scope, "prefix:")) return g_str_has_prefix(name, INTRUDER);

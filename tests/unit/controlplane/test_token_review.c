@@ -1,6 +1,6 @@
 /* Which tokens an admin is warned about, and who learns their names. */
-#include "base/message.h"
 #include "controlplane/decide/token_review.h"
+#include "lib/base/message.h"
 #include "raft_fsm/era.h"
 #include "raft_fsm/tokens.h"
 #include "tests/unit/controlplane/decisions.h"

@@ -1,7 +1,7 @@
 /* What a cluster can survive, from its servers, nodes and witnesses. */
-#include "base/message.h"
 #include "controlplane/decide/tolerance.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include <check.h>
 #include <glib.h>
 #include <stdlib.h>

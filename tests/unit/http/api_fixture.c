@@ -1,11 +1,11 @@
 #include "tests/unit/http/api_fixture.h"
-#include "base/clock.h"
-#include "base/files/folder.h"
+#include "lib/base/clock.h"
+#include "lib/base/files/folder.h"
 
+#include "controlplane/server/server.h"
 #include "http/http_server.h"
 #include "http/http_thread.h"
 #include "raft_fsm/era.h"
-#include "server/server.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/timeout.h"
 

@@ -1,6 +1,6 @@
 /* The audit's lines, against a hostile client and a journal that does not read. */
-#include "base/log/log.h"
 #include "http/auth/audit.h"
+#include "lib/base/log/log.h"
 #include "tests/unit/http/suites.h"
 
 #include <fcntl.h>

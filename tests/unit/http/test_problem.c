@@ -1,6 +1,6 @@
-#include "http/serve/problem.h"
-#include "model/json/json.h"
-#include "model/json/json_text.h"
+#include "lib/httpd/problem.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_text.h"
 #include "tests/unit/http/suites.h"
 
 #include <cjson/cJSON.h>

@@ -1,6 +1,6 @@
 #include "tests/unit/raft_fsm/rollout_rig.h"
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include <string.h>
 
 struct state *state;

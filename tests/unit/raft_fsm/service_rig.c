@@ -1,6 +1,6 @@
 #include "tests/unit/raft_fsm/service_rig.h"
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "raft_fsm/deployments/history.h"
 
 static bool collect_name(const struct child_record *child, void *names)

@@ -1,5 +1,5 @@
 /* What holds for every command: idempotency keys, and duplicate log entries. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

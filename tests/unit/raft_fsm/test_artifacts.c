@@ -1,5 +1,5 @@
 /* Blobs and prefetches, in orders of events that real processes rarely give. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #define A "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"

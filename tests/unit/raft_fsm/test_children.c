@@ -1,4 +1,4 @@
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* The servers of the control plane: who is taken in, and that no id is used twice. */
-#include "base/error.h"
+#include "lib/base/error.h"
 #include "raft_fsm/format.h"
 #include "tests/unit/raft_fsm/build.h"
 

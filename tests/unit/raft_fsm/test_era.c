@@ -1,7 +1,7 @@
 /* A state that was recovered from an older copy: what was decided since is not known, and may run.
  */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/era.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Hand-off of state: what is asked, what an answer leads to, and what a crash does not lose. */
-#include "model/limits.h"
+#include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

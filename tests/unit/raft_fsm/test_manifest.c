@@ -1,6 +1,6 @@
 /* A manifest and its supervisor. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

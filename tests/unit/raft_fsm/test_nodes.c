@@ -1,4 +1,4 @@
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

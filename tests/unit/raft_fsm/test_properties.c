@@ -1,8 +1,8 @@
 /* Random sequences of commands, by seed: the invariants hold after each; two states that applied
  * the same log have the same bytes; a state that was restored half way ends like one that was not.
  */
-#include "base/message.h"
-#include "model/auth/secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "raft_fsm/followers.h"
 #include "raft_fsm/memory.h"
 #include "raft_fsm/sealed_secrets.h"

@@ -1,6 +1,6 @@
 /* Deployments, command by command. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/era.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"

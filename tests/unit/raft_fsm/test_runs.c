@@ -1,6 +1,6 @@
 /* The runs of a job, and what has to wait for them. */
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/runs.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 

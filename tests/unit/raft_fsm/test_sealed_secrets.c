@@ -1,7 +1,7 @@
 /* The keys of the servers, the refusal of plain secrets, and re-sealing. */
-#include "base/message.h"
-#include "model/auth/secrets.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/sealed_secrets.h"

@@ -1,6 +1,6 @@
 /* Services: revisions, rollbacks, secrets, and the rights that a rollout needs. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/deployments/history.h"
 #include "raft_fsm/tokens.h"
 #include "tests/unit/raft_fsm/service_rig.h"

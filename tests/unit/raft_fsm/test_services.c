@@ -1,5 +1,5 @@
 /* Services: replicas, scaling, restarts, canaries and the budget. */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 static uint64_t plan_id_of(Brood__Command *command)

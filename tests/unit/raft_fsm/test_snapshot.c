@@ -1,4 +1,4 @@
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "raft_fsm/format.h"
 #include "raft_fsm/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"

@@ -1,6 +1,6 @@
 /* What another spec does to a child: the plan says it beforehand, whatever the child is doing. And
  * what is remembered of a child's failures goes with the life that they were about. */
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "raft_fsm/penalties.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The settings of a supervisor, and its removal. */
-#include "base/message.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

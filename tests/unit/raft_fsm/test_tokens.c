@@ -1,7 +1,7 @@
 /* Tokens in the state, and what they let a command do at the moment when it is applied. */
-#include "base/message.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/access.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/era.h"

@@ -1,8 +1,8 @@
 /* No decision depends on the wording of a reason. A second state applies the same commands, but
  * before each one all its stored reasons are replaced, as if another release had written them.
  * Apart from their reasons, the two states must stay equal. */
-#include "base/little_endian.h"
-#include "base/message.h"
+#include "lib/base/little_endian.h"
+#include "lib/base/message.h"
 #include "raft_fsm/deployments/deployments.h"
 #include "raft_fsm/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"

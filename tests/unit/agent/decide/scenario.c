@@ -1,7 +1,7 @@
 #include "tests/unit/agent/decide/scenario.h"
-#include "model/json/json.h"
-#include "model/spec/signals.h"
-#include "model/spec/spec.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/signals.h"
+#include "lib/model/spec/spec.h"
 #include <check.h>
 #include <signal.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The lease and the witnesses, as `brood agent status` shows them. */
 #include "agent/decide/local_status.h"
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/unit/agent/suites.h"
 
 #define STATE(name) BROOD__LOCAL_LEASE__STATE__##name

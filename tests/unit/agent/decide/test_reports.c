@@ -1,6 +1,6 @@
 #include "agent/decide/reports.h"
-#include "model/json/json.h"
-#include "model/limits.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 

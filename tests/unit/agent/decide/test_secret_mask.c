@@ -1,7 +1,7 @@
 /* test_secret_mask.c — secrets in a child's output, however the reads cut it. */
 #include "agent/decide/secret_mask.h"
-#include "base/message.h"
-#include "model/json/json.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
 

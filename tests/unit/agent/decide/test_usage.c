@@ -1,6 +1,6 @@
 #include "agent/decide/usage/process_sums.h"
 #include "agent/decide/usage/usage_metrics.h"
-#include "base/message.h"
+#include "lib/base/message.h"
 #include "tests/unit/agent/suites.h"
 #include <string.h>
 

@@ -1,0 +1,14 @@
+# brood-runner: the parent of a program whose spec asks for more than an exec. GLib and protobuf-c alone.
+pkglibexec_PROGRAMS += brood-runner
+brood_runner_SOURCES = \
+	agent/runner/state_marks.c agent/runner/state_marks.h \
+	agent/runner/descendants.c agent/runner/descendants.h \
+	agent/runner/directories.c \
+	agent/runner/execute.c \
+	agent/runner/notify_relay.c \
+	agent/runner/private_tmp.c \
+	agent/runner/runner_main.c \
+	agent/runner/runner.c agent/runner/runner.h \
+	agent/runner/sandbox.c \
+	agent/runner/exec_context.c agent/runner/exec_context.h
+brood_runner_LDADD = agent/libagent.a lib/model/libmodel.a $(BASE_LIBS)

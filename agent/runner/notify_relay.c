@@ -1,0 +1,96 @@
+/* notify_relay.c — with process.accept_main_pid, the program's NOTIFY_SOCKET belongs to the runner,
+ * which follows MAINPID= and forwards the rest. The agent could not do that: a launcher may exit
+ * right after its message, and the agent may be down at the time. */
+#include "agent/runner/descendants.h"
+#include "agent/runner/runner.h"
+#include "lib/base/message.h"
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define DATAGRAMS_PER_TURN 1024 /* more than a socket queues, but a flood cannot delay a stop */
+
+bool notify_relay_open(struct runner *runner)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    socklen_t size = sizeof address;
+    int on = 1;
+    runner->relay = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    /* For an address without a path, the kernel chooses a free abstract name. */
+    if (runner->relay < 0 ||
+        setsockopt(runner->relay, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) != 0 ||
+        bind(runner->relay, (struct sockaddr *)&address, sizeof address.sun_family) != 0 ||
+        getsockname(runner->relay, (struct sockaddr *)&address, &size) != 0)
+        return false;
+    g_hash_table_replace(runner->context.variables, g_strdup("NOTIFY_SOCKET"),
+                         g_strconcat("@", address.sun_path + 1, NULL));
+    return true;
+}
+
+/* The size of the next datagram, or -1. `sender` is 0 if the kernel does not name it. */
+static ssize_t receive(int socket, char bytes[NOTIFY_MESSAGE_SIZE_MAX], pid_t *sender)
+{
+    union {
+        struct cmsghdr header;
+        char space[CMSG_SPACE(sizeof(struct ucred))]; /* no room for descriptors: they are closed */
+    } control;
+    struct iovec part = {.iov_base = bytes, .iov_len = NOTIFY_MESSAGE_SIZE_MAX};
+    struct msghdr message = {.msg_iov = &part,
+                             .msg_iovlen = 1,
+                             .msg_control = &control,
+                             .msg_controllen = sizeof control};
+    struct ucred credentials = {.pid = 0};
+    ssize_t size = recvmsg(socket, &message, MSG_CMSG_CLOEXEC);
+    const struct cmsghdr *first = size < 0 ? NULL : CMSG_FIRSTHDR(&message);
+    if (first != NULL && first->cmsg_level == SOL_SOCKET && first->cmsg_type == SCM_CREDENTIALS)
+        memcpy(&credentials, CMSG_DATA(first), sizeof credentials);
+    *sender = credentials.pid;
+    return size;
+}
+
+static bool is_descendant(pid_t pid)
+{
+    g_autoptr(GArray) pids = descendants_of(getpid());
+    return descendants_have(pids, pid);
+}
+
+/* The runner signals the main process with the agent's privileges, so it must be the child's. */
+static void follow(struct runner *runner, pid_t pid)
+{
+    if (pid == runner->main.pid || runner->stop_signal != 0) return;
+    if (pid == runner->hook.pid || !is_descendant(pid) || !runner_adopt(runner, pid)) {
+        exec_context_log("ignoring MAINPID=%d: the process does not belong to the child's program",
+                         pid);
+        return;
+    }
+    MESSAGE_SET(&runner->report, main_pid, pid);
+    runner_report(runner);
+}
+
+static void forward(struct runner *runner)
+{
+    g_autofree char *text = notify_message_format(&runner->unforwarded);
+    Brood__RunnerReport envelope = BROOD__RUNNER_REPORT__INIT;
+    MESSAGE_SET(&envelope, notification, ((ProtobufCBinaryData){strlen(text), (uint8_t *)text}));
+    if (*text != '\0' && !runner_send(runner, &envelope)) return;
+    runner->unforwarded = (struct notify_message){.ready = false};
+    runner->has_unforwarded = false;
+}
+
+void notify_relay_run(struct runner *runner, pid_t main_pid)
+{
+    char bytes[NOTIFY_MESSAGE_SIZE_MAX];
+    for (unsigned i = 0; runner->relay >= 0 && i < DATAGRAMS_PER_TURN; i++) {
+        pid_t sender;
+        ssize_t size = receive(runner->relay, bytes, &sender);
+        if (size < 0) break;
+        if (sender == 0 || (sender != main_pid && !is_descendant(sender))) continue;
+        runner->unforwarded.main_pid = 0;
+        notify_message_merge(&runner->unforwarded, bytes, (size_t)size);
+        runner->has_unforwarded = true;
+        if (main_pid > 0 && runner->unforwarded.main_pid > 0)
+            follow(runner, runner->unforwarded.main_pid);
+    }
+    /* The agent must know that the program was executed before it gets READY=1. */
+    if (runner->has_unforwarded && !runner->report_unsent) forward(runner);
+}

@@ -1,0 +1,230 @@
+#include "agent/runner/runner.h"
+#include "agent/runner/descendants.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define PIPE_BYTES 65536
+
+static const struct task no_task = {.pidfd = -1, .outcome = -1};
+
+static void close_one(int *descriptor)
+{
+    if (*descriptor >= 0) close(*descriptor);
+    *descriptor = -1;
+}
+
+/* ---------------------------------------------------------------- tasks */
+
+static void task_reset(struct task *task)
+{
+    close_one(&task->pidfd);
+    close_one(&task->outcome);
+    *task = no_task;
+}
+
+void task_signal(const struct task *task, int number)
+{
+    if (task->pidfd >= 0) syscall(SYS_pidfd_send_signal, task->pidfd, number, NULL, 0);
+    else if (task->pid > 0) kill(task->pid, number); /* our own child, not yet reaped */
+}
+
+static void read_outcome(struct task *task)
+{
+    if (task->outcome >= 0 && read(task->outcome, &task->failure, sizeof task->failure) >= 0)
+        close_one(&task->outcome);
+}
+
+static void task_end(struct task *task, int status)
+{
+    read_outcome(task);
+    close_one(&task->pidfd);
+    task->pid = 0;
+    task->status = status;
+}
+
+static _Noreturn void run(struct runner *runner, const Brood__Hook *hook, pid_t parent, int outcome)
+{
+    /* Without a cgroup, our process group is all that the warden can fence. */
+    if (!runner->context.order->weak) setsid();
+    if (hook != NULL) dup2(runner->hook_errors[1], STDERR_FILENO);
+    else if (runner->context.spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, 0);
+    struct start_failure failure =
+        exec_context_execute(&runner->context, hook, parent, runner->main.pid);
+    ssize_t ignored = write(outcome, &failure, sizeof failure);
+    (void)ignored; /* the exit code shows the failure too */
+    _exit(RUNNER_EXIT_NOT_EXECUTED);
+}
+
+void runner_spawn(struct runner *runner, const Brood__Hook *hook)
+{
+    struct task *task = hook != NULL ? &runner->hook : &runner->main;
+    int outcome[2] = {-1, -1};
+    pid_t parent = getpid();
+    task_reset(task);
+    runner->words = (struct last_words){.size = 0};
+    pid_t pid = pipe2(outcome, O_CLOEXEC | O_NONBLOCK) == 0 ? fork() : -1;
+    if (pid == 0) run(runner, hook, parent, outcome[1]);
+    if (pid < 0) {
+        task->failure = start_failure_from_warden(runner->context.spec, WARDEN_STEP_CLONE, errno);
+        close_one(&outcome[0]);
+    } else {
+        task->pid = pid;
+        task->outcome = outcome[0];
+        runner->has_children = true;
+    }
+    close_one(&outcome[1]);
+    if (hook == NULL && runner->context.spec->channel) close(WARDEN_CHANNEL_FD);
+}
+
+bool runner_adopt(struct runner *runner, pid_t pid)
+{
+    int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
+    if (pidfd < 0) return false;
+    task_reset(&runner->main);
+    runner->main.pid = pid;
+    runner->main.pidfd = pidfd;
+    return true;
+}
+
+/* ---------------------------------------------------------------- events */
+
+static void reap(struct runner *runner)
+{
+    int status;
+    pid_t pid;
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid == runner->main.pid) task_end(&runner->main, status);
+        if (pid == runner->hook.pid) task_end(&runner->hook, status);
+    }
+    runner->has_children = pid == 0;
+}
+
+static void handle_request(struct runner *runner, enum runner_request request, int value)
+{
+    switch (request) {
+    case RUNNER_SIGNAL:
+        if (runner->main.pid > 0) task_signal(&runner->main, value);
+        else descendants_signal(getpid(), value);
+        break;
+    case RUNNER_READY: runner->ready = true; break;
+    case RUNNER_RELOAD: runner->reload = (uint32_t)value; break;
+    case RUNNER_STOP: runner->stop_signal = value; break;
+    case RUNNER_LAST_CALL: runner->last_call = true; break;
+    case RUNNER_KILL: runner->kill = true; break;
+    case RUNNER_REQUESTS: break;
+    }
+}
+
+/* Other signals are dropped, such as those that a program sends to its process group. */
+static void read_signals(struct runner *runner)
+{
+    struct signalfd_siginfo info;
+    while (read(runner->signals, &info, sizeof info) == sizeof info) {
+        if (info.ssi_signo == SIGTERM && runner->context.order->has_check_of) runner->kill = true;
+        int request = (int)info.ssi_signo - SIGRTMIN;
+        if (request >= 0 && request < RUNNER_REQUESTS && info.ssi_code == SI_QUEUE &&
+            (pid_t)info.ssi_pid == getppid())
+            handle_request(runner, (enum runner_request)request, info.ssi_int);
+    }
+}
+
+/* The hooks' stderr passes through here, so that a failure can be reported with its last output. */
+static void copy_hook_errors(struct runner *runner)
+{
+    static char bytes[PIPE_BYTES];
+    ssize_t size = read(runner->hook_errors[0], bytes, sizeof bytes);
+    if (size <= 0) return;
+    last_words_add(&runner->words, bytes, (size_t)size);
+    ssize_t ignored = write(STDERR_FILENO, bytes, (size_t)size);
+    (void)ignored; /* there is nowhere to report it */
+}
+
+bool runner_send(const struct runner *runner, const Brood__RunnerReport *message)
+{
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(&message->base, &size);
+    return send(runner->socket, bytes, size, MSG_DONTWAIT) >= 0 || errno != EAGAIN;
+}
+
+void runner_report(struct runner *runner)
+{
+    runner->report_unsent = !runner_send(runner, &runner->report);
+}
+
+bool runner_wait(struct runner *runner, uint64_t until_ms)
+{
+    uint64_t now_ms = clock_boot_ms();
+    if (now_ms >= until_ms) return false;
+    pid_t main_pid = runner->main.pid;
+    bool has_unsent = runner->report_unsent || runner->has_unforwarded;
+    struct pollfd sources[] = {
+        {.fd = runner->main.pidfd, .events = POLLIN},
+        {.fd = runner->main.outcome, .events = POLLIN},
+        {.fd = runner->signals, .events = POLLIN},
+        {.fd = runner->hook_errors[0], .events = POLLIN},
+        {.fd = runner->relay, .events = POLLIN},
+        {.fd = has_unsent ? runner->socket : -1, .events = POLLOUT},
+    };
+    poll(sources, G_N_ELEMENTS(sources), (int)MIN(until_ms - now_ms, INT_MAX));
+    read_signals(runner);
+    read_outcome(&runner->main);
+    reap(runner);
+    /* An adopted process may have another parent, which alone learns how it ended. */
+    if (sources[0].revents != 0 && runner->main.pid > 0)
+        task_end(&runner->main, W_EXITCODE(runner->stop_signal != 0 ? 0 : 1, 0));
+    copy_hook_errors(runner);
+    if (runner->report_unsent) runner_report(runner);
+    notify_relay_run(runner, main_pid);
+    return true;
+}
+
+/* ---------------------------------------------------------------- opening */
+
+/* The warden holds this socket, so reports wait in it while there is no agent. */
+bool runner_connect(struct runner *runner)
+{
+    const char *name = g_getenv("NOTIFY_SOCKET");
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    g_strlcpy(address.sun_path, name != NULL ? name : "", sizeof address.sun_path);
+    socklen_t size = (socklen_t)SUN_LEN(&address);
+    address.sun_path[0] = '\0'; /* for the '@' of an abstract name */
+    runner->socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    return connect(runner->socket, (struct sockaddr *)&address, size) == 0 &&
+           (!spec_process(runner->context.spec)->accept_main_pid || notify_relay_open(runner));
+}
+
+bool runner_open(struct runner *runner, const Brood__RunnerOrder *order)
+{
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
+    *runner = (struct runner){.main = no_task,
+                              .hook = no_task,
+                              .socket = -1,
+                              .relay = -1,
+                              .cleanup_folder = -1,
+                              .report = BROOD__RUNNER_REPORT__INIT};
+    exec_context_open(&runner->context, order);
+    directories_export(&runner->context);
+    if (order->spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, FD_CLOEXEC);
+    runner->signals = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (runner->signals < 0 || pipe2(runner->hook_errors, O_CLOEXEC) != 0 ||
+        fcntl(runner->hook_errors[0], F_SETFL, O_NONBLOCK) != 0)
+        return false;
+    /* So that the user can open /dev/stdout. If we may not, becoming that user fails too, with a
+     * better reason. */
+    const int pipes[] = {STDOUT_FILENO, STDERR_FILENO, runner->hook_errors[1]};
+    for (size_t i = 0; order->has_uid && i < G_N_ELEMENTS(pipes); i++)
+        if (fchown(pipes[i], order->uid, order->gid) != 0 && errno != EPERM) return false;
+    return true;
+}

@@ -1,0 +1,225 @@
+/* sandbox.c — a mount namespace with read-only paths and a private /tmp. It ends with the child's
+ * last process. */
+#include "agent/runner/exec_context.h"
+#include "agent/warden/kernel/kernel_files.h"
+#include "lib/model/spec/spec.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/openat2.h>
+#include <sched.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* If a path has two of these, the later one wins. */
+enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE };
+
+struct place {
+    char *path; /* without links */
+    enum access access;
+    int tree; /* a copy of its mounts from before any change, or -1 */
+};
+
+static bool has_mounts(const struct exec_context *context)
+{
+    const Brood__Sandbox *sandbox = spec_sandbox(context->spec);
+    return sandbox->private_tmp || sandbox->n_read_only > 0;
+}
+
+/* ---------------------------------------------------------------- namespaces */
+
+static int open_of(pid_t pid, const char *name)
+{
+    g_autofree char *path = g_strdup_printf("/proc/%d/%s", pid, name);
+    return open(path, O_RDONLY | O_CLOEXEC);
+}
+
+static bool view_open(struct view *view, pid_t pid)
+{
+    *view = (struct view){open_of(pid, "ns/mnt"), open_of(pid, "root")};
+    return view->mounts >= 0 && view->root >= 0;
+}
+
+/* setns alone would lead out of a chroot that the agent runs in. */
+static bool view_enter(const struct view *view)
+{
+    return setns(view->mounts, CLONE_NEWNS) == 0 && fchdir(view->root) == 0 && chroot(".") == 0;
+}
+
+/* An unprivileged user may mount in a user namespace, in which it keeps its ids. */
+static bool unshare_user(void)
+{
+    g_autofree char *user = g_strdup_printf("%u %u 1", geteuid(), geteuid());
+    g_autofree char *group = g_strdup_printf("%u %u 1", getegid(), getegid());
+    return unshare(CLONE_NEWUSER) == 0 &&
+           kernel_file_write(AT_FDCWD, "/proc/self/setgroups", "deny") &&
+           kernel_file_write(AT_FDCWD, "/proc/self/uid_map", user) &&
+           kernel_file_write(AT_FDCWD, "/proc/self/gid_map", group);
+}
+
+bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure)
+{
+    struct view view;
+    if (!has_mounts(context)) return true;
+    bool joined = view_open(&view, runner) &&
+                  (geteuid() == 0 || setns(open_of(runner, "ns/user"), CLONE_NEWUSER) == 0) &&
+                  view_enter(&view);
+    return joined || exec_context_fail(failure, "cannot enter the sandbox");
+}
+
+bool sandbox_leave(const struct exec_context *context, struct start_failure *failure)
+{
+    return context->outside.mounts < 0 || view_enter(&context->outside) ||
+           exec_context_fail(failure, "cannot leave the sandbox");
+}
+
+void sandbox_remove(const struct exec_context *context)
+{
+    /* An unprivileged runner is still inside, where it cannot remove mount points. */
+    for (size_t i = 0; i < PRIVATE_TMPS && context->is_made && geteuid() != 0; i++)
+        if (context->tmps[i].target != NULL) umount2(context->tmps[i].target, MNT_DETACH);
+    private_tmp_remove(context);
+}
+
+/* ---------------------------------------------------------------- mounts */
+
+static void place_clear(void *data)
+{
+    struct place *place = data;
+    if (place->tree >= 0) close(place->tree);
+    free(place->path);
+}
+
+/* Parents first. */
+static int compare_places(const void *a, const void *b)
+{
+    const struct place *one = a, *other = b;
+    int order = strcmp(one->path, other->path);
+    return order != 0 ? order : (int)one->access - (int)other->access;
+}
+
+/* The child's user may insert a symbolic link into a path after realpath has resolved it. Following
+ * that link would mount files that the user cannot access at a path that it can. */
+static int open_exactly(const char *path)
+{
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
+    return (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
+}
+
+static int copy_tree(const char *path)
+{
+    int source = open_exactly(path);
+    if (source < 0) return -1;
+    int tree =
+        open_tree(source, "", AT_EMPTY_PATH | AT_RECURSIVE | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    close(source);
+    return tree;
+}
+
+static bool add(GArray *places, const char *path, enum access access, struct start_failure *failure)
+{
+    struct place place = {realpath(path, NULL), access, -1};
+    if (place.path == NULL)
+        return errno == ENOENT || exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
+    bool copies = strcmp(place.path, "/") != 0;
+    if (copies) place.tree = copy_tree(place.path);
+    bool good = !copies || place.tree >= 0 ||
+                exec_context_fail(failure, "sandbox: cannot mount '%s'", path);
+    g_array_append_val(places, place);
+    return good;
+}
+
+static bool add_private(GArray *places, const struct private_tmp *tmp,
+                        struct start_failure *failure)
+{
+    if (tmp->target == NULL) return true;
+    struct place place = {g_strdup(tmp->target), PRIVATE, copy_tree(tmp->source)};
+    struct mount_attr plain = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV};
+    bool good = (place.tree >= 0 &&
+                 mount_setattr(place.tree, "", AT_EMPTY_PATH, &plain, sizeof plain) == 0) ||
+                exec_context_fail(failure, "sandbox: cannot mount '%s'", tmp->source);
+    g_array_append_val(places, place);
+    return good;
+}
+
+static bool add_all(GArray *places, const struct exec_context *context,
+                    struct start_failure *failure)
+{
+    static const char *const of_kernel[] = {"/dev", "/proc", "/sys"};
+    const Brood__Sandbox *sandbox = context->spec->sandbox;
+    bool good =
+        add(places, g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"), OWN, failure);
+    for (size_t i = 0; good && i < sandbox->n_read_only; i++) {
+        good = add(places, sandbox->read_only[i], READ_ONLY, failure);
+        if (strcmp(sandbox->read_only[i], "/") != 0) continue;
+        for (size_t j = 0; good && j < G_N_ELEMENTS(of_kernel); j++)
+            good = add(places, of_kernel[j], SPARED, failure);
+    }
+    for (size_t i = 0; good && i < sandbox->n_writable; i++)
+        good = add(places, sandbox->writable[i], WRITABLE, failure);
+    /* Those of an unprivileged agent are in the data directory. */
+    for (size_t i = 0; good && geteuid() == 0 && i < context->spec->n_directories; i++) {
+        g_autofree char *path = directory_path(context, context->spec->directories[i]);
+        good = add(places, path, WRITABLE, failure);
+    }
+    for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
+        good = add_private(places, &context->tmps[i], failure);
+    if (!good || !sandbox->private_tmp) return good;
+    const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
+    return artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure);
+}
+
+/* The user may also rename a directory that it cannot enter, and put one of its own there. */
+static bool is_still_there(int tree, int target)
+{
+    struct stat copied, found;
+    errno = ESTALE;
+    return fstat(tree, &copied) == 0 && fstat(target, &found) == 0 &&
+           copied.st_dev == found.st_dev && copied.st_ino == found.st_ino;
+}
+
+static bool mount_place(const struct place *place)
+{
+    struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
+    /* A private /tmp hides what was below it, except for what is the child's own. */
+    bool is_own = place->access == OWN || place->access == OWN_READ_ONLY;
+    if (is_own && g_mkdir_with_parents(place->path, 0755) != 0) return false;
+    int target = open_exactly(place->path);
+    if (target < 0) return errno == ENOENT;
+    int tree = place->tree >= 0 ? place->tree : target;
+    bool is_read_only = place->access == READ_ONLY || place->access == OWN_READ_ONLY;
+    bool good =
+        (is_own || place->access == PRIVATE || is_still_there(tree, target)) &&
+        (!is_read_only || mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &read_only,
+                                        sizeof read_only) == 0) &&
+        (tree == target ||
+         move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0);
+    close(target);
+    return good;
+}
+
+bool sandbox_make(struct exec_context *context, struct start_failure *failure)
+{
+    if (!has_mounts(context)) return true;
+    if (context->spec->sandbox->private_tmp && !private_tmp_make(context, failure)) return false;
+    bool allowed = geteuid() == 0 ? view_open(&context->outside, getpid()) : unshare_user();
+    if (!allowed || unshare(CLONE_NEWNS) != 0) {
+        context->outside.mounts = -1;
+        return exec_context_fail(failure, "sandbox: cannot create a mount namespace");
+    }
+    if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0)
+        return exec_context_fail(failure, "sandbox: cannot isolate mounts (is / a mount point?)");
+    g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
+    g_array_set_clear_func(places, place_clear);
+    bool good = add_all(places, context, failure);
+    g_array_sort(places, compare_places);
+    mode_t mask = umask(022);
+    for (guint i = 0; good && i < places->len; i++) {
+        const struct place *place = &g_array_index(places, struct place, i);
+        good = mount_place(place) ||
+               exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
+    }
+    umask(mask);
+    return good;
+}

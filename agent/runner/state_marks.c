@@ -1,0 +1,210 @@
+#include "agent/runner/state_marks.h"
+#include "lib/base/files/directory_files.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/base/random.h"
+#include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/spec.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define ATTRIBUTE "user.brood.data"
+#define MARK_SIZE (2 * RANDOM_ID_BYTES)
+
+/* A directory that gets a mark. */
+struct place {
+    const Brood__Directory *state; /* NULL: BROOD_DATA_DIR */
+    uint32_t hash;
+};
+
+/* Fills `places`, which has room for DATA_MARKS_MAX, and returns their number. */
+static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < spec->n_directories; i++) {
+        const Brood__Directory *directory = spec->directories[i];
+        if (directory->type == BROOD__DIRECTORY__TYPE__STATE)
+            places[count++] =
+                (struct place){directory, (uint32_t)hash_pair("state", directory->path)};
+    }
+    /* With an unprivileged agent, BROOD_DATA_DIR contains the state directories, whose marks then
+     * cover it. */
+    if (count > 0 ? geteuid() == 0 : spec_is_bound(spec))
+        places[count++] = (struct place){NULL, (uint32_t)hash_pair("data", "")};
+    return count;
+}
+
+/* For g_free. */
+static char *place_path(const struct exec_context *context, const struct place *place)
+{
+    return place->state != NULL
+               ? directory_path(context, place->state)
+               : g_strdup(g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"));
+}
+
+/* -1 with errno. */
+static int place_open(const struct exec_context *context, const struct place *place)
+{
+    if (place->state != NULL) return directory_open(context, place->state);
+    g_autofree char *path = place_path(context, place);
+    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+static Brood__DataMark *find_mark(Brood__DataMark *const *marks, size_t count, uint32_t hash)
+{
+    for (size_t i = 0; i < count; i++)
+        if (marks[i]->path_hash == hash) return marks[i];
+    return NULL;
+}
+
+/* The mark that the directory must have; NULL if any directory will do. Every child has a
+ * BROOD_DATA_DIR, so that counts as data only while it has files. */
+static const Brood__DataMark *required_mark(const struct exec_context *context,
+                                            const struct place *place)
+{
+    const Brood__RunnerOrder *order = context->order;
+    const Brood__DataMark *mark = find_mark(order->marks, order->n_marks, place->hash);
+    if (mark == NULL || !spec_is_bound(context->spec)) return NULL;
+    return place->state != NULL || mark->filled ? mark : NULL;
+}
+
+/* ---------------------------------------------------------------- one directory */
+
+/* For g_free; NULL if there is none. The child's user can write anything there. */
+static char *read_attribute(int directory)
+{
+    char text[MARK_SIZE + 1] = "";
+    bool valid = fgetxattr(directory, ATTRIBUTE, text, MARK_SIZE) == MARK_SIZE &&
+                 strspn(text, "0123456789abcdef") == MARK_SIZE;
+    return valid ? g_strdup(text) : NULL;
+}
+
+/* For g_free. The device number is left out, because it may change at a reboot. */
+static char *inode_mark(int directory)
+{
+    struct statx status = {0};
+    statx(directory, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &status);
+    bool has_birth = (status.stx_mask & STATX_BTIME) != 0;
+    return g_strdup_printf("i%llx.%llx.%x", (unsigned long long)status.stx_ino,
+                           has_birth ? (unsigned long long)status.stx_btime.tv_sec : 0,
+                           has_birth ? status.stx_btime.tv_nsec : 0);
+}
+
+static bool has_mark(int directory, const char *mark)
+{
+    g_autofree char *found = mark[0] == 'i' ? inode_mark(directory) : read_attribute(directory);
+    return g_strcmp0(found, mark) == 0;
+}
+
+/* For g_free. An existing attribute is kept, because children may share the directory. It is synced
+ * before it is reported: otherwise a power cut would leave the data unrecognised. */
+static char *make_mark(int directory)
+{
+    g_autofree char *random = random_id_new(NULL);
+    if (random != NULL) fsetxattr(directory, ATTRIBUTE, random, MARK_SIZE, XATTR_CREATE);
+    fsync(directory);
+    char *mark = read_attribute(directory);
+    return mark != NULL ? mark : inode_mark(directory);
+}
+
+/* What is wrong with the directory, for g_free; or NULL. */
+static char *find_difference(const struct exec_context *context, const struct place *place,
+                             const Brood__DataMark *mark)
+{
+    int opened = place_open(context, place);
+    if (opened < 0)
+        return errno == ENOENT ? g_strdup("does not exist")
+                               : g_strdup_printf("cannot be opened: %s", g_strerror(errno));
+    const char *difference = NULL;
+    if (!has_mark(opened, mark->mark))
+        difference = "is not the directory that the child used before";
+    else if (mark->filled && !directory_has_files(opened, ".")) difference = "has been emptied";
+    close(opened);
+    return g_strdup(difference);
+}
+
+/* ---------------------------------------------------------------- all of them */
+
+char *state_marks_find_missing(const struct exec_context *context)
+{
+    struct place places[DATA_MARKS_MAX];
+    size_t count = list_places(context->spec, places);
+    for (const struct place *place = places; place < places + count; place++) {
+        const Brood__DataMark *mark = required_mark(context, place);
+        g_autofree char *what = mark != NULL ? find_difference(context, place, mark) : NULL;
+        if (what == NULL) continue;
+        g_autofree char *path = place_path(context, place);
+        g_autofree char *shown = g_utf8_make_valid(path, (gssize)strnlen(path, 200));
+        const char *node = g_hash_table_lookup(context->variables, "BROOD_NODE");
+        return g_strdup_printf(
+            "data is missing: the %s directory '%s' %s (is a disk not mounted?). The child starts "
+            "when the data is back. To start it without the data, run 'brood move %s %s --rebind'",
+            place->state != NULL ? "state" : "data", shown, what, context->spec->name,
+            node != NULL ? node : "NODE");
+    }
+    return NULL;
+}
+
+/* For a rollback to a spec with other paths. The list is ordered by last use, so the oldest go. */
+static void keep_former_marks(const Brood__RunnerOrder *order, Brood__RunnerReport *report)
+{
+    for (size_t i = 0; i < order->n_marks && report->n_marks < DATA_MARKS_MAX; i++)
+        if (find_mark(report->marks, report->n_marks, order->marks[i]->path_hash) == NULL)
+            report->marks[report->n_marks++] = message_copy(&order->marks[i]->base);
+}
+
+bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *report,
+                      struct start_failure *failure)
+{
+    struct place places[DATA_MARKS_MAX];
+    size_t count = list_places(context->spec, places);
+    report->marks = g_new(Brood__DataMark *, DATA_MARKS_MAX);
+    for (const struct place *place = places; place < places + count; place++) {
+        const Brood__DataMark *required = required_mark(context, place);
+        /* Never replace such a mark: its disk may have gone since the check. */
+        if (required != NULL) {
+            report->marks[report->n_marks++] = message_copy(&required->base);
+            continue;
+        }
+        g_autofree char *path = place_path(context, place);
+        int opened = place_open(context, place);
+        if (opened < 0) {
+            report->n_marks = 0; /* a partial list would replace the complete one */
+            return exec_context_fail(failure, "cannot open directory '%.200s'", path);
+        }
+        Brood__DataMark *mark = message_new(&brood__data_mark__descriptor);
+        mark->path_hash = place->hash;
+        mark->mark = make_mark(opened);
+        report->marks[report->n_marks++] = mark;
+        close(opened);
+    }
+    keep_former_marks(context->order, report);
+    state_marks_refresh(context, report, false);
+    return true;
+}
+
+void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport *report,
+                         bool may_be_emptied)
+{
+    struct place places[DATA_MARKS_MAX];
+    size_t count = list_places(context->spec, places);
+    for (const struct place *place = places; place < places + count; place++) {
+        Brood__DataMark *mark = find_mark(report->marks, report->n_marks, place->hash);
+        if (mark == NULL || (mark->filled && !may_be_emptied)) continue;
+        int opened = place_open(context, place);
+        if (opened < 0) continue;
+        if (has_mark(opened, mark->mark)) mark->filled = directory_has_files(opened, ".");
+        close(opened);
+    }
+}
+
+bool state_marks_await_files(const struct exec_context *context, const Brood__RunnerReport *report)
+{
+    struct place places[DATA_MARKS_MAX];
+    if (list_places(context->spec, places) != 1 || places[0].state != NULL) return false;
+    const Brood__DataMark *mark = find_mark(report->marks, report->n_marks, places[0].hash);
+    return mark != NULL && !mark->filled;
+}

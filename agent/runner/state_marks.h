@@ -1,0 +1,28 @@
+/* state_marks.h — recognises a child's state directories and its BROOD_DATA_DIR from one start to
+ * the next (docs/guides/data.md).
+ *
+ * A directory gets a random mark in an extended attribute. A marker file would not do, because
+ * initdb and others refuse a directory that is not empty. Where the file system has no such
+ * attributes, the mark is the directory's inode number and birth time. Any of this may block. */
+#ifndef BROOD_RUNNER_STATE_MARKS_H
+#define BROOD_RUNNER_STATE_MARKS_H
+
+#include "agent/runner/exec_context.h"
+
+/* NULL if the child is not bound, or if those directories match the marks of the order.
+ * Otherwise a reason that says what to do, for g_free. Changes nothing. */
+char *state_marks_find_missing(const struct exec_context *context);
+/* Marks the directories, which have been made, and adds their marks to the report, followed by the
+ * order's marks of paths that the spec no longer has. */
+bool state_marks_take(const struct exec_context *context, Brood__RunnerReport *report,
+                      struct start_failure *failure);
+/* Records in the report's marks which directories contain files now. A directory that has become
+ * empty is recorded as empty only with `may_be_emptied`, which means that the program exited
+ * cleanly and so emptied it on purpose. */
+void state_marks_refresh(const struct exec_context *context, Brood__RunnerReport *report,
+                         bool may_be_emptied);
+/* Whether the child is bound, has no state directory, and has no files in BROOD_DATA_DIR so far.
+ * Nothing protects its data until a refresh has seen some. */
+bool state_marks_await_files(const struct exec_context *context, const Brood__RunnerReport *report);
+
+#endif

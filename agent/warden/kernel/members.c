@@ -1,0 +1,130 @@
+#include "agent/warden/kernel/members.h"
+#include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/kernel_files.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define MEMBERS_MAX 16384u /* any more get no stop signal, only the final kill */
+#define DEPTH_MAX 8u       /* of cgroups that a child has made */
+#define NAMED_MAX 3u
+#define START_FIELD 20 /* of /proc/PID/stat, counted from the name */
+
+static pid_t members[MEMBERS_MAX];
+static size_t count;
+
+static void add(pid_t pid)
+{
+    /* A process outside our pid namespace is listed as 0. */
+    if (pid > 1 && count < MEMBERS_MAX) members[count++] = pid;
+}
+
+static void add_cgroup(int directory, unsigned depth);
+
+static bool visit_below(int at, const char *name, void *depth)
+{
+    int directory = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory >= 0) add_cgroup(directory, *(const unsigned *)depth - 1);
+    return true;
+}
+
+/* Takes ownership of `directory`. */
+static void add_cgroup(int directory, unsigned depth)
+{
+    struct lines lines;
+    char line[32];
+    if (lines_open(&lines, directory, "cgroup.procs")) {
+        while (lines_next(&lines, line, sizeof line))
+            add(atoi(line));
+        lines_close(&lines);
+    }
+    if (depth > 0) kernel_tree_each_directory(directory, visit_below, &depth);
+    close(directory);
+}
+
+static bool visit_process(int at, const char *name, void *group)
+{
+    (void)at;
+    pid_t pid = atoi(name);
+    if (pid > 0 && getpgid(pid) == *(const pid_t *)group) add(pid);
+    return true;
+}
+
+static void find(const struct process *process, unsigned depth)
+{
+    count = 0;
+    if (!cgroup_is_weak()) {
+        int directory = cgroup_open_directory(process);
+        if (directory >= 0) add_cgroup(directory, depth);
+        return;
+    }
+    int processes = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    pid_t group = process->pid;
+    if (processes < 0) return;
+    kernel_tree_each_directory(processes, visit_process, &group);
+    close(processes);
+}
+
+/* The kernel gives start times in ticks of 10 ms. Within the tick of `time_ms` the order of pids
+ * decides: `last_pid` was the newest then. */
+static bool was_started_before(pid_t pid, uint64_t time_ms, pid_t last_pid)
+{
+    char path[32], line[1024], ticks[24];
+    if (time_ms == NEVER_MS) return true;
+    snprintf(path, sizeof path, "/proc/%d/stat", pid);
+    if (!kernel_file_read(AT_FDCWD, path, line, sizeof line)) return false;
+    const char *name_end = strrchr(line, ')');
+    if (name_end == NULL || !line_field(name_end, START_FIELD, ticks, sizeof ticks)) return false;
+    unsigned long long start = strtoull(ticks, NULL, 10);
+    return start < time_ms / 10 || (start == time_ms / 10 && pid <= last_pid);
+}
+
+pid_t members_last_pid(void)
+{
+    char text[16];
+    return kernel_file_read(AT_FDCWD, "/proc/sys/kernel/ns_last_pid", text, sizeof text)
+               ? atoi(text)
+               : 0;
+}
+
+void members_signal(const struct process *process, int number, uint64_t before_ms)
+{
+    find(process, DEPTH_MAX);
+    for (size_t i = 0; i < count; i++)
+        if (members[i] != process->pid &&
+            was_started_before(members[i], before_ms, process->end->stop_last_pid))
+            kill(members[i], number);
+}
+
+static void read_name(pid_t pid, char name[static 32])
+{
+    struct lines lines;
+    char path[32];
+    snprintf(path, sizeof path, "/proc/%d/comm", pid);
+    snprintf(name, 32, "a process");
+    if (!lines_open(&lines, AT_FDCWD, path)) return;
+    lines_next(&lines, name, 32);
+    lines_close(&lines);
+}
+
+unsigned members_name(const struct process *process, char *text, size_t size)
+{
+    unsigned others = 0;
+    size_t used = 0;
+    text[0] = '\0';
+    find(process, 0);
+    for (size_t i = 0; i < count; i++) {
+        char name[32];
+        if (members[i] == process->pid || others++ >= NAMED_MAX) continue;
+        read_name(members[i], name);
+        int more = snprintf(text + used, size - used, "%s%s (pid %d)", used > 0 ? ", " : "", name,
+                            members[i]);
+        if (more > 0) used = used + (size_t)more < size ? used + (size_t)more : size - 1;
+    }
+    if (others > NAMED_MAX) snprintf(text + used, size - used, " and %u more", others - NAMED_MAX);
+    return others;
+}

@@ -1,0 +1,54 @@
+#include "agent/warden/kernel/own_cgroup.h"
+#include "agent/warden/kernel/kernel_files.h"
+#include <fcntl.h>
+#include <string.h>
+
+/* Where the hierarchy is mounted, and which of its directories that mount shows. */
+static bool find_mount(const char *controller, char mount[static PATH_MAX],
+                       char root[static PATH_MAX])
+{
+    struct lines lines;
+    if (!lines_open(&lines, AT_FDCWD, "/proc/self/mountinfo")) return false;
+    char line[3 * PATH_MAX], options[512];
+    bool found = false;
+    while (!found && lines_next(&lines, line, sizeof line)) {
+        const char *type = strstr(line, controller != NULL ? " - cgroup " : " - cgroup2 ");
+        if (type == NULL) continue;
+        if (controller == NULL ||
+            (line_field(type, 3, options, sizeof options) && line_lists(options, controller)))
+            found = line_field(line, 3, root, PATH_MAX) && line_field(line, 4, mount, PATH_MAX);
+    }
+    lines_close(&lines);
+    return found;
+}
+
+static bool find_own(const char *controller, char own[static PATH_MAX])
+{
+    struct lines lines;
+    char line[PATH_MAX + 256];
+    bool found = false;
+    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
+    while (!found && lines_next(&lines, line, sizeof line)) {
+        char *list = strchr(line, ':');
+        char *path = list != NULL ? strchr(list + 1, ':') : NULL;
+        if (path == NULL || strlen(path + 1) >= PATH_MAX) continue;
+        *path = '\0';
+        found = controller != NULL ? line_lists(list + 1, controller) : strcmp(line, "0:") == 0;
+        if (found) strcpy(own, path + 1);
+    }
+    lines_close(&lines);
+    return found;
+}
+
+size_t own_cgroup_find(const char *controller, char path[static PATH_MAX])
+{
+    char root[PATH_MAX], own[PATH_MAX];
+    if (!find_mount(controller, path, root) || !find_own(controller, own)) return 0;
+    const char *below = own;
+    size_t mount_size = strlen(path), root_size = strlen(root);
+    if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;
+    if (strcmp(below, "/") == 0) below = "";
+    if (mount_size + strlen(below) >= PATH_MAX) return 0;
+    strcpy(path + mount_size, below);
+    return mount_size;
+}

@@ -1,0 +1,348 @@
+#include "agent/warden/link.h"
+#include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/loop.h"
+#include "agent/warden/warden_log.h"
+#include <errno.h>
+#include <linux/sockios.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define RETRY_MS 10 /* after ETOOMANYREFS, whose end no event signals */
+
+/* What a new agent receives, in this order. */
+enum phase { PHASE_HELLO, PHASE_CHILDREN, PHASE_READY, PHASE_EVENTS };
+
+static struct {
+    int socket; /* -1: no agent is there */
+    enum phase phase;
+    bool blocked, fenced_unsent, refusal_unsent, watchdog_unsent;
+    struct warden_hello hello;
+    struct warden_watchdog watchdog; /* all zero before link_notify_watchdog */
+    struct warden_not_started refusal;
+} agent = {.socket = -1};
+
+static uint8_t buffer[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
+
+static void set_blocked(bool blocked, uint32_t wanted)
+{
+    agent.blocked = blocked;
+    loop_change(agent.socket, wanted, SOURCE_AGENT, 0);
+}
+
+/* False: the socket is full, try again later. A message to a dead agent counts as sent. */
+static bool send_with(const void *message, size_t size, const int *descriptors, size_t count)
+{
+    struct iovec part = {.iov_base = (void *)message, .iov_len = size};
+    struct msghdr header = {.msg_iov = &part, .msg_iovlen = 1};
+    union {
+        struct cmsghdr header;
+        char space[CMSG_SPACE(3 * sizeof(int))];
+    } control;
+    if (count > 0) {
+        memset(&control, 0, sizeof control);
+        control.header.cmsg_len = CMSG_LEN(count * sizeof(int));
+        control.header.cmsg_level = SOL_SOCKET;
+        control.header.cmsg_type = SCM_RIGHTS;
+        memcpy(CMSG_DATA(&control.header), descriptors, count * sizeof(int));
+        header.msg_control = &control;
+        header.msg_controllen = CMSG_SPACE(count * sizeof(int));
+    }
+    if (sendmsg(agent.socket, &header, MSG_DONTWAIT | MSG_NOSIGNAL) >= 0) return true;
+    switch (errno) {
+    case EAGAIN:
+    case ENOBUFS:
+    case ENOMEM: set_blocked(true, EPOLLOUT); return false;
+    case ETOOMANYREFS:
+        set_blocked(true, 0);
+        loop_wake_at(clock_boot_ms() + RETRY_MS);
+        return false;
+    case EPIPE:
+    case ECONNRESET: return true; /* its end will be seen as an event */
+    default: log_warning("cannot send to the agent: %s", log_why(errno)); return true;
+    }
+}
+
+/* Attaches the descriptors of `process`, if it is not NULL and still has them. */
+static bool send_message(const void *message, size_t size, const struct process *process)
+{
+    if (process == NULL || process->output[0] < 0) return send_with(message, size, NULL, 0);
+    const int descriptors[3] = {process->output[0], process->output[1], process->channel};
+    return send_with(message, size, descriptors, process->channel < 0 ? 2 : 3);
+}
+
+static bool send_child(struct process *process)
+{
+    struct warden_child message = {
+        .header = warden_header(WARDEN_CHILD, sizeof message),
+        .identity = process->identity,
+        .pid = process->pid,
+        .exec_done = process->exec_done,
+        .stopping = process->stopping,
+        .started_ms = process->started_ms,
+        .ended = process->state >= PROCESS_EXITED,
+    };
+    memcpy(message.limits, process->limits, sizeof process->limits);
+    if (!send_message(&message, sizeof message, process)) return false;
+    process->unsent &= (uint8_t)~(UNSENT_CHILD | UNSENT_STARTED);
+    return true;
+}
+
+static bool send_started(const struct process *process)
+{
+    struct warden_started message = {
+        .header = warden_header(WARDEN_STARTED, sizeof message),
+        .identity = process->identity,
+        .pid = process->pid,
+        .started_ms = process->started_ms,
+    };
+    memcpy(message.limits, process->limits, sizeof process->limits);
+    return send_message(&message, sizeof message, process);
+}
+
+static bool send_not_started(const struct process *process)
+{
+    struct warden_not_started message = {
+        .header = warden_header(WARDEN_NOT_STARTED, sizeof message),
+        .identity = process->identity,
+        .step = process->failed_step,
+        .error = process->end->failed_error,
+    };
+    return send_message(&message, sizeof message, NULL);
+}
+
+static bool send_exited(const struct process *process, enum warden_message_kind kind)
+{
+    struct warden_exited message = {
+        .header = warden_header(kind, sizeof message),
+        .identity = process->identity,
+        .code = process->end->code,
+        .signal = process->end->signal,
+        .fenced = process->fenced,
+        .stopped = process->stopping,
+        .ended_ms = process->end->ended_ms,
+        .oom = process->end->oom,
+        .late = process->end->late,
+        .limit_ms =
+            process->end->late ? (int64_t)(process->end->kill_ms - process->end->stop_ms) : 0,
+        .sent_signal = process->end->sent_signal,
+        .left = process->end->left,
+    };
+    memcpy(message.left_names, process->end->left_names, sizeof message.left_names);
+    return send_message(&message, sizeof message, NULL);
+}
+
+static bool send_unkillable(const struct process *process)
+{
+    struct warden_unkillable message = {
+        .header = warden_header(WARDEN_UNKILLABLE, sizeof message),
+        .identity = process->identity,
+    };
+    return send_message(&message, sizeof message, NULL);
+}
+
+/* Nothing is sent if the socket has been closed since. */
+static bool send_notify(const struct process *process)
+{
+    struct warden_notify message = {
+        .header = warden_header(WARDEN_NOTIFY, sizeof message),
+        .identity = process->identity,
+    };
+    return process->notify < 0 || send_with(&message, sizeof message, &process->notify, 1);
+}
+
+static bool send_lost(struct process *process)
+{
+    struct warden_lost message = {
+        .header = warden_header(WARDEN_LOST, sizeof message),
+        .identity = process->identity,
+        .bytes = process->end->lost,
+    };
+    if (!send_message(&message, sizeof message, NULL)) return false;
+    process->end->lost = 0;
+    return true;
+}
+
+/* In the order of a child's life. False: the socket is full. */
+static bool send_unsent(struct process *process)
+{
+    if (process->unsent & UNSENT_STARTED && !send_started(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_STARTED;
+    if (process->unsent & UNSENT_NOTIFY && !send_notify(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_NOTIFY;
+    /* Report lost output before the exit: afterwards the agent may ignore it. */
+    bool is_due = process->end->lost > 0 && process->unsent & (UNSENT_LOST | UNSENT_EXITED);
+    if (is_due && !send_lost(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_LOST;
+    if (process->unsent & UNSENT_NOT_STARTED && !send_not_started(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_NOT_STARTED;
+    if (process->unsent & UNSENT_EXITED && !send_exited(process, WARDEN_EXITED)) return false;
+    process->unsent &= (uint8_t)~UNSENT_EXITED;
+    if (process->unsent & UNSENT_UNKILLABLE && !send_unkillable(process)) return false;
+    process->unsent &= (uint8_t)~UNSENT_UNKILLABLE;
+    if (process->unsent & UNSENT_EMPTY && !send_exited(process, WARDEN_EMPTY)) return false;
+    process->unsent &= (uint8_t)~UNSENT_EMPTY;
+    return true;
+}
+
+static bool send_watchdog(void)
+{
+    if (agent.watchdog_unsent && !send_message(&agent.watchdog, sizeof agent.watchdog, NULL))
+        return false;
+    agent.watchdog_unsent = false;
+    return true;
+}
+
+/* Sends HELLO, the list of processes, and READY. False: the socket is full. */
+static bool introduce(void)
+{
+    if (agent.phase == PHASE_HELLO) {
+        if (!send_message(&agent.hello, sizeof agent.hello, NULL)) return false;
+        agent.phase = PHASE_CHILDREN;
+    }
+    if (!send_watchdog()) return false;
+    if (agent.phase == PHASE_CHILDREN) {
+        TABLE_EACH (process)
+            if (process->unsent & UNSENT_CHILD && !send_child(process)) return false;
+        agent.phase = PHASE_READY;
+    }
+    if (agent.phase == PHASE_READY) {
+        struct warden_header ready = warden_header(WARDEN_READY, sizeof ready);
+        if (!send_message(&ready, sizeof ready, NULL)) return false;
+        agent.phase = PHASE_EVENTS;
+    }
+    return true;
+}
+
+static bool send_refusal(void)
+{
+    if (agent.refusal_unsent && !send_message(&agent.refusal, sizeof agent.refusal, NULL))
+        return false;
+    agent.refusal_unsent = false;
+    return true;
+}
+
+static bool send_fenced(void)
+{
+    struct warden_header message = warden_header(WARDEN_FENCED, sizeof message);
+    if (agent.fenced_unsent && !send_message(&message, sizeof message, NULL)) return false;
+    agent.fenced_unsent = false;
+    return true;
+}
+
+void link_flush(void)
+{
+    if (agent.socket < 0 || !introduce() || !send_refusal() || !send_fenced()) return;
+    TABLE_EACH (process)
+        if (process->unsent != 0 && !send_unsent(process)) return;
+    if (agent.blocked) set_blocked(false, EPOLLIN);
+}
+
+void link_open(int descriptor, unsigned agent_starts, const struct warden_lease *lease)
+{
+    agent.socket = descriptor;
+    agent.phase = PHASE_HELLO;
+    agent.blocked = agent.fenced_unsent = agent.refusal_unsent = false;
+    agent.watchdog_unsent = agent.watchdog.header.kind == WARDEN_WATCHDOG;
+    agent.hello = (struct warden_hello){
+        .header = warden_header(WARDEN_HELLO, sizeof agent.hello),
+        .protocol = WARDEN_PROTOCOL,
+        .weak = cgroup_is_weak(),
+        .lease = *lease,
+        .child_count = table_count(),
+        .agent_starts = agent_starts,
+    };
+    snprintf(agent.hello.cgroup, sizeof agent.hello.cgroup, "%s", cgroup_path());
+    TABLE_EACH (process) {
+        process->unsent = UNSENT_CHILD;
+        if (process->end->lost > 0) process->unsent |= UNSENT_LOST;
+        if (process->notify >= 0 && process->exec_done) process->unsent |= UNSENT_NOTIFY;
+        if (process->failed_step != 0) {
+            if (process->state == PROCESS_ENDED) process->unsent |= UNSENT_NOT_STARTED;
+            continue;
+        }
+        if (process->state >= PROCESS_EXITED) process->unsent |= UNSENT_EXITED;
+        if (process->state == PROCESS_ENDED) process->unsent |= UNSENT_EMPTY;
+        else if (process->unkillable) process->unsent |= UNSENT_UNKILLABLE;
+    }
+    loop_add(descriptor, EPOLLIN, SOURCE_AGENT, 0);
+    link_flush();
+}
+
+void link_close(void)
+{
+    if (agent.socket < 0) return;
+    close(agent.socket);
+    agent.socket = -1;
+}
+
+bool link_is_open(void)
+{
+    return agent.socket >= 0;
+}
+
+bool link_is_blocked(void)
+{
+    return agent.blocked;
+}
+
+void link_notify(struct process *process, enum process_message message)
+{
+    if (agent.socket < 0) return; /* link_open works out what the next agent must receive */
+    process->unsent |= (uint8_t)message;
+    if (!agent.blocked && agent.phase == PHASE_EVENTS) send_unsent(process);
+}
+
+void link_refuse(const struct warden_identity *identity, enum warden_step step, int error)
+{
+    if (agent.socket < 0) return;
+    agent.refusal = (struct warden_not_started){
+        .header = warden_header(WARDEN_NOT_STARTED, sizeof agent.refusal),
+        .identity = *identity,
+        .step = step,
+        .error = error,
+    };
+    agent.refusal_unsent = true;
+    if (!agent.blocked) send_refusal();
+}
+
+void link_notify_fenced(void)
+{
+    if (agent.socket < 0) return;
+    agent.fenced_unsent = true;
+    if (!agent.blocked && agent.phase == PHASE_EVENTS) send_fenced();
+}
+
+void link_notify_watchdog(const struct warden_watchdog *state)
+{
+    agent.watchdog = *state;
+    agent.watchdog_unsent = true;
+    if (agent.socket >= 0 && !agent.blocked) send_watchdog();
+}
+
+bool link_is_read(void)
+{
+    int unread;
+    return agent.socket >= 0 && ioctl(agent.socket, SIOCOUTQ, &unread) == 0 && unread == 0;
+}
+
+void link_ping(void)
+{
+    struct warden_header message = warden_header(WARDEN_PING, sizeof message);
+    if (agent.socket >= 0 && !agent.blocked) send_message(&message, sizeof message, NULL);
+}
+
+enum link_received link_receive(void **message, size_t *size)
+{
+    ssize_t got = recv(agent.socket, buffer, sizeof buffer, MSG_DONTWAIT | MSG_TRUNC);
+    /* Comes once if the agent died with unread messages. What it sent can still be read. */
+    if (got < 0 && errno == ECONNRESET)
+        got = recv(agent.socket, buffer, sizeof buffer, MSG_DONTWAIT | MSG_TRUNC);
+    if (got < 0) return errno == EAGAIN || errno == EINTR ? LINK_NOTHING : LINK_GONE;
+    if (got == 0) return LINK_GONE;
+    *message = buffer;
+    *size = (size_t)got;
+    return LINK_MESSAGE;
+}

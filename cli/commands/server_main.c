@@ -1,0 +1,256 @@
+#include "cli/commands/server_main.h"
+
+#include "controlplane/consensus/raft_directory.h"
+#include "controlplane/decide/bootstrap.h"
+#include "controlplane/server/first_start.h"
+#include "controlplane/server/readmission.h"
+#include "controlplane/server/removal_watch.h"
+#include "controlplane/server/server.h"
+#include "http/http_server.h"
+#include "lib/base/address.h"
+#include "lib/base/decimal.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/descriptor_table.h"
+#include "lib/base/log/log.h"
+#include "lib/libbrood/brood.h"
+#include <config.h> /* configure's */
+#include <malloc.h>
+
+/* Instead of an exit code: the server starts again, under a new id. */
+enum { START_AGAIN = -1 };
+
+/* One run, under one id. */
+struct run {
+    const struct config *config;
+    struct server_options options;
+    struct server *server;
+    struct server_identity *identity;
+    struct tls_watch *https; /* options.peers.credentials; NULL: the API is plain */
+    struct server_tokens tokens;
+    struct http_server *http;
+    struct removal_watch *removal_watch;
+};
+
+static struct server_options options_of(const struct config *config)
+{
+    uint64_t id = identity_file_id(config->data_dir, (uint64_t)config->id);
+    if (id != (uint64_t)config->id) {
+        g_message("server %" G_GINT64_FORMAT " was readmitted as server %" G_GUINT64_FORMAT
+                  " after its files were damaged",
+                  config->id, id);
+    }
+    return (struct server_options){.id = id,
+                                   .data_dir = config->data_dir,
+                                   .raft = config->raft,
+                                   .election_timeout_ms = (unsigned)config->election_ms,
+                                   .heartbeat_ms = (unsigned)config->heartbeat_ms,
+                                   .snapshot_threshold = (unsigned)config->snapshot_threshold,
+                                   .snapshot_trailing = (unsigned)config->snapshot_trailing,
+                                   .disk_reserve = config->disk_reserve,
+                                   .lease_ms = config->lease_ms,
+                                   .lease_given = config->lease_given,
+                                   .backups = {.folder = config->snapshot_dir,
+                                               .every_ms = (uint64_t)config->snapshot_every_ms,
+                                               .keep = (unsigned)config->keep,
+                                               .disk_reserve = config->disk_reserve,
+                                               .version = PACKAGE_VERSION},
+                                   .pid_file = config->pid_file};
+}
+
+bool server_certificate_is_for_raft_only(const struct config *config)
+{
+    const struct tls_files files = {
+        .authority = config->tls_ca, .certificate = config->tls_cert, .key = config->tls_key};
+    if (files.authority == NULL || files.certificate == NULL || files.key == NULL) return false;
+    if (config->tokens || config->admin_token_file != NULL || config->advertise_http != NULL ||
+        config->http == NULL || !address_is_loopback(config->http))
+        return false;
+    g_autoptr(GError) error = NULL; /* open_server reports it */
+    g_autoptr(tls_credentials) read = tls_credentials_read(&files, NULL, &error);
+    return read != NULL && read->identity.role == TLS_SERVER && g_strv_length(read->names) == 1;
+}
+
+/* With the requirements that the certificate of every server must meet. */
+static struct tls_files tls_files_of(const struct config *config)
+{
+    return (struct tls_files){.authority = config->tls_ca,
+                              .certificate = config->tls_cert,
+                              .key = config->tls_key,
+                              .role = TLS_SERVER,
+                              .address = config_is_closed(config) ? config->advertise_http : NULL};
+}
+
+static bool open_credentials(struct run *run, GError **error)
+{
+    const struct config *config = run->config;
+    if (config->tls_cert == NULL && config->peer_secret_file == NULL) return true;
+    char id[DECIMAL_SIZE];
+    decimal_put(id, run->options.id);
+    struct tls_files files = tls_files_of(config);
+    files.name = id;
+    /* The certificate may already be the one for its next id. */
+    if (readmission_is_pending(config->data_dir)) files.role = TLS_NOBODY;
+    run->options.peers.credentials =
+        tls_watch_open_with_secret(&files, config->peer_secret_file, error);
+    return run->options.peers.credentials != NULL;
+}
+
+static bool open_server(struct run *run, GError **error)
+{
+    /* Load these first: invalid credentials would otherwise show only in other servers' logs. */
+    if (!open_credentials(run, error)) return false;
+    if (config_is_closed(run->config)) {
+        run->https = run->options.peers.credentials;
+    } else if (run->config->tls_for_raft_only) {
+        g_warning("the API is open to every user of this machine: the certificate contains no host "
+                  "name, so TLS protects only Raft traffic");
+    }
+    run->server = server_open(&run->options, error);
+    return run->server != NULL;
+}
+
+static bool open_identity(struct run *run, GError **error)
+{
+    const struct config *config = run->config;
+    struct raft_directory_mark mark;
+    if (!raft_directory_read_mark(config->data_dir, &mark, error)) return false;
+    const struct server_identity_options options = {.data_dir = config->data_dir,
+                                                    .id = run->options.id,
+                                                    .raft = config->raft,
+                                                    .http = config->advertise_http,
+                                                    .join = config->join,
+                                                    .https = run->https,
+                                                    .tls = config->tls_cert != NULL,
+                                                    .peer_secret = config->peer_secret_file != NULL,
+                                                    .initialised =
+                                                        mark.phase == RAFT_DIRECTORY_INITIALISED};
+    run->identity = server_identity_open(&options, error);
+    return run->identity != NULL;
+}
+
+static void transfer(void *server)
+{
+    server_transfer(server);
+}
+
+/* The host names under which the server is configured to be reached; for g_strfreev. */
+static char **hosts_of(const struct config *config)
+{
+    g_autoptr(GStrvBuilder) hosts = g_strv_builder_new();
+    g_auto(GStrv) join = g_strsplit(config->join != NULL ? config->join : "", ",", -1);
+    g_strv_builder_add_many(hosts, config->http, config->advertise_http, NULL);
+    g_strv_builder_addv(hosts, (const char **)join);
+    if (config->allow_hosts != NULL) g_strv_builder_addv(hosts, (const char **)config->allow_hosts);
+    return g_strv_builder_end(hosts);
+}
+
+static bool open_http(struct run *run, GError **error)
+{
+    const Brood__ServerSelf *self = run->identity->self;
+    bool first_start = strcmp(self->phase, BOOTSTRAP_INITIALISED) != 0 && self->token == NULL;
+    if (!server_tokens_load(&run->tokens, run->config, first_start, error)) return false;
+    g_auto(GStrv) hosts = hosts_of(run->config);
+    const struct http_options options = {.listen = run->config->http,
+                                         .threads = (unsigned)run->config->http_threads,
+                                         .server_id = run->options.id,
+                                         .data_dir = run->config->data_dir,
+                                         .blob_bytes_max = run->config->blob_store_bytes,
+                                         .blob_grace_ms = (uint64_t)run->config->blob_grace_ms,
+                                         .advertise = run->config->advertise_http,
+                                         .version = PACKAGE_VERSION,
+                                         .tls = run->https,
+                                         .insecure = run->config->insecure,
+                                         .tokens = run->config->tokens,
+                                         .local_token_hash = run->tokens.local_hash,
+                                         .admin_token_hash = run->tokens.admin_hash,
+                                         .audit = true,
+                                         .hosts = (const char *const *)hosts,
+                                         .trusted_proxies =
+                                             (const char *const *)run->config->trusted_proxies,
+                                         .secret_keys = run->config->secret_keys,
+                                         .self_json = server_identity_json,
+                                         .self_data = run->identity,
+                                         .transfer = transfer,
+                                         .transfer_data = run->server};
+    run->http = http_server_open(&options, server_controlplane(run->server), error);
+    return run->http != NULL;
+}
+
+static bool start_raft(struct run *run, GError **error)
+{
+    const Brood__ServerSelf *self = run->identity->self;
+    g_autofree struct raft_node_member *first = g_new(struct raft_node_member, self->n_members);
+    for (size_t i = 0; i < self->n_members; i++) {
+        const Brood__Server *member = self->members[i];
+        first[i] = (struct raft_node_member){member->id, member->raft, member->http};
+    }
+    g_autofree char *cluster = bootstrap_cluster_name(self);
+    return server_start(run->server, first, self->n_members, cluster, error) &&
+           server_identity_set_initialised(run->identity, error);
+}
+
+/* On entry, `*error` describes the damage. */
+static int await_readmission(struct run *run, GError **error)
+{
+    g_autoptr(GError) damage = g_steal_pointer(error);
+    struct status_board *board = server_controlplane(run->server)->status;
+    const struct tls_files files = tls_files_of(run->config);
+    switch (readmission_wait(run->identity, &files, damage->message, board, error)) {
+    case READMISSION_DONE: return START_AGAIN;
+    case READMISSION_STOPPED: return EXIT_SUCCESS;
+    case READMISSION_REMOVED: return SERVER_EXIT_REMOVED;
+    case READMISSION_FAILED: break;
+    }
+    return EXIT_FAILURE;
+}
+
+static int open_and_serve(struct run *run, GError **error)
+{
+    bool moved;
+    if (!open_server(run, error)) return EXIT_FAILURE;
+    if (!readmission_finish(run->config->data_dir, &moved, error)) return EXIT_FAILURE;
+    if (moved) return START_AGAIN;
+    if (!open_identity(run, error) || !open_http(run, error)) return EXIT_FAILURE;
+    /* HTTP is served from now on. /readyz reports whether it has a cluster, which needs other
+     * servers. */
+    brood_notify("READY=1\nSTATUS=waiting for the cluster");
+    if (!first_start_wait(run->identity, (unsigned)run->config->bootstrap_expect, error))
+        return *error == NULL ? EXIT_SUCCESS : EXIT_FAILURE;
+    if (!start_raft(run, error))
+        return error_is(*error, ERROR_DAMAGED) ? await_readmission(run, error) : EXIT_FAILURE;
+    brood_notify("STATUS=running as a cluster member");
+    g_message("server %" G_GUINT64_FORMAT " is listening on %s://%s", run->options.id,
+              tls_scheme(run->https), run->config->http);
+    run->removal_watch = removal_watch_open(run->server, run->identity, &run->tokens,
+                                            PACKAGE_VERSION, run->config->secret_keys, error);
+    return run->removal_watch != NULL ? server_run(run->server) : EXIT_FAILURE;
+}
+
+int server_main(const struct config *config, GError **error)
+{
+    g_assert(error != NULL);
+    descriptor_table_enlarge();
+    log_start("server");
+    /* Otherwise glibc raises both to the size of a snapshot, and keeps that much per thread. */
+    mallopt(M_MMAP_THRESHOLD, 512 * 1024);
+    mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
+    if (g_mkdir_with_parents(config->data_dir, 0700) != 0) {
+        fail_errno(error, "create the data directory", config->data_dir);
+        return EXIT_FAILURE;
+    }
+    int exit_code;
+    do {
+        struct run run = {.config = config, .options = options_of(config)};
+        exit_code = open_and_serve(&run, error);
+        if (exit_code != START_AGAIN) brood_notify("STOPPING=1");
+        removal_watch_close(run.removal_watch);
+        http_server_close(run.http);
+        server_close(run.server);
+        http_server_free(run.http);
+        server_identity_close(run.identity);
+        tls_watch_close(run.options.peers.credentials);
+        g_free(run.tokens.local);
+    } while (exit_code == START_AGAIN);
+    return exit_code;
+}

@@ -1,0 +1,45 @@
+/* members.h — the members of a name or a group, as DNS and templates look them up. */
+#ifndef BROOD_DISCOVERY_DECIDE_MEMBERS_H
+#define BROOD_DISCOVERY_DECIDE_MEMBERS_H
+
+#include "lib/model/brood.pb-c.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <string.h>
+
+enum members_of {
+    MEMBERS_OF_NAME,
+    MEMBERS_OF_GROUP,
+    MEMBERS_OF_CLUSTER, /* its services, whether ready or not; each has only a valid name */
+};
+
+struct members {
+    enum {
+        MEMBERS_UNKNOWN, /* no server has responded yet */
+        MEMBERS_DENIED,  /* the token may not read them */
+        MEMBERS_ABSENT,  /* there is no such name or group */
+        MEMBERS_FOUND,   /* it exists, but may have no ready member */
+    } outcome;
+    /* The ready members, sorted by name. Each has a name and an address. */
+    Brood__Name *const *ready;
+    size_t count;
+    /* If the name is that of a child that is stopping: that child, with its address. Or NULL. */
+    const Brood__Name *stopping;
+};
+
+struct members_source {
+    /* `name` is valid (lib/model/spec/spec.h), or NULL for the cluster. The result is borrowed
+     * until the caller returns to the event loop; further calls do not invalidate it. */
+    struct members (*find)(enum members_of kind, const char *name, void *data);
+    void *data;
+};
+
+/* 0: it has no such port. */
+static inline uint16_t member_port(const Brood__Name *member, const char *label)
+{
+    for (size_t i = 0; i < member->n_ports; i++)
+        if (strcmp(member->ports[i]->key, label) == 0) return (uint16_t)member->ports[i]->value;
+    return 0;
+}
+
+#endif

@@ -1,0 +1,438 @@
+/* compose.c — converts a compose service to a program on the node, or with --docker to a `docker
+ * run`. Each key is removed from the service when it is read; the remaining keys are reported as
+ * losses. */
+#include "cli/import/compose.h"
+
+static const struct loss_rule rules[] = {
+    {"x-* extends container_name expose init pull_policy deploy.mode", LOSS_NONE, NULL},
+    {"ports", LOSS_LOST,
+     "ports are not mapped, so the program listens directly on the node; see --docker"},
+    {"volumes tmpfs devices", LOSS_LOST,
+     "nothing is mounted, so the program uses the node's file system; see --docker"},
+    {"networks links", LOSS_LOST,
+     "compose's networks and links are not created, so services cannot reach each other by their "
+     "compose names; see 'brood dns'"},
+    {"secrets configs", LOSS_LOST,
+     "these files are not created; use the spec's secrets or artifacts"},
+    {"read_only cap_drop security_opt", LOSS_UNCONFINED,
+     "the program runs without this restriction; set sandbox, or use --docker"},
+    {"logging", LOSS_NOTE, "brood stores the output in its own log; run 'brood logs' to read it"},
+    {"privileged tty stdin_open oom_kill_disable attach", LOSS_LOST,
+     "brood has no such setting; check whether the program needs it"},
+    LOSS_RULE_UNKNOWN,
+};
+
+/* Keys whose values are passed unchanged to `docker run`. */
+static const char *const docker_options[][2] = {
+    {"user", "user"},
+    {"working_dir", "workdir"},
+    {"ports", "publish"},
+    {"volumes", "volume"},
+    {"tmpfs", "tmpfs"},
+    {"devices", "device"},
+    {"network_mode", "network"},
+    {"hostname", "hostname"},
+    {"dns", "dns"},
+    {"extra_hosts", "add-host"},
+    {"privileged", "privileged"},
+    {"read_only", "read-only"},
+    {"cap_add", "cap-add"},
+    {"cap_drop", "cap-drop"},
+    {"security_opt", "security-opt"},
+    {"group_add", "group-add"},
+    {"init", "init"},
+    {"shm_size", "shm-size"},
+    {"cpus", "cpus"},
+    {"mem_limit", "memory"},
+    {"pids_limit", "pids-limit"},
+    {"labels", "label"},
+    {"sysctls", "sysctl"},
+    {"ulimits", "ulimit"},
+};
+
+/* Keys under `deploy`, and their equivalents at the service level. */
+static const char *const aliases[][2] = {{"deploy.replicas", "scale"},
+                                         {"deploy.resources.limits.cpus", "cpus"},
+                                         {"deploy.resources.limits.memory", "mem_limit"},
+                                         {"deploy.resources.limits.pids", "pids_limit"},
+                                         {"deploy.restart_policy.condition", "restart"}};
+
+static const struct scale milliseconds[] = {{"ns", 1e-6},   {"us µs", 1e-3}, {"ms", 1},
+                                            {"s", 1e3},     {"m", 60e3},     {"h", 3600e3},
+                                            {"d", 86400e3}, {NULL, NAN}};
+static const struct scale bytes[] = {{"b", 1},
+                                     {"k kb kib", 0x1p10},
+                                     {"m mb mib", 0x1p20},
+                                     {"g gb gib", 0x1p30},
+                                     {"t tb tib", 0x1p40},
+                                     {NULL, 1}};
+static const struct scale ones[] = {{NULL, 1}}, thousandths[] = {{NULL, 1000}};
+
+struct service {
+    struct compose *compose;
+    struct import *import;
+    struct draft *child;
+    cJSON *keys;
+};
+
+static cJSON *take(struct service *service, const char *key)
+{
+    cJSON *value = cJSON_DetachItemViaPointer(service->keys, json_member(service->keys, key));
+    return cJSON_IsNull(tree_keep(service->import, value)) ? NULL : value;
+}
+
+static const char *take_text(struct service *service, const char *key)
+{
+    const cJSON *value = take(service, key);
+    if (value != NULL && !cJSON_IsString(value))
+        import_fail(service->import, "%s: '%s' must be a single value", service->child->original,
+                    key);
+    return cJSON_GetStringValue(value);
+}
+
+static void refuse(const struct service *service, const char *key)
+{
+    import_fail(service->import, "%s: invalid value for '%s'", service->child->original, key);
+}
+
+/* -1 is no limit. */
+static double number_of(const struct service *service, const cJSON *value,
+                        const struct scale *units, double otherwise)
+{
+    if (value == NULL) return otherwise;
+    g_autofree char *text = g_ascii_strdown(value->valuestring ?: "", -1);
+    if (strcmp(text, "0") == 0) return 0; /* needs no unit */
+    double number = strcmp(text, "-1") == 0 ? INFINITY : text_sum(text, units);
+    if (isnan(number)) refuse(service, value->string);
+    return units == bytes ? trunc(number) : round(number);
+}
+
+/* {"a": {"b": 1}} → "a.b": 1 */
+static void flatten(struct service *service, const cJSON *value, const char *key)
+{
+    if (value == NULL || service->import->error != NULL) return;
+    if (cJSON_IsObject(value)) {
+        for (const cJSON *item = value->child; item != NULL; item = item->next)
+            flatten(service, item, text_format(service->import, "%s.%s", key, item->string));
+        return;
+    }
+    for (size_t i = 0; i < G_N_ELEMENTS(aliases); i++)
+        if (strcmp(key, aliases[i][0]) == 0) key = aliases[i][1];
+    json_put(service->keys, key, cJSON_Duplicate(value, true));
+}
+
+static cJSON *take_words(struct service *service, const char *key)
+{
+    cJSON *value = take(service, key);
+    if (cJSON_IsObject(value)) refuse(service, key);
+    if (!cJSON_IsString(value)) return cJSON_IsArray(value) ? value : NULL;
+    const char *text = value->valuestring;
+    cJSON *words = words_split(service->import, &text, QUOTING_COMPOSE);
+    if (text == NULL) refuse(service, key);
+    if (text != NULL && *text != '\0') {
+        draft_lose(service->child, LOSS_NOTE, key,
+                   "the unquoted '%c' and everything after it are dropped, as in compose", *text);
+    }
+    return words;
+}
+
+static cJSON *convert_environment(struct service *service)
+{
+    struct import *import = service->import;
+    cJSON *env = map_new(import);
+    for (const cJSON *file = tree_first(take(service, "env_file")); file; file = file->next) {
+        const char *path = json_string(file, "path");
+        bool optional = text_among(json_string(file, "required"), "false");
+        if (optional && !file_exists(import, "/", path)) continue;
+        if (json_member(file, "format") != NULL)
+            draft_lose(service->child, LOSS_LOST, "env_file",
+                       "'format' is ignored; check the imported env");
+        compose_read_variables(service->compose, file_text(import, path), env);
+    }
+    for (const cJSON *item = tree_first(take(service, "environment")); item; item = item->next) {
+        const char *value =
+            item->valuestring ?: json_string(service->compose->variables, item->string);
+        if (item->child != NULL) refuse(service, "environment");
+        if (value != NULL) map_set(env, item->string, value);
+        else cJSON_DeleteItemFromObjectCaseSensitive(env, item->string);
+    }
+    return env;
+}
+
+/* --------------------------------------------------- a program on the node */
+
+static void convert_limit(struct service *service, const char *key, const char *field,
+                          const struct scale *units)
+{
+    double number = number_of(service, take(service, key), units, 0);
+    if (number > 0) draft_set_number(service->child, field, number, key);
+}
+
+static void convert_program(struct service *service)
+{
+    struct draft *child = service->child;
+    cJSON *words = list_new(service->import), *entrypoint = take_words(service, "entrypoint");
+    list_extend(words, entrypoint);
+    list_extend(words, take_words(service, "command"));
+    const cJSON *build = take(service, "build"), *image = take(service, "image") ?: build;
+    if (*(list_text(words, 0) ?: "-") == '-') {
+        draft_lose(child, LOSS_REFUSED, "image",
+                   "the command is defined only in the image; use --docker to run the service with "
+                   "'docker run'");
+    } else if (image != NULL) {
+        draft_lose(child, LOSS_LOST, image->string,
+                   "brood does not run images; install the program on the nodes%s, or use --docker",
+                   entrypoint == NULL ? " and check the image's ENTRYPOINT" : "");
+    }
+    draft_set(child, "command", words, "entrypoint and command");
+    draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
+    draft_set_text(child, "user", take_text(service, "user"), "user");
+    draft_set(child, "process.supplementary_groups", take(service, "group_add"), "group_add");
+    if (text_among(json_string(service->keys, "network_mode"), "host"))
+        take(service, "network_mode");
+    convert_limit(service, "cpus", "limits.cpu_millis", thousandths);
+    convert_limit(service, "mem_limit", "limits.memory_bytes", bytes);
+    convert_limit(service, "pids_limit", "limits.pids", ones);
+    for (const cJSON *item = tree_first(take(service, "ulimits")); item; item = item->next) {
+        if (!text_among(item->string, RLIMIT_NAMES)) {
+            refuse(service, "ulimits");
+            return;
+        }
+        draft_set_rlimit(child, item->string,
+                         number_of(service, json_member(item, "soft") ?: item, ones, 0),
+                         number_of(service, json_member(item, "hard") ?: item, ones, 0), "ulimits");
+    }
+}
+
+/* ------------------------------------------------------------- a container */
+
+static const char container[] = "brood-${BROOD_NAME}";
+
+/* A relative path is resolved against the directory of the compose file. */
+static const char *resolve_volume(struct service *service, const char *volume)
+{
+    const char **parts = text_match(service->import, volume, "^([^/:][^:]*)(:.*)");
+    if (parts == NULL) return volume;
+    if (*volume == '.') {
+        return text_format(service->import, "%s%s",
+                           path_from(service->import, service->compose->directory, parts[1]),
+                           parts[2]);
+    }
+    draft_lose(service->child, LOSS_LOST, "volumes",
+               "compose expands '%s' to a different volume name or path, but the import does not; "
+               "find the real name or path with 'docker inspect'",
+               parts[1]);
+    return volume;
+}
+
+static void add_option(struct service *service, cJSON *words, const char *key, const char *option)
+{
+    struct import *import = service->import;
+    const cJSON *value = take(service, key);
+    if (cJSON_IsString(value))
+        list_append(words, text_format(import, "--%s=%s", option, value->valuestring));
+    for (const cJSON *item = tree_first(value); item != NULL; item = item->next) {
+        const char *text = item->valuestring;
+        if (text == NULL) {
+            draft_lose(service->child, LOSS_LOST, key,
+                       "the long syntax is not imported; add --%s to the command", option);
+            continue;
+        }
+        if (cJSON_IsObject(value)) text = text_format(import, "%s=%s", item->string, text);
+        if (strcmp(key, "volumes") == 0) {
+            if (!text_matches(text, ":(.*,)?ro(,|$)"))
+                draft_set_true(service->child, "placement.bind_to_data", "it writes to a volume");
+            text = resolve_volume(service, text);
+        }
+        list_append(words, text_format(import, "--%s=%s", option, text));
+    }
+}
+
+static cJSON *docker_words(struct import *import, const char *command)
+{
+    return text_split(import, text_format(import, "docker %s %s", command, container), " ");
+}
+
+static void convert_container(struct service *service, const cJSON *env)
+{
+    struct import *import = service->import;
+    struct draft *child = service->child;
+    const char *image = take_text(service, "image");
+    if (image == NULL || *image == '-') {
+        draft_lose(child, LOSS_REFUSED, "image",
+                   "brood does not build images; build the image and set 'image'");
+        return;
+    }
+    cJSON *words = docker_words(import, "run --rm --name"),
+          *entrypoint = take_words(service, "entrypoint");
+    for (size_t i = 0; i < G_N_ELEMENTS(docker_options); i++)
+        add_option(service, words, docker_options[i][0], docker_options[i][1]);
+    /* Pass only the names, which keeps the values out of the process list. */
+    for (const cJSON *item = env->child; item != NULL; item = item->next)
+        list_append(words, text_format(import, "--env=%s", item->string));
+    if (entrypoint != NULL) {
+        list_append(words, text_format(import, "--entrypoint=%s", list_text(entrypoint, 0) ?: ""));
+        cJSON_DeleteItemFromArray(entrypoint, 0);
+    }
+    list_append(words, image);
+    list_extend(words, entrypoint);
+    list_extend(words, take_words(service, "command"));
+    draft_set(child, "command", words, "--docker");
+    cJSON *hooks = list_new(import), *remove = cJSON_CreateObject();
+    json_put(remove, "command", cJSON_Duplicate(docker_words(import, "rm --force"), true));
+    cJSON_AddTrueToObject(remove, "ignore_failure");
+    cJSON_AddItemToArray(hooks, remove);
+    draft_set(child, "hooks.before_start", hooks,
+              "removes a container that a killed 'docker run' left behind");
+    draft_set(child, "hooks.after_stop", hooks, "also removes the container after a stop");
+    draft_set_text(child, "partition", "hold",
+                   "brood cannot kill a container when the node's lease expires");
+    draft_lose(child, LOSS_LOST, "image",
+               "the container runs outside brood's cgroup and compose's network; keep the child on "
+               "one node, and add --network if it connects to other services by name");
+}
+
+/* -------------------------------------------------------------------- life */
+
+/* Reports the keys of a map below `parent`, except `imported` ones and "restart: false". */
+static void judge_keys(struct draft *child, const cJSON *map, const char *parent,
+                       const char *imported)
+{
+    for (const cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
+        if (!text_among(item->string, imported) && !text_among(item->string, "x-*") &&
+            !(text_among(item->string, "restart") && text_among(item->valuestring, "false")))
+            draft_lose(child, LOSS_LOST, text_format(child->import, "%s.%s", parent, item->string),
+                       LOSS_UNKNOWN);
+}
+
+static void convert_health(struct service *service)
+{
+    struct import *import = service->import;
+    struct draft *child = service->child;
+    const cJSON *check = take(service, "healthcheck");
+    cJSON *test = json_member(check, "test");
+    if (test == NULL || text_among(json_string(check, "disable"), "true") ||
+        text_among(list_text(test, 0), "NONE"))
+        return;
+    if (!import->options->healthchecks) {
+        draft_lose(child, LOSS_NOTE, "healthcheck",
+                   "not imported, because brood restarts an unhealthy child, while docker only "
+                   "marks it as unhealthy; use --healthchecks to import the check");
+        return;
+    }
+    judge_keys(child, check, "healthcheck", "test disable interval timeout retries start_period");
+    const char *script =
+        text_among(list_text(test, 0), "CMD-SHELL") ? list_text(test, 1) : test->valuestring;
+    cJSON *words = import->options->docker ? docker_words(import, "exec") : list_new(import);
+    if (script == NULL) cJSON_DeleteItemFromArray(test, 0); /* CMD */
+    list_extend(words, script == NULL ? test : words_of_script(import, "/bin/sh", script));
+    draft_set_text(child, "health.type", "exec", "healthcheck");
+    draft_set(child, "health.command", words, "test");
+    static const struct {
+        const char *key, *field;
+        const struct scale *units;
+        double usual;
+    } numbers[] = {{"interval", "health.interval_ms", milliseconds, 30000},
+                   {"timeout", "health.timeout_ms", milliseconds, 30000},
+                   {"retries", "health.failures", ones, NAN},
+                   {"start_period", "health.start_period_ms", milliseconds, NAN}};
+    for (size_t i = 0; i < G_N_ELEMENTS(numbers); i++) {
+        const cJSON *value = json_member(check, numbers[i].key);
+        draft_set_number(child, numbers[i].field,
+                         number_of(service, value, numbers[i].units, numbers[i].usual),
+                         value != NULL ? numbers[i].key : "docker's default");
+    }
+}
+
+static void convert_life(struct service *service)
+{
+    struct draft *child = service->child;
+    const char *restart = take_text(service, "restart"),
+               *signal = take_text(service, "stop_signal");
+    const char *policy = text_among(restart ?: "no", "no none") ? "temporary"
+                         : text_among(restart, "always unless-stopped any") ? "permanent"
+                         : text_among(restart, "on-failure on-failure:*")   ? "transient"
+                                                                            : NULL;
+    if (policy == NULL) refuse(service, "restart");
+    draft_set_text(child, "restart", policy, restart ?: "compose's default");
+    if (restart != NULL && text_among(restart, "on-failure:*")) {
+        double retries = text_integer(strchr(restart, ':') + 1, 10);
+        if (isnan(retries)) refuse(service, "restart");
+        if (retries > 0) draft_set_retries(child, retries, NAN, restart);
+        draft_lose(child, LOSS_NOTE, "restart",
+                   "brood counts only consecutive failures, while docker counts all failures");
+    }
+    if (signal != NULL) {
+        double number = text_signal(text_keep(service->import, g_ascii_strup(signal, -1)));
+        if (isnan(number)) refuse(service, "stop_signal");
+        draft_set_stop_signal(child, number, "stop_signal");
+    }
+    const cJSON *grace = take(service, "stop_grace_period");
+    draft_set_number(child, "shutdown_ms", number_of(service, grace, milliseconds, 10000),
+                     grace != NULL ? "stop_grace_period" : "compose's default");
+    for (const cJSON *item = tree_first(take(service, "depends_on")); item; item = item->next) {
+        list_append(child->after, item->string);
+        judge_keys(child, item, "depends_on", "condition required");
+        if (text_among(json_string(item, "condition"), "service_healthy"))
+            draft_lose(child, LOSS_LOST, "depends_on",
+                       "brood does not wait for the health check; set 'ready' in the spec of %s",
+                       item->string);
+    }
+}
+
+static bool is_in_chosen_profile(struct service *service)
+{
+    struct import *import = service->import;
+    const cJSON *profiles = take(service, "profiles");
+    cJSON *chosen =
+        text_split(import, json_string(service->compose->variables, "COMPOSE_PROFILES"), ", ");
+    for (char **name = import->options->profile; name != NULL && *name != NULL; name++)
+        list_append(chosen, *name);
+    for (const cJSON *name = chosen->child; name != NULL; name = name->next)
+        if (list_has(profiles, name->valuestring)) return true;
+    return tree_first(profiles) == NULL || list_has(chosen, "*");
+}
+
+static bool is_awaited_as_job(const cJSON *services, const char *name)
+{
+    for (const cJSON *other = services->child; other != NULL; other = other->next) {
+        const char *condition =
+            json_string(json_member(json_member(other, "depends_on"), name), "condition");
+        if (text_among(condition, "service_completed_successfully")) return true;
+    }
+    return false;
+}
+
+static void read_service(struct compose *compose, const cJSON *keys)
+{
+    struct import *import = compose->import;
+    struct draft *child = draft_new(import, keys->string);
+    struct service service = {compose, import, child, tree_copy(import, keys)};
+    flatten(&service, take(&service, "deploy"), "deploy");
+    double count = number_of(&service, take(&service, "scale"), ones, 1);
+    if (!is_in_chosen_profile(&service)) draft_leave_out(child, "profiles");
+    if (count == 0) draft_leave_out(child, "scale");
+    if (child->left_out) return;
+    if (count > 1) draft_set_number(child, "count", count, "scale or deploy.replicas");
+    child->is_job = is_awaited_as_job(compose->services, keys->string);
+    const cJSON *env = convert_environment(&service);
+    if (import->options->docker) convert_container(&service, env);
+    else convert_program(&service);
+    draft_set(child, "env", env, "env_file and environment, as compose reads them");
+    convert_life(&service);
+    convert_health(&service);
+    for (const cJSON *item = service.keys->child; item != NULL; item = item->next)
+        if (!text_among(item->valuestring, "false") || !loss_rules_know(rules, item->string))
+            draft_lose_by_rule(child, rules, item->string);
+    for (const cJSON *name = compose->unset->child; name != NULL; name = name->next)
+        draft_lose(
+            child, LOSS_NOTE, name->valuestring,
+            "the variable is not set and was replaced by an empty string; set it with --env");
+}
+
+void compose_read(struct import *import, const char *text)
+{
+    struct compose compose = compose_load(import, text);
+    for (const cJSON *keys = compose.services->child; keys && !import->error; keys = keys->next)
+        read_service(&compose, keys);
+}

@@ -1,0 +1,103 @@
+/* service_tree.c — a directory of service directories: which of them their supervisor starts, and
+ * the bundles and dependencies of an s6-rc source tree. */
+#include "cli/import/service_directory.h"
+
+/* From the directory `key`.d, or else from the lines of the file `key`. */
+static cJSON *read_names(struct import *import, const char *service, const char *key)
+{
+    cJSON *names = list_new(import);
+    const cJSON *paths = file_find(import, service, text_format(import, "%s.d/*", key));
+    for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
+        list_append(names, path_name(path->valuestring));
+    if (names->child != NULL) return names;
+    const cJSON *lines = text_lines(import, file_optional(import, service, key));
+    for (const cJSON *line = lines->child; line != NULL; line = line->next) {
+        const char **name = text_match(import, line->valuestring, "^\\s*([^\\s#/][^/]*?)\\s*$");
+        if (name != NULL) list_append(names, name[1]);
+    }
+    return names;
+}
+
+/* Appends to `names` every service that those in `names` list under `keys`, transitively. */
+static void follow(struct import *import, const char *tree, const char *keys, cJSON *names)
+{
+    const cJSON *key_list = text_split(import, keys, " ");
+    size_t count = 0;
+    for (const cJSON *name = names->child; name && !import->error && import_allows(import, ++count);
+         name = name->next) {
+        const char *service = path_from(import, tree, name->valuestring);
+        for (const cJSON *key = key_list->child; key != NULL; key = key->next)
+            for (const cJSON *more = read_names(import, service, key->valuestring)->child; more;
+                 more = more->next)
+                if (!list_has(names, more->valuestring)) list_append(names, more->valuestring);
+    }
+}
+
+bool service_is_bundle(struct import *import, const char *path)
+{
+    return file_exists(import, path, "contents.d") || file_exists(import, path, "contents") ||
+           text_matches(file_optional(import, path, "type"), "^bundle\\s*$");
+}
+
+cJSON *service_dependencies(struct import *import, const char *path)
+{
+    const char *tree = path_directory(import, path);
+    cJSON *names = read_names(import, path, "dependencies"), *services = list_new(import);
+    follow(import, tree, "contents", names);
+    for (const cJSON *name = names->child; name != NULL; name = name->next)
+        if (!service_is_bundle(import, path_from(import, tree, name->valuestring)))
+            list_append(services, name->valuestring);
+    return services;
+}
+
+/* s6-overlay starts the bundles user and user2; other systems call theirs default or top. */
+static cJSON *find_bundled(struct import *import, const char *tree)
+{
+    cJSON *names = list_new(import);
+    for (const cJSON *name = text_split(import, "user user2 default top", " ")->child; name;
+         name = name->next)
+        if (service_is_bundle(import, path_from(import, tree, name->valuestring)))
+            list_append(names, name->valuestring);
+    if (names->child == NULL) return NULL;
+    /* A pipeline's name is a bundle that has no directory. */
+    const cJSON *pipelines = file_find(import, tree, "*/pipeline-name");
+    const char *keys = "contents dependencies producer-for consumer-for";
+    for (int before = 0; before < cJSON_GetArraySize(names) && import->error == NULL;) {
+        follow(import, tree, keys, names);
+        before = cJSON_GetArraySize(names);
+        for (const cJSON *file = tree_first(pipelines); file != NULL; file = file->next) {
+            const char *last = path_name(path_directory(import, file->valuestring));
+            if (list_has(names, text_strip(import, file_text(import, file->valuestring))) &&
+                !list_has(names, last))
+                list_append(names, last);
+        }
+    }
+    return names;
+}
+
+/* /etc/sv has the services that are available; those that run are linked into a scan directory. */
+static cJSON *find_linked(struct import *import, const char *tree)
+{
+    static const char *const scanned[] = {"../service", "../runit/runsvdir/default",
+                                          "../runsvdir/default", "../../var/service",
+                                          "../../service"};
+    cJSON *names = NULL;
+    for (size_t i = 0; i < G_N_ELEMENTS(scanned); i++) {
+        const char *directory = path_from(import, tree, scanned[i]);
+        if (import->machine->kind(directory) != FILE_DIRECTORY) continue;
+        names = names ?: list_new(import);
+        for (const cJSON *entry = tree_first(file_find(import, directory, "*")); entry;
+             entry = entry->next) {
+            const char *target = text_keep(import, import->machine->link(entry->valuestring));
+            if (target != NULL) list_append(names, path_name(path_from(import, directory, target)));
+        }
+    }
+    return names;
+}
+
+cJSON *service_find_enabled(struct import *import, const char *tree)
+{
+    cJSON *bundled = find_bundled(import, tree);
+    if (bundled != NULL) return bundled;
+    return text_among(path_name(tree), "sv") ? find_linked(import, tree) : NULL;
+}

@@ -1,0 +1,199 @@
+#include "controlplane/server/config.h"
+#include "lib/base/address.h"
+#include "lib/base/error.h"
+#include "lib/base/proxy.h"
+#include "lib/model/limits.h"
+#include <string.h>
+
+static bool refuse(GError **error, const char *flag, const char *why)
+{
+    return error_set(error, ERROR_INVALID, "--%s %s", flag, why);
+}
+
+static bool check_range(const char *flag, gint64 value, gint64 least, gint64 most, GError **error)
+{
+    if (value >= least && value <= most) return true;
+    return error_set(error, ERROR_INVALID,
+                     "--%s is %" G_GINT64_FORMAT ", but must be between %" G_GINT64_FORMAT
+                     " and %" G_GINT64_FORMAT,
+                     flag, value, least, most);
+}
+
+static bool refuse_address(GError **error, const char *flag, const char *address, const char *why)
+{
+    return error_set(error, ERROR_INVALID, "--%s '%s' %s", flag, address, why);
+}
+
+static bool check_tls(const struct config *config, GError **error)
+{
+    const char *const given[] = {config->tls_cert, config->tls_key, config->tls_ca};
+    static const char *const flags[] = {"tls-cert", "tls-key", "tls-ca"};
+    for (size_t i = 0; i < G_N_ELEMENTS(given); i++) {
+        for (size_t j = 0; j < G_N_ELEMENTS(given); j++) {
+            if (given[i] != NULL || given[j] == NULL) continue;
+            return error_set(error, ERROR_INVALID, "--%s is required with --%s", flags[i],
+                             flags[j]);
+        }
+    }
+    return true;
+}
+
+static bool check_address(const char *flag, const char *address, GError **error)
+{
+    const char *colon = address != NULL ? strrchr(address, ':') : NULL;
+    if (address == NULL) return refuse(error, flag, "is required");
+    if (strstr(address, "://") != NULL)
+        return refuse_address(error, flag, address, "must be host:port, without a URL scheme");
+    if (colon == NULL || !address_is_host(address, (size_t)(colon - address)))
+        return refuse_address(error, flag, address, "must be host:port");
+    if (address_read_port(colon + 1) == 0)
+        return refuse_address(error, flag, address, "must have a port between 1 and 65535");
+    return true;
+}
+
+bool config_check_advertised(const char *flag, char **address, GError **error)
+{
+    if (!check_address(flag, *address, error)) return false;
+    if (strcmp(flag, "raft") == 0 && g_str_has_prefix(*address, "localhost:")) {
+        char *quad = g_strconcat("127.0.0.1", *address + strlen("localhost"), NULL);
+        g_free(*address);
+        *address = quad;
+    }
+    return !address_is_wildcard(*address) ||
+           refuse_address(error, flag, *address,
+                          "is a wildcard address, which other servers cannot connect to");
+}
+
+static bool check_raft(struct config *config, GError **error)
+{
+    if (!config_check_advertised("raft", &config->raft, error)) return false;
+    if (g_strcmp0(config->raft, config->http) == 0)
+        return refuse_address(error, "raft", config->raft, "must differ from --http");
+    if (config->peer_secret_file == NULL && config->tls_cert == NULL &&
+        !address_is_loopback(config->raft)) {
+        return refuse_address(
+            error, "raft", config->raft,
+            "is not a loopback address, so anyone who can reach it could join the cluster; give "
+            "all servers the same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca");
+    }
+    return true;
+}
+
+bool config_is_closed(const struct config *config)
+{
+    return config->tls_cert != NULL && !config->insecure && !config->tls_for_raft_only;
+}
+
+static bool check_exposure(const struct config *config, GError **error)
+{
+    for (char **host = config->allow_hosts; host != NULL && *host != NULL; host++) {
+        const char *name = g_str_has_prefix(*host, "*.") ? *host + 2 : *host;
+        if (!address_is_host(name, strlen(name)))
+            return refuse_address(error, "allow-host", *host, "is not a DNS name");
+    }
+    return config_is_closed(config) || config->insecure || address_is_loopback(config->http) ||
+           refuse_address(error, "http", config->http,
+                          "is not a loopback address, so anyone who can reach it could run any "
+                          "program on the nodes; use --tls-cert, --tls-key and --tls-ca (run "
+                          "'brood tls' to create the files), or --insecure");
+}
+
+static bool normalise_proxies(struct config *config, GError **error)
+{
+    for (char **proxy = config->trusted_proxies; proxy != NULL && *proxy != NULL; proxy++) {
+        char address[INET6_ADDRSTRLEN];
+        if (!proxy_parse_address(*proxy, address))
+            return refuse_address(error, "trusted-proxy", *proxy, "is not an IP address");
+        g_free(*proxy);
+        *proxy = g_strdup(address);
+    }
+    return true;
+}
+
+static bool check_tokens(struct config *config, GError **error)
+{
+    bool closed = config_is_closed(config);
+    const char *flag = config->tokens ? "tokens" : "admin-token-file";
+    if (closed || (config->admin_token_file != NULL && !config->insecure)) config->tokens = true;
+    return !config->tokens || closed || (config->bootstrap_expect == 1 && !config->joins) ||
+           refuse(error, flag,
+                  "requires TLS in a cluster of several servers, because servers authenticate each "
+                  "other with certificates");
+}
+
+/* Strips the spaces around the commas, and rejects malformed and repeated addresses. */
+static bool normalise_join(struct config *config, int *count, GError **error)
+{
+    *count = 0;
+    if (config->join == NULL) return true;
+    g_auto(GStrv) addresses = g_strsplit(config->join, ",", -1);
+    for (; addresses[*count] != NULL; *count += 1) {
+        const char *address = g_strstrip(addresses[*count]);
+        if (!check_address("join", address, error)) return false;
+        for (int i = 0; i < *count; i++)
+            if (strcmp(addresses[i], address) == 0)
+                return refuse_address(error, "join", address, "is given twice");
+    }
+    if (*count == 0) return refuse(error, "join", "must list at least one server");
+    g_free(config->join);
+    config->join = g_strjoinv(",", addresses);
+    return true;
+}
+
+static bool join_names_this(const struct config *config)
+{
+    const char *own = config->advertise_http != NULL ? config->advertise_http : config->http;
+    g_auto(GStrv) addresses = g_strsplit(config->join, ",", -1);
+    return g_strv_contains((const char *const *)addresses, own);
+}
+
+/* With --bootstrap-expect, --join lists all initial servers; the server's own address may be
+ * omitted. Without it, a server that is not listed in --join joins a running cluster. */
+static bool check_join(struct config *config, GError **error)
+{
+    int count;
+    if (!normalise_join(config, &count, error)) return false;
+    if (config->bootstrap_expect == 0) {
+        config->joins = count > 0 && !join_names_this(config);
+        config->bootstrap_expect = config->joins ? 0 : MAX(count, 1);
+        return true;
+    }
+    if (config->bootstrap_expect > 1 && count == 0)
+        return refuse(error, "join", "is required when --bootstrap-expect is greater than 1");
+    if (count > config->bootstrap_expect || count < config->bootstrap_expect - 1)
+        return error_set(error, ERROR_INVALID,
+                         "--join must list exactly the initial servers: it lists %d, but "
+                         "--bootstrap-expect is %d",
+                         count, config->bootstrap_expect);
+    return true;
+}
+
+bool config_check(struct config *config, GError **error)
+{
+    if (config->data_dir == NULL || config->data_dir[0] == '\0')
+        return refuse(error, "data-dir", "is required");
+    if (!check_range("id", config->id, 1, G_MAXINT32, error)) return false;
+    if (!check_address("http", config->http, error) || !check_tls(config, error) ||
+        !check_raft(config, error) ||
+        !check_range("bootstrap-expect", config->bootstrap_expect, 0, 9, error) ||
+        !check_join(config, error)) {
+        return false;
+    }
+    if (config->advertise_http == NULL) config->advertise_http = g_strdup(config->http);
+    if (!check_address("advertise-http", config->advertise_http, error)) return false;
+    if (address_is_wildcard(config->advertise_http)) {
+        return refuse(
+            error, "advertise-http",
+            "must be set to an address that others can reach when --http is a wildcard address");
+    }
+    if (!normalise_proxies(config, error)) return false;
+    if (!check_exposure(config, error) || !check_tokens(config, error)) return false;
+    return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
+                       error) &&
+           check_range("election-ms", config->election_ms, 100, 60000, error) &&
+           check_range("heartbeat-ms", config->heartbeat_ms, 10, config->election_ms / 3, error) &&
+           check_range("snapshot-threshold", config->snapshot_threshold, 64, 1000000, error) &&
+           check_range("snapshot-trailing", config->snapshot_trailing, 16, 1000000, error) &&
+           check_range("keep", config->keep, 1, 100000, error) &&
+           check_range("http-threads", config->http_threads, 1, 64, error);
+}

@@ -1,0 +1,73 @@
+/* config.h — the settings of `brood server`, and their validation. Pure. */
+#ifndef BROOD_SERVER_CONFIG_H
+#define BROOD_SERVER_CONFIG_H
+
+#include "controlplane/decide/disk_reserve.h"
+#include "lib/model/limits.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The flags, under their own names; strings are NULL where a flag was not given. */
+struct config {
+    gint64 id;
+    char *data_dir;
+    char *http, *raft;    /* host:port to listen on */
+    char *advertise_http; /* host:port advertised to others; NULL: as `http` */
+    int bootstrap_expect; /* 0: derived from --join (1 without it); stays 0 if the server `joins` */
+    char *join;           /* host:port,host:port: HTTP addresses of the first servers, or of those
+                           * that run */
+    bool joins;           /* not an initial server (set by config_check) */
+    gint64 lease_ms;      /* of a new cluster */
+    bool lease_given;     /* it is not merely the default */
+    int election_ms, heartbeat_ms;
+    int snapshot_threshold, snapshot_trailing; /* log entries */
+    int64_t disk_reserve;                      /* bytes; see disk_reserve_bytes */
+    char *snapshot_dir;                        /* NULL: no backups */
+    int64_t snapshot_every_ms;
+    int keep; /* number of backups */
+    uint64_t blob_store_bytes;
+    int64_t blob_grace_ms;
+    int http_threads;
+    bool tokens; /* they are enforced; config_check sets it where other flags imply it */
+    char *admin_token_file;
+    char *pid_file;
+    struct secret_keys *secret_keys;   /* of --secrets-key-file */
+    char *peer_secret_file;            /* authenticates the servers to each other */
+    char *tls_cert, *tls_key, *tls_ca; /* all three or none */
+    bool insecure;                     /* the API has no TLS and no tokens, wherever it listens */
+    bool tls_for_raft_only;            /* see server_certificate_is_for_raft_only */
+    char **allow_hosts;                /* further DNS names of the API */
+    char **trusted_proxies;            /* IP addresses whose X-Forwarded-For is believed */
+};
+
+/* Elections start after 300 ms of silence, ten heartbeats; after 225 if the machine is gone.
+ * Agents must find a leader again well within a lease of 3 s, also when all servers start again;
+ * pre-vote keeps a server that was merely slow from deposing a leader. The log between two
+ * snapshots stays in memory, about 300 bytes an entry, so 4096 + 4096 entries are 2.5 MiB; a state
+ * that is larger than that has a longer log (raft_node_snapshot.c). */
+#define CONFIG_DEFAULTS                                                                            \
+    {.lease_ms = LIMIT_LEASE_DEFAULT_MS,                                                           \
+     .election_ms = 300,                                                                           \
+     .heartbeat_ms = 30,                                                                           \
+     .snapshot_threshold = 4096,                                                                   \
+     .snapshot_trailing = 4096,                                                                    \
+     .disk_reserve = DISK_RESERVE_DEFAULT,                                                         \
+     .snapshot_every_ms = 3600 * 1000,                                                             \
+     .keep = 24,                                                                                   \
+     .blob_store_bytes = UINT64_C(20) << 30,                                                       \
+     .blob_grace_ms = 24 * 3600 * 1000,                                                            \
+     .http_threads = 1}
+
+/* Whether the API uses TLS and requires tokens. */
+bool config_is_closed(const struct config *config);
+
+/* Validates and normalises an address that is advertised to other servers. */
+bool config_check_advertised(const char *flag, char **address, GError **error);
+
+/* Checks ranges and addresses, and fills in derived settings. "localhost" becomes 127.0.0.1 in
+ * `raft`, which must be a loopback address unless a secret or TLS authenticates the servers. Errors
+ * name the flag. */
+bool config_check(struct config *config, GError **error);
+
+#endif

@@ -1,0 +1,12 @@
+# server: the program `brood server`: its settings, how it enters and leaves its cluster, the order of its parts.
+noinst_LIBRARIES += controlplane/server/libserver.a
+controlplane_server_libserver_a_SOURCES = \
+	controlplane/server/cluster_client.c controlplane/server/cluster_client.h \
+	controlplane/server/config.c controlplane/server/config.h \
+	controlplane/server/first_start.c controlplane/server/first_start.h \
+	controlplane/server/identity_file.c controlplane/server/identity_file.h \
+	controlplane/server/readmission.c controlplane/server/readmission.h \
+	controlplane/server/removal_watch.c controlplane/server/removal_watch.h \
+	controlplane/server/server.c controlplane/server/server.h \
+	controlplane/server/token_files.c controlplane/server/token_files.h
+SERVER_LIBS = controlplane/server/libserver.a $(CONTROLPLANE_LIBS) $(CLIENT_LIBS)

@@ -1,0 +1,22 @@
+#include "lib/base/files/directory_files.h"
+#include <dirent.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
+
+bool directory_has_files(int parent, const char *path)
+{
+    int directory = openat(parent, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    DIR *entries = fdopendir(directory);
+    if (entries == NULL) {
+        close(directory);
+        return false;
+    }
+    bool found = false;
+    for (const struct dirent *entry; !found && (entry = readdir(entries)) != NULL;)
+        found = strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+                strcmp(entry->d_name, "lost+found") != 0;
+    closedir(entries);
+    return found;
+}

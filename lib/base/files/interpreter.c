@@ -1,0 +1,48 @@
+#include "lib/base/files/interpreter.h"
+#include <fcntl.h>
+#include <glib.h>
+#include <stdbool.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* A user chooses the path, and the caller may be root. Opening a device, or reading a pipe or a
+ * /proc file (whose size is 0), can have side effects. */
+static int open_plain_file(const char *path)
+{
+    struct stat status;
+    int place = open(path, O_PATH | O_CLOEXEC);
+    if (place < 0) return -1;
+    g_autofree char *same = g_strdup_printf("/proc/self/fd/%d", place);
+    bool plain = fstat(place, &status) == 0 && S_ISREG(status.st_mode) && status.st_size > 0;
+    int file = plain ? open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK) : -1;
+    close(place);
+    return file;
+}
+
+char *interpreter_find_missing(const char *directory, const char *command)
+{
+    char head[256];
+    if (strchr(command, '/') == NULL) return NULL; /* its location in PATH is unknown */
+    g_autofree char *path = g_build_filename(*command == '/' ? "/" : directory, command, NULL);
+    int fd = open_plain_file(path);
+    if (fd < 0) return NULL;
+    ssize_t size = read(fd, head, sizeof head - 1);
+    close(fd);
+    if (size < 4) return NULL;
+    head[size] = '\0';
+    if (memcmp(head, "\177ELF", 4) == 0)
+        return g_strdup("requires a dynamic loader (ELF interpreter) that does not exist");
+    if (head[0] != '#' || head[1] != '!') return NULL;
+    char *name = head + 2 + strspn(head + 2, " \t");
+    name[strcspn(name, " \t\n")] = '\0';
+    if (name[0] == '\0' || access(name, F_OK) == 0) return NULL;
+    char *end = name + strlen(name) - 1;
+    if (*end == '\r') { /* the kernel treats the CR as part of the name */
+        *end = '\0';
+        return g_strdup_printf("has Windows line endings (CR LF), so its interpreter is read as "
+                               "'%.128s\\r', which does not exist",
+                               name);
+    }
+    return g_strdup_printf("needs the interpreter '%.128s', which does not exist", name);
+}

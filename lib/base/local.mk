@@ -1,0 +1,37 @@
+# base: small things that know nothing of brood.
+noinst_LIBRARIES += lib/base/libbase.a
+lib_base_libbase_a_SOURCES = \
+	lib/base/address.c lib/base/address.h \
+	lib/base/clock.h \
+	lib/base/compare.h \
+	lib/base/deadline.c lib/base/deadline.h \
+	lib/base/decimal.h \
+	lib/base/size_text.h \
+	lib/base/delta.c lib/base/delta.h \
+	lib/base/error.c lib/base/error.h \
+	lib/base/fail_errno.c lib/base/fail_errno.h \
+	lib/base/hash.h \
+	lib/base/heap_trim.c lib/base/heap_trim.h \
+	lib/base/hex.h \
+	lib/base/little_endian.h \
+	lib/base/message.c lib/base/message.h \
+	lib/base/origin.c lib/base/origin.h \
+	lib/base/proxy.c lib/base/proxy.h \
+	lib/base/random.c lib/base/random.h \
+	lib/base/shared_string.c lib/base/shared_string.h \
+	lib/base/time_zone.c lib/base/time_zone.h \
+	lib/base/utc.h \
+	lib/base/files/descriptor_table.h \
+	lib/base/files/disk_room.h \
+	lib/base/files/folder.c lib/base/files/folder.h \
+	lib/base/files/directory_files.c lib/base/files/directory_files.h \
+	lib/base/files/ownership.c lib/base/files/ownership.h \
+	lib/base/files/new_file.c lib/base/files/new_file.h \
+	lib/base/files/interpreter.c lib/base/files/interpreter.h \
+	lib/base/files/small_file.c lib/base/files/small_file.h \
+	lib/base/log/log.c lib/base/log/log.h \
+	lib/base/log/log_format.c lib/base/log/log_format.h \
+	lib/base/log/trace.c lib/base/log/trace.h \
+	lib/base/threads/background.c lib/base/threads/background.h \
+	lib/base/threads/job_pool.c lib/base/threads/job_pool.h
+BASE_LIBS = lib/base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

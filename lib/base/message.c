@@ -1,0 +1,87 @@
+#include "lib/base/message.h"
+#include <glib.h>
+
+void *message_new(const ProtobufCMessageDescriptor *descriptor)
+{
+    void *message = g_malloc(descriptor->sizeof_message);
+    protobuf_c_message_init(descriptor, message);
+    return message;
+}
+
+void *message_copy(const ProtobufCMessage *message)
+{
+    size_t size;
+    g_autofree uint8_t *bytes = message_pack(message, &size);
+    void *copy = protobuf_c_message_unpack(message->descriptor, NULL, size, bytes);
+    g_assert(copy != NULL);
+    return copy;
+}
+
+void message_free(void *message)
+{
+    protobuf_c_message_free_unpacked(message, NULL);
+}
+
+uint8_t *message_pack(const ProtobufCMessage *message, size_t *size)
+{
+    uint8_t *bytes = g_malloc(protobuf_c_message_get_packed_size(message) + 1);
+    *size = protobuf_c_message_pack(message, bytes);
+    return bytes;
+}
+
+bool message_equal(const ProtobufCMessage *a, const ProtobufCMessage *b)
+{
+    g_assert(a->descriptor == b->descriptor);
+    size_t a_size, b_size;
+    g_autofree uint8_t *a_bytes = message_pack(a, &a_size), *b_bytes = message_pack(b, &b_size);
+    return a_size == b_size && memcmp(a_bytes, b_bytes, a_size) == 0;
+}
+
+void message_cleanup(void *variable)
+{
+    message_free(*(void **)variable);
+}
+
+size_t message_value_size(const ProtobufCFieldDescriptor *field)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_INT32:
+    case PROTOBUF_C_TYPE_SINT32:
+    case PROTOBUF_C_TYPE_SFIXED32:
+    case PROTOBUF_C_TYPE_UINT32:
+    case PROTOBUF_C_TYPE_FIXED32:
+    case PROTOBUF_C_TYPE_ENUM:
+    case PROTOBUF_C_TYPE_FLOAT: return 4;
+    case PROTOBUF_C_TYPE_INT64:
+    case PROTOBUF_C_TYPE_SINT64:
+    case PROTOBUF_C_TYPE_SFIXED64:
+    case PROTOBUF_C_TYPE_UINT64:
+    case PROTOBUF_C_TYPE_FIXED64:
+    case PROTOBUF_C_TYPE_DOUBLE: return 8;
+    case PROTOBUF_C_TYPE_BOOL: return sizeof(protobuf_c_boolean);
+    case PROTOBUF_C_TYPE_BYTES: return sizeof(ProtobufCBinaryData);
+    case PROTOBUF_C_TYPE_STRING:
+    case PROTOBUF_C_TYPE_MESSAGE: return sizeof(void *);
+    }
+    g_assert_not_reached();
+}
+
+void message_borrow_fields(ProtobufCMessage *to, const ProtobufCMessage *from)
+{
+    for (unsigned i = 0; i < from->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *source = &from->descriptor->fields[i];
+        const ProtobufCFieldDescriptor *target =
+            protobuf_c_message_descriptor_get_field_by_name(to->descriptor, source->name);
+        if (target == NULL || target->type != source->type || target->label != source->label ||
+            target->descriptor != source->descriptor)
+            continue;
+        g_assert(((source->flags | target->flags) & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0);
+        bool repeated = source->label == PROTOBUF_C_LABEL_REPEATED;
+        memcpy((char *)to + target->offset, (const char *)from + source->offset,
+               repeated ? sizeof(void *) : message_value_size(source));
+        if (source->quantifier_offset == 0) continue; /* neither has_x nor n_x */
+        memcpy((char *)to + target->quantifier_offset,
+               (const char *)from + source->quantifier_offset,
+               repeated ? sizeof(size_t) : sizeof(protobuf_c_boolean));
+    }
+}

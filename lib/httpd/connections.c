@@ -1,0 +1,111 @@
+#include "lib/httpd/connections.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static int descriptor_of(struct MHD_Connection *handle)
+{
+    return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+}
+
+struct http_connection *connections_find(struct MHD_Connection *handle)
+{
+    return MHD_get_connection_info(handle, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
+static void format_address(const void *address, char text[INET6_ADDRSTRLEN])
+{
+    const struct sockaddr_in *four = address;
+    const struct sockaddr_in6 *six = address;
+    if (four->sin_family == AF_INET) inet_ntop(AF_INET, &four->sin_addr, text, INET6_ADDRSTRLEN);
+    else if (IN6_IS_ADDR_V4MAPPED(&six->sin6_addr))
+        inet_ntop(AF_INET, six->sin6_addr.s6_addr + 12, text, INET6_ADDRSTRLEN);
+    else inet_ntop(AF_INET6, &six->sin6_addr, text, INET6_ADDRSTRLEN);
+}
+
+const char *connections_address(struct MHD_Connection *handle)
+{
+    char *text = connections_find(handle)->address;
+    if (*text == '\0')
+        format_address(
+            MHD_get_connection_info(handle, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr, text);
+    return text;
+}
+
+bool connections_is_local(struct MHD_Connection *handle)
+{
+    struct sockaddr_storage address;
+    socklen_t size = sizeof address;
+    char own[INET6_ADDRSTRLEN];
+    memset(&address, 0, size); /* the static analyzer does not see that getsockname fills it */
+    if (getsockname(descriptor_of(handle), (struct sockaddr *)&address, &size) != 0) return false;
+    format_address(&address, own);
+    /* The kernel gives a local client the address that it dials, or 127.0.0.1. */
+    const char *client = connections_address(handle);
+    return strcmp(client, own) == 0 || strcmp(client, "127.0.0.1") == 0;
+}
+
+bool connections_is_disconnected(struct MHD_Connection *handle)
+{
+    struct pollfd socket = {.fd = descriptor_of(handle), .events = POLLRDHUP};
+    /* With TLS an alert comes before the end, and would look like more to read. */
+    if (connections_find(handle)->tls != NULL) return poll(&socket, 1, 0) > 0;
+    char byte;
+    ssize_t size = recv(socket.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    return size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR);
+}
+
+/* ------------------------------------------------------------------ for the driver */
+
+bool connections_init(struct connections *connections)
+{
+    *connections = (struct connections){.hang_ups = epoll_create1(EPOLL_CLOEXEC)};
+    return connections->hang_ups >= 0;
+}
+
+void connections_clear(struct connections *connections)
+{
+    g_assert(connections->count == 0);
+    if (connections->hang_ups >= 0) close(connections->hang_ups);
+}
+
+struct http_connection *connections_add(struct connections *connections,
+                                        struct MHD_Connection *handle, struct tls_connection *tls)
+{
+    struct http_connection *connection = g_new0(struct http_connection, 1);
+    connection->handle = handle;
+    connection->tls = tls;
+    struct epoll_event hang_up = {.events = EPOLLRDHUP, .data.ptr = connection};
+    if (epoll_ctl(connections->hang_ups, EPOLL_CTL_ADD, descriptor_of(handle), &hang_up) != 0)
+        shutdown(descriptor_of(handle), SHUT_RDWR); /* unwatched, it might stay for ever */
+    connections->count += 1;
+    return connection;
+}
+
+void connections_remove(struct connections *connections, struct http_connection *connection)
+{
+    epoll_ctl(connections->hang_ups, EPOLL_CTL_DEL, descriptor_of(connection->handle), NULL);
+    connections->count -= 1;
+    tls_connection_close(connection->tls);
+    g_free(connection);
+}
+
+void connections_sweep(struct connections *connections, bool (*on_disconnect)(void *request))
+{
+    if (connections->count == 0) return;
+    g_autofree struct epoll_event *events = g_new(struct epoll_event, connections->count);
+    int count = epoll_wait(connections->hang_ups, events, (int)connections->count, 0);
+
+    for (int i = 0; i < count; i++) {
+        const struct http_connection *connection = events[i].data.ptr;
+        if (!connections_is_disconnected(connection->handle)) continue;
+        if (connection->request != NULL && on_disconnect(connection->request)) continue;
+        /* Causes an epoll event, on which libmicrohttpd closes it. */
+        shutdown(descriptor_of(connection->handle), SHUT_RDWR);
+    }
+}

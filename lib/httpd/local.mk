@@ -1,0 +1,9 @@
+# httpd: libmicrohttpd on a libuv loop, for the server and the agent.
+noinst_LIBRARIES += lib/httpd/libhttpd.a
+lib_httpd_libhttpd_a_SOURCES = \
+	lib/httpd/connections.c lib/httpd/connections.h \
+	lib/httpd/driver.c lib/httpd/driver.h \
+	lib/httpd/listener.c lib/httpd/listener.h \
+	lib/httpd/problem.c lib/httpd/problem.h \
+	lib/httpd/tls_port.c lib/httpd/tls_port.h
+HTTPD_LIBS = lib/httpd/libhttpd.a $(MODEL_LIBS) $(TLS_LIBS) $(MHD_LIBS) $(UV_LIBS)

@@ -1,0 +1,14 @@
+/* problem.h — problem documents (RFC 9457), the body of every error response. Pure. */
+#ifndef BROOD_HTTP_SERVE_PROBLEM_H
+#define BROOD_HTTP_SERVE_PROBLEM_H
+
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/fault.h"
+
+#define PROBLEM_CONTENT_TYPE "application/problem+json"
+
+/* The document that describes `fault`, with an empty request_id. It borrows from `fault`, and is
+ * not freed. */
+Brood__Problem problem_from_fault(const struct fault *fault);
+
+#endif

@@ -1,0 +1,29 @@
+/* secret_sealing.h — seals and opens the secrets of a spec with AES-256-SIV (RFC 5297). Pure; any
+ * thread. Equal values of a variable give equal bytes: see docs/decisions/0020-secrets-and-dns.md.
+ */
+#ifndef BROOD_MODEL_AUTH_SECRET_SEALING_H
+#define BROOD_MODEL_AUTH_SECRET_SEALING_H
+
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/fault.h"
+
+struct secret_keys;
+/* From the text of a key file: a key on each line; empty lines and those that begin with '#' are
+ * skipped. The first key encrypts, and any key can decrypt. On error, returns NULL with a fault
+ * that does not quote the text. */
+struct secret_keys *secret_keys_new(const char *text, struct fault *fault);
+/* Accepts NULL. */
+void secret_keys_free(struct secret_keys *keys);
+/* The ids of the keys in the order of the file, for g_strfreev. Empty if `keys` is NULL. */
+char **secret_keys_ids(const struct secret_keys *keys);
+
+/* Seals every plain value. With `keys` NULL they stay plain. */
+void secret_keys_seal(const struct secret_keys *keys, Brood__ChildSpec *spec);
+/* Makes every sealed value plain. One that is damaged, or whose key is not among `keys` (which may
+ * be NULL), loses its value and keeps `sealed_with`. */
+void secret_keys_open(const struct secret_keys *keys, Brood__ChildSpec *spec);
+/* Seals a stored secret, plain or sealed, with the first key. False, and it is unchanged, if it is
+ * damaged or its key is not among `keys`. */
+bool secret_keys_reseal(const struct secret_keys *keys, Brood__SecretEntry *entry);
+
+#endif

@@ -1,0 +1,73 @@
+/* json.h — any message of the schema ↔ JSON, over protobuf-c's descriptors.
+ *
+ * In JSON a field has its own name and an enum value its name in lower case; a uint64 field named
+ * `at` or ending in `_at` is an RFC 3339 UTC string with milliseconds; a repeated message whose
+ * type's name ends in `Entry` is an object with sorted keys. `bytes` fields are not part of the
+ * JSON, and the value of a secret is one. A JsonValue is written verbatim, and omitted when it is
+ * not set. Pure; any thread. */
+#ifndef BROOD_MODEL_JSON_JSON_H
+#define BROOD_MODEL_JSON_JSON_H
+
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/fault.h"
+#include <cjson/cJSON.h>
+#include <protobuf-c/protobuf-c.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Parses `size` bytes of UTF-8 JSON. Refuses: trailing bytes, deeper than LIMIT_JSON_DEPTH, a
+ * repeated key in an object, invalid UTF-8, U+0000 in a string. Returns a tree for cJSON_Delete, or
+ * NULL with `fault` set (FAULT_INVALID; field "" or where it is known). */
+cJSON *json_parse(const char *text, size_t size, struct fault *fault);
+
+/* The same with another depth limit, for documents that wrap another document. */
+cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, struct fault *fault);
+
+/* Creates a message from a JSON object. `null` leaves a field unset. Refuses a wrong type, a number
+ * with a fraction or out of the field's range, an unknown enum value (naming the known ones), an
+ * unknown field (with a did-you-mean where a field's name is near), a required field that is
+ * missing. `at` is the JSON Pointer of `object` itself ("" for a whole body), put before the faulty
+ * field's path. The caller frees the message with message_free. */
+ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSON *object,
+                              const char *at, struct fault *fault);
+
+/* json_parse, then json_decode. An empty body is taken as {}. */
+ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const char *text,
+                                   size_t size, struct fault *fault);
+
+/* The same for JSON from an agent, a server or a file, which may be of a later release: unknown
+ * fields and enum values are ignored. Input from users is decoded strictly, so that they notice a
+ * typo. */
+ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, const char *text,
+                                       size_t size, struct fault *fault);
+
+/* The whole message as a JSON object, fields in the schema's order: one that is not set shows its
+ * default, or null where it has none; repeated fields show [] or {}. The caller deletes it. Never
+ * NULL (GLib aborts when it runs out of memory). */
+cJSON *json_encode(const ProtobufCMessage *message);
+
+/* The same as compact text, for g_free. This is the fast path of every response: it builds no
+ * tree. */
+char *json_encode_text(const ProtobufCMessage *message, size_t *size);
+/* The same, but a plain secret appears as its value: only for the node that runs the child. Nested
+ * messages leave out their null and empty fields, which decodes to the same message in half the
+ * time. */
+char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size);
+
+/* A pointer to a JsonValue that borrows `size` bytes of valid JSON at `json`. It lives until the
+ * end of the enclosing block. */
+#define JSON_VALUE(json, size)                                                                     \
+    (&(Brood__JsonValue){.base = PROTOBUF_C_MESSAGE_INIT(&brood__json_value__descriptor),          \
+                         .text = {.len = (size), .data = (uint8_t *)(json)}})
+/* A JsonValue that takes ownership of `json`, a string from g_malloc. Free it with message_free. */
+Brood__JsonValue *json_value_new(char *json);
+
+/* An enum value's name in JSON, such as "running"; NULL when the number is not in the enum. The
+ * string is static. */
+const char *json_enum_name(const ProtobufCEnumDescriptor *type, int value);
+
+/* RFC 3339 UTC with milliseconds, such as "2026-01-31T12:00:00.000Z". `text` has at least 25
+ * bytes. */
+void json_format_time(uint64_t at_ms, char text[25]);
+
+#endif

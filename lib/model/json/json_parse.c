@@ -1,0 +1,269 @@
+/* json_parse.c — text → cJSON tree, strictly. cJSON accepts control characters in strings, any byte
+ * below a space as white space, numbers such as 01, invalid UTF-8, duplicate keys and trailing
+ * data. So the text is scanned before cJSON parses it, and the tree is checked afterwards. */
+#include "lib/model/json/json_internal.h"
+#include "lib/model/limits.h"
+#include <glib.h>
+#include <math.h>
+
+#define NUMBER_SIZE_MAX 60 /* cJSON reads a number in a buffer of 64 bytes */
+#define FEW_KEYS 16        /* up to so many, comparing all pairs beats a hash table */
+
+struct scan {
+    const char *text;
+    size_t size, position;
+    unsigned depth, depth_max;
+    struct fault *fault;
+};
+
+/* Reports the line and column, because invalid JSON has no JSON Pointers. */
+static bool refuse_at(const char *text, size_t position, struct fault *fault, const char *what)
+{
+    size_t line = 1, column = 1;
+    for (size_t i = 0; i < position; i++) {
+        if (text[i] == '\n') {
+            line++;
+            column = 1;
+        } else {
+            column++;
+        }
+    }
+    return fault_set(fault, FAULT_INVALID, "", "invalid JSON: %s (line %zu, column %zu)", what,
+                     line, column);
+}
+
+static bool scan_refuse(const struct scan *scan, const char *what)
+{
+    return refuse_at(scan->text, scan->position, scan->fault, what);
+}
+
+static char scan_peek(const struct scan *scan)
+{
+    return scan->position < scan->size ? scan->text[scan->position] : '\0';
+}
+
+static bool scan_escape(struct scan *scan)
+{
+    scan->position++;
+    char kind = scan_peek(scan);
+    if (kind == 'u' && scan->size - scan->position > 4 &&
+        memcmp(scan->text + scan->position + 1, "0000", 4) == 0) {
+        return scan_refuse(scan, "U+0000 is not allowed in a string");
+    }
+    /* cJSON validates the escape itself. */
+    if (scan->position < scan->size) scan->position++;
+    return true;
+}
+
+static bool scan_string(struct scan *scan)
+{
+    scan->position++;
+    while (scan->position < scan->size) {
+        unsigned char c = (unsigned char)scan->text[scan->position];
+        if (c == '"') {
+            scan->position++;
+            return true;
+        } else if (c == '\\') {
+            if (!scan_escape(scan)) return false;
+        } else if (c < 0x20) {
+            return scan_refuse(scan, "a control character in a string must be escaped");
+        } else if (c < 0x80) {
+            scan->position++;
+        } else {
+            const char *at = scan->text + scan->position;
+            gunichar character =
+                g_utf8_get_char_validated(at, (gssize)(scan->size - scan->position));
+            if ((gint32)character < 0) return scan_refuse(scan, "invalid UTF-8");
+            scan->position += (size_t)(g_utf8_next_char(at) - at);
+        }
+    }
+    return scan_refuse(scan, "unterminated string");
+}
+
+static size_t scan_digits(struct scan *scan)
+{
+    size_t start = scan->position;
+    while (g_ascii_isdigit(scan_peek(scan)))
+        scan->position++;
+    return scan->position - start;
+}
+
+static bool scan_number(struct scan *scan)
+{
+    size_t start = scan->position;
+    if (scan_peek(scan) == '-') scan->position++;
+    bool zero = scan_peek(scan) == '0';
+    size_t digits = scan_digits(scan);
+    if (digits == 0) return scan_refuse(scan, "expected a digit");
+    if (zero && digits > 1) return scan_refuse(scan, "a number cannot begin with 0");
+    if (scan_peek(scan) == '.') {
+        scan->position++;
+        if (scan_digits(scan) == 0) return scan_refuse(scan, "expected a digit");
+    }
+    if (scan_peek(scan) == 'e' || scan_peek(scan) == 'E') {
+        scan->position++;
+        if (scan_peek(scan) == '+' || scan_peek(scan) == '-') scan->position++;
+        if (scan_digits(scan) == 0) return scan_refuse(scan, "expected a digit");
+    }
+    if (scan->position - start > NUMBER_SIZE_MAX) return scan_refuse(scan, "a number is too long");
+    return true;
+}
+
+static bool scan_all(struct scan *scan)
+{
+    while (scan->position < scan->size) {
+        char c = scan->text[scan->position];
+        switch (c) {
+        case '"':
+            if (!scan_string(scan)) return false;
+            break;
+        case '{':
+        case '[':
+            if (++scan->depth > scan->depth_max) return scan_refuse(scan, "nested too deeply");
+            scan->position++;
+            break;
+        case '}':
+        case ']':
+            if (scan->depth == 0) return scan_refuse(scan, "unmatched closing bracket");
+            scan->depth--;
+            scan->position++;
+            break;
+        case ' ':
+        case '\t':
+        case '\r':
+        case '\n':
+        case ':':
+        case ',': scan->position++; break;
+        case '\0': return scan_refuse(scan, "unexpected NUL byte");
+        default:
+            if (c == '-' || g_ascii_isdigit(c)) {
+                if (!scan_number(scan)) return false;
+            } else if (g_ascii_islower(c)) {
+                scan->position++; /* true, false and null are left to cJSON */
+            } else {
+                return scan_refuse(scan, "unexpected character");
+            }
+        }
+    }
+    return true;
+}
+
+static bool walk(const cJSON *item, const struct json_path *path, struct fault *fault);
+
+static bool refuse_repeated(const struct json_path *path, const char *key, struct fault *fault)
+{
+    return json_path_refuse_key(path, key, fault, "duplicate key '%s'", key);
+}
+
+static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
+{
+    g_autoptr(GHashTable) seen = NULL;
+    size_t count = 0;
+    for (const cJSON *item = object->child; item != NULL; item = item->next, count++) {
+        if (count < FEW_KEYS) {
+            for (const cJSON *other = object->child; other != item; other = other->next)
+                if (strcmp(other->string, item->string) == 0)
+                    return refuse_repeated(path, item->string, fault);
+            continue;
+        }
+        if (seen == NULL) {
+            seen = g_hash_table_new(g_str_hash, g_str_equal);
+            for (const cJSON *other = object->child; other != item; other = other->next)
+                g_hash_table_add(seen, other->string);
+        }
+        if (!g_hash_table_add(seen, item->string))
+            return refuse_repeated(path, item->string, fault);
+    }
+    return true;
+}
+
+/* Checks what only the tree shows; its depth has been bounded by the scan. */
+static bool walk(const cJSON *item, const struct json_path *path, struct fault *fault)
+{
+    if (cJSON_IsNumber(item) && !isfinite(item->valuedouble))
+        return json_path_refuse(path, fault, "the number is too large");
+    if (item->child == NULL) return true;
+    bool is_object = cJSON_IsObject(item);
+    if (is_object && !check_keys(item, path, fault)) return false;
+    size_t index = 0;
+    for (const cJSON *child = item->child; child != NULL; child = child->next, index++) {
+        if (child->child == NULL && !cJSON_IsNumber(child)) continue;
+        struct json_path step =
+            is_object ? json_path_key(path, child->string) : json_path_index(path, index);
+        if (!walk(child, &step, fault)) return false;
+    }
+    return true;
+}
+
+/* The position of the first byte from `position` on that is not white space, or `size`. */
+static size_t skip_white_space(const char *text, size_t position, size_t size)
+{
+    while (position < size && (text[position] == ' ' || text[position] == '\t' ||
+                               text[position] == '\r' || text[position] == '\n')) {
+        position++;
+    }
+    return position;
+}
+
+cJSON *json_parse(const char *text, size_t size, struct fault *fault)
+{
+    return json_parse_within(text, size, LIMIT_JSON_DEPTH, fault);
+}
+
+cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, struct fault *fault)
+{
+    if (skip_white_space(text, 0, size) == size) {
+        fault_set(fault, FAULT_INVALID, "", "expected a JSON document, but the input is empty");
+        return NULL;
+    }
+    struct scan scan = {.text = text, .size = size, .depth_max = depth_max, .fault = fault};
+    if (!scan_all(&scan)) return NULL;
+    const char *end = NULL;
+    cJSON *tree = cJSON_ParseWithLengthOpts(text, size, &end, 0);
+    size_t position = end != NULL ? (size_t)(end - text) : 0;
+    if (tree == NULL) {
+        refuse_at(text, MIN(position, size), fault,
+                  scan.depth > 0 ? "syntax error or unexpected end of input" : "syntax error");
+        return NULL;
+    }
+    position = skip_white_space(text, position, size);
+    if (position < size) {
+        refuse_at(text, position, fault, "unexpected data after the document");
+        cJSON_Delete(tree);
+        return NULL;
+    }
+    struct json_path start = json_path_start("");
+    if (!walk(tree, &start, fault)) {
+        cJSON_Delete(tree);
+        return NULL;
+    }
+    return tree;
+}
+
+static ProtobufCMessage *decode_text(const ProtobufCMessageDescriptor *type, const char *text,
+                                     size_t size, bool tolerant, struct fault *fault)
+{
+    struct json_path start = json_path_start("");
+    if (skip_white_space(text, 0, size) == size) {
+        text = "{}";
+        size = 2;
+    }
+    cJSON *tree = json_parse(text, size, fault);
+    if (tree == NULL) return NULL;
+    start.tolerant = tolerant;
+    ProtobufCMessage *message = json_decode_besides(type, tree, &start, NULL, fault);
+    cJSON_Delete(tree);
+    return message;
+}
+
+ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const char *text,
+                                   size_t size, struct fault *fault)
+{
+    return decode_text(type, text, size, false, fault);
+}
+
+ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, const char *text,
+                                       size_t size, struct fault *fault)
+{
+    return decode_text(type, text, size, true, fault);
+}

@@ -1,0 +1,345 @@
+#include "lib/model/json/yaml.h"
+#include "lib/base/error.h"
+#include <math.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <yaml.h>
+
+#define DEPTH_MAX 32
+#define NODES_MAX 1000000             /* nested aliases would otherwise grow exponentially */
+#define BYTES_MAX (64u * 1024 * 1024) /* of all strings, for the same reason */
+
+struct reader {
+    yaml_document_t *document;
+    size_t size; /* of the stream; the bounds are on what aliases add to it */
+    size_t nodes, bytes;
+    bool merges;
+    yaml_plain_function *plain;
+    void *data;
+    GError **error;
+};
+
+static cJSON *refuse(struct reader *reader, const yaml_node_t *node, const char *text)
+{
+    error_set(reader->error, ERROR_INVALID, "line %zu: %s", node->start_mark.line + 1, text);
+    return NULL;
+}
+
+/* ---------------------------------------------------------------- scalars */
+
+/* [-+]?[0-9]+ as a whole, or 0o17, 0x1f. */
+static bool parse_integer(const char *text, double *value)
+{
+    int base = 10;
+    const char *digits = text;
+    if (strncmp(text, "0o", 2) == 0 || strncmp(text, "0x", 2) == 0) {
+        base = text[1] == 'o' ? 8 : 16;
+        digits += 2;
+    } else if (*digits == '-' || *digits == '+') {
+        digits += 1;
+    }
+    const char *allowed = base == 8    ? "01234567"
+                          : base == 16 ? "0123456789abcdefABCDEF"
+                                       : "0123456789";
+    if (*digits == '\0' || strspn(digits, allowed) != strlen(digits)) return false;
+    if (base != 10) *value = (double)g_ascii_strtoull(digits, NULL, (guint)base);
+    else *value = g_ascii_strtod(text, NULL);
+    return true;
+}
+
+/* [-+]? ( \. [0-9]+ | [0-9]+ ( \. [0-9]* )? ) ( [eE] [-+]? [0-9]+ )? */
+static bool parse_fraction(const char *text, double *value)
+{
+    static const char digits[] = "0123456789";
+    const char *at = text + (*text == '-' || *text == '+');
+    size_t before = strspn(at, digits), after = 0;
+    at += before;
+    if (*at == '.') {
+        after = strspn(at + 1, digits);
+        at += 1 + after;
+    }
+    if (before + after == 0) return false;
+    if (*at == 'e' || *at == 'E') {
+        at += 1;
+        if (*at == '-' || *at == '+') at += 1;
+        size_t exponent = strspn(at, digits);
+        if (exponent == 0) return false;
+        at += exponent;
+    }
+    if (*at != '\0') return false;
+    *value = g_ascii_strtod(text, NULL);
+    return isfinite(*value);
+}
+
+static cJSON *scalar_from_plain(const char *text)
+{
+    static const char *const nulls[] = {"", "~", "null", "Null", "NULL", NULL};
+    static const char *const trues[] = {"true", "True", "TRUE", NULL};
+    static const char *const falses[] = {"false", "False", "FALSE", NULL};
+    double value = 0;
+    if (g_strv_contains(nulls, text)) return cJSON_CreateNull();
+    if (g_strv_contains(trues, text)) return cJSON_CreateTrue();
+    if (g_strv_contains(falses, text)) return cJSON_CreateFalse();
+    if (parse_integer(text, &value) || parse_fraction(text, &value))
+        return cJSON_CreateNumber(value);
+    return cJSON_CreateString(text);
+}
+
+static cJSON *scalar_read(struct reader *reader, const yaml_node_t *node)
+{
+    const char *text = (const char *)node->data.scalar.value;
+    if (strlen(text) != node->data.scalar.length)
+        return refuse(reader, node, "a string contains a NUL byte");
+    reader->bytes += node->data.scalar.length;
+    if (node->data.scalar.style != YAML_PLAIN_SCALAR_STYLE) return cJSON_CreateString(text);
+    return reader->plain != NULL ? reader->plain(text, reader->data) : scalar_from_plain(text);
+}
+
+/* ---------------------------------------------------------------- nodes */
+
+static cJSON *node_read(struct reader *reader, int index, unsigned depth);
+
+static cJSON *sequence_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
+{
+    cJSON *array = cJSON_CreateArray();
+    for (yaml_node_item_t *item = node->data.sequence.items.start;
+         item < node->data.sequence.items.top; item++) {
+        cJSON *value = node_read(reader, *item, depth + 1);
+        if (value == NULL) {
+            cJSON_Delete(array);
+            return NULL;
+        }
+        cJSON_AddItemToArray(array, value);
+    }
+    return array;
+}
+
+/* Replaces "<<" by the members of its map, or maps, whose keys are not `seen` yet. */
+static void merge(cJSON *object, GHashTable *seen)
+{
+    cJSON *merged = cJSON_DetachItemFromObjectCaseSensitive(object, "<<");
+    for (cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
+        for (cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
+            if (g_hash_table_add(seen, item->string))
+                cJSON_AddItemToObject(object, item->string, cJSON_Duplicate(item, true));
+    }
+    cJSON_Delete(merged);
+}
+
+static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
+{
+    cJSON *object = cJSON_CreateObject();
+    g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+    for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
+         pair < node->data.mapping.pairs.top; pair++) {
+        const yaml_node_t *key = yaml_document_get_node(reader->document, pair->key);
+        const char *name =
+            key->type == YAML_SCALAR_NODE ? (const char *)key->data.scalar.value : NULL;
+        const char *wrong = name == NULL ? "a key must be a string"
+                            : !reader->merges && strcmp(name, "<<") == 0
+                                ? "merge keys (<<) are not supported"
+                            : !g_hash_table_add(seen, (gpointer)name) ? "duplicate key"
+                                                                      : NULL;
+        cJSON *value =
+            wrong == NULL ? node_read(reader, pair->value, depth + 1) : refuse(reader, key, wrong);
+        if (value == NULL) {
+            cJSON_Delete(object);
+            return NULL;
+        }
+        reader->bytes += strlen(name);
+        cJSON_AddItemToObject(object, name, value);
+    }
+    if (g_hash_table_contains(seen, "<<")) merge(object, seen);
+    return object;
+}
+
+static cJSON *node_read(struct reader *reader, int index, unsigned depth)
+{
+    const yaml_node_t *node = yaml_document_get_node(reader->document, index);
+    if (depth > DEPTH_MAX) return refuse(reader, node, "nested too deeply");
+    /* libyaml gives an untagged node the default tag of its kind. */
+    const char *plain_tag = node->type == YAML_SCALAR_NODE     ? YAML_STR_TAG
+                            : node->type == YAML_SEQUENCE_NODE ? YAML_SEQ_TAG
+                                                               : YAML_MAP_TAG;
+    if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0)
+        return refuse(reader, node, "tags are not supported");
+    if (++reader->nodes > reader->size + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
+        return refuse(reader, node, "the document is too large after expanding aliases");
+    switch (node->type) {
+    case YAML_SCALAR_NODE: return scalar_read(reader, node);
+    case YAML_SEQUENCE_NODE: return sequence_read(reader, node, depth);
+    case YAML_MAPPING_NODE: return mapping_read(reader, node, depth);
+    case YAML_NO_NODE: break;
+    }
+    return refuse(reader, node, "unsupported YAML node");
+}
+
+static bool is_empty(yaml_document_t *document)
+{
+    const yaml_node_t *root = yaml_document_get_root_node(document);
+    return root->type == YAML_SCALAR_NODE && root->data.scalar.length == 0 &&
+           root->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
+}
+
+/* Scans the events first, so that no time is spent on loading a document that is too deep. After
+ * loading, `!!str 010` looks like `010`, which matters to a reader with a function for plain
+ * scalars. */
+static bool check_events(const char *text, const struct reader *reader)
+{
+    yaml_parser_t parser;
+    yaml_event_t event;
+    const char *wrong = NULL;
+    int depth = 0;
+    if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text, reader->size);
+    while (wrong == NULL && yaml_parser_parse(&parser, &event) && event.type != YAML_NO_EVENT) {
+        depth += event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT;
+        depth -= event.type == YAML_SEQUENCE_END_EVENT || event.type == YAML_MAPPING_END_EVENT;
+        if (depth > DEPTH_MAX) wrong = "nested too deeply";
+        if (reader->plain != NULL && event.type == YAML_SCALAR_EVENT &&
+            event.data.scalar.tag != NULL)
+            wrong = "tags are not supported";
+        if (wrong != NULL) {
+            error_set(reader->error, ERROR_INVALID, "line %zu: %s", event.start_mark.line + 1,
+                      wrong);
+        }
+        yaml_event_delete(&event);
+    }
+    yaml_parser_delete(&parser);
+    return wrong == NULL;
+}
+
+static cJSON *parse(const char *text, size_t size, struct reader reader)
+{
+    GError **error = reader.error;
+    reader.size = size;
+    if (!check_events(text, &reader)) return NULL;
+    yaml_parser_t parser;
+    if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
+    cJSON *documents = cJSON_CreateArray();
+    bool more = true;
+    while (more) {
+        yaml_document_t document;
+        if (!yaml_parser_load(&parser, &document)) {
+            error_set(error, ERROR_INVALID, "line %zu: %s", parser.problem_mark.line + 1,
+                      parser.problem == NULL ? "invalid YAML" : parser.problem);
+            goto fail;
+        }
+        more = yaml_document_get_root_node(&document) != NULL;
+        cJSON *value = NULL;
+        if (more && !is_empty(&document)) {
+            reader.document = &document;
+            value = node_read(&reader, 1, 0);
+            if (value == NULL) {
+                yaml_document_delete(&document);
+                goto fail;
+            }
+            cJSON_AddItemToArray(documents, value);
+        }
+        yaml_document_delete(&document);
+    }
+    yaml_parser_delete(&parser);
+    return documents;
+fail:
+    cJSON_Delete(documents);
+    yaml_parser_delete(&parser);
+    return NULL;
+}
+
+cJSON *yaml_parse(const char *text, size_t size, GError **error)
+{
+    return parse(text, size, (struct reader){.error = error});
+}
+
+cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error)
+{
+    struct reader reader = {.merges = true, .plain = plain, .data = data, .error = error};
+    return parse(text, strlen(text), reader);
+}
+
+/* ------------------------------------------------------------------ writing */
+
+/* YAML 1.1 parsers also read "no" and "on" as booleans. */
+bool yaml_is_plain(const char *text)
+{
+    static const char *const others[] = {"true", "false", "null", "yes", "no",
+                                         "on",   "off",   "y",    "n",   NULL};
+    g_autofree char *lower = g_ascii_strdown(text, -1);
+    return (g_ascii_isalpha(*text) || *text == '/') && !g_strv_contains(others, lower);
+}
+
+static int add_scalar(yaml_document_t *document, const char *text, yaml_scalar_style_t style)
+{
+    return yaml_document_add_scalar(document, NULL, (const yaml_char_t *)text, (int)strlen(text),
+                                    style);
+}
+
+static int add_text(yaml_document_t *document, const char *text)
+{
+    yaml_scalar_style_t style = strchr(text, '\n') != NULL ? YAML_LITERAL_SCALAR_STYLE
+                                : yaml_is_plain(text)      ? YAML_PLAIN_SCALAR_STYLE
+                                                           : YAML_DOUBLE_QUOTED_SCALAR_STYLE;
+    return add_scalar(document, text, style);
+}
+
+static bool is_short(const cJSON *list)
+{
+    const cJSON *item = NULL;
+    cJSON_ArrayForEach(item, list)
+    {
+        if (cJSON_IsObject(item) || cJSON_IsArray(item)) return false;
+    }
+    return true;
+}
+
+/* Returns the node's number; 0 if out of memory. */
+static int add_value(yaml_document_t *document, const cJSON *value)
+{
+    const cJSON *item = NULL;
+    if (cJSON_IsString(value)) return add_text(document, value->valuestring);
+    if (cJSON_IsArray(value)) {
+        int list = yaml_document_add_sequence(
+            document, NULL, is_short(value) ? YAML_FLOW_SEQUENCE_STYLE : YAML_BLOCK_SEQUENCE_STYLE);
+        cJSON_ArrayForEach(item, value)
+            yaml_document_append_sequence_item(document, list, add_value(document, item));
+        return list;
+    }
+    if (cJSON_IsObject(value)) {
+        int map = yaml_document_add_mapping(document, NULL, YAML_BLOCK_MAPPING_STYLE);
+        cJSON_ArrayForEach(item, value)
+        {
+            int key = add_text(document, item->string);
+            yaml_document_append_mapping_pair(document, map, key, add_value(document, item));
+        }
+        return map;
+    }
+    char *text = cJSON_PrintUnformatted(value); /* a number, true, false or null */
+    int scalar = add_scalar(document, text, YAML_PLAIN_SCALAR_STYLE);
+    cJSON_free(text);
+    return scalar;
+}
+
+static int append(void *data, unsigned char *bytes, size_t size)
+{
+    g_string_append_len(data, (const char *)bytes, (gssize)size);
+    return 1;
+}
+
+char *yaml_write(const cJSON *value)
+{
+    yaml_emitter_t emitter;
+    yaml_document_t document;
+    GString *text = g_string_new(NULL);
+    bool good = yaml_emitter_initialize(&emitter) &&
+                yaml_document_initialize(&document, NULL, NULL, NULL, 0, 1);
+    if (!good) g_error("cannot write YAML: out of memory");
+    yaml_emitter_set_output(&emitter, append, text);
+    yaml_emitter_set_unicode(&emitter, 1);
+    yaml_emitter_set_width(&emitter, -1);
+    add_value(&document, value);
+    if (!yaml_emitter_dump(&emitter, &document)) g_error("cannot write YAML: %s", emitter.problem);
+    yaml_emitter_delete(&emitter);
+    return g_string_free(text, FALSE);
+}

@@ -1,0 +1,43 @@
+/* lease_terms.h — the rules about LeaseTerms that servers and agents must apply alike. The protocol
+ * is described in docs/guides/outages.md. Pure; any thread. Durations are in milliseconds. */
+#ifndef BROOD_MODEL_LEASE_TERMS_H
+#define BROOD_MODEL_LEASE_TERMS_H
+
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/fault.h"
+#include "lib/model/limits.h"
+
+#define WITNESS_KEY_BYTES 32
+#define WITNESS_ADDRESS_SIZE 64
+
+/* A slot is a witness's position in the terms: the members of `witnesses` count from 0, and those
+ * of `next_witnesses` from LIMIT_WITNESSES. A node that is in both sets has two slots. */
+#define WITNESS_SLOTS (2 * LIMIT_WITNESSES)
+/* Borrowed from the terms; NULL if the slot is empty or out of range. */
+Brood__Witness *lease_terms_witness(const Brood__LeaseTerms *terms, unsigned slot);
+/* The witness with this name in either set, or NULL. */
+const Brood__Witness *lease_terms_find_witness(const Brood__LeaseTerms *terms, const char *name);
+
+/* Accepts NULL. */
+size_t witness_set_size(const Brood__WitnessSet *set);
+/* How many of `size` witnesses must vouch to extend a lease (V). Never 0. */
+size_t witness_vouch_quorum(size_t size);
+/* How many of them must report that they have not vouched before a node is declared lost (C).
+ * V + C > size, so the two groups always share a member. */
+size_t witness_report_quorum(size_t size);
+/* Whether V witnesses of each set remain without the slots in the bit mask `missing`. */
+bool lease_terms_have_quorum(const Brood__LeaseTerms *terms, uint32_t missing);
+
+/* The time between two renewals in a cluster of `nodes`: T/20, and up to 2 s in a large one. */
+int64_t lease_renew_interval_ms(int64_t lease_ms, size_t nodes);
+/* The length of one renewal outside maintenance: T, plus the time by which renewals are further
+ * apart than T/20. A large cluster therefore tolerates the same interruptions as a small one. */
+int64_t lease_terms_duration_ms(const Brood__LeaseTerms *terms);
+/* Raises terms->longest to the durations of the terms themselves; creates it if it is NULL. */
+void lease_terms_raise_longest(Brood__LeaseTerms *terms);
+
+/* Validate what an agent has sent or received. On failure the fault's field begins with `path`. */
+bool witness_check(const Brood__Witness *witness, const char *path, struct fault *fault);
+bool lease_terms_check(const Brood__LeaseTerms *terms, const char *path, struct fault *fault);
+
+#endif

@@ -1,0 +1,55 @@
+# model: the schema, its JSON, its validation. Pure.
+noinst_LIBRARIES += lib/model/libmodel.a
+lib_model_libmodel_a_SOURCES = \
+	lib/model/advice.c lib/model/advice.h \
+	lib/model/arena.c lib/model/arena.h \
+	lib/model/fault.c lib/model/fault.h \
+	lib/model/lease_terms.c lib/model/lease_terms.h \
+	lib/model/limits.h \
+	lib/model/message_check.c lib/model/message_check.h \
+	lib/model/nearest.c lib/model/nearest.h \
+	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \
+	lib/model/auth/secrets.c lib/model/auth/secrets.h \
+	lib/model/auth/secrets_merge.c \
+	lib/model/auth/token_rules.c lib/model/auth/token_rules.h \
+	lib/model/json/json.h \
+	lib/model/json/json_decode.c \
+	lib/model/json/json_encode.c \
+	lib/model/json/json_internal.h \
+	lib/model/json/json_parse.c \
+	lib/model/json/json_path.c lib/model/json/json_path.h \
+	lib/model/json/json_text.c lib/model/json/json_text.h \
+	lib/model/json/json_time.c \
+	lib/model/json/json_tree.c lib/model/json/json_tree.h \
+	lib/model/json/yaml.c lib/model/json/yaml.h \
+	lib/model/manifest/manifest.c lib/model/manifest/manifest.h \
+	lib/model/manifest/manifest_rollout.c lib/model/manifest/manifest_rollout.h \
+	lib/model/manifest/replica.c lib/model/manifest/replica.h \
+	lib/model/schedule/cron.c lib/model/schedule/cron.h \
+	lib/model/schedule/cron_next.c \
+	lib/model/spec/artifact.c lib/model/spec/artifact.h \
+	lib/model/spec/attributes.c lib/model/spec/attributes.h \
+	lib/model/spec/constraint.c lib/model/spec/constraint.h \
+	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
+	lib/model/spec/signals.c lib/model/spec/signals.h \
+	lib/model/spec/spec.c lib/model/spec/spec.h \
+	lib/model/spec/spec_diff.c lib/model/spec/spec_diff.h \
+	lib/model/spec/spec_form.c \
+	lib/model/spec/spec_helpers.c lib/model/spec/spec_helpers.h \
+	lib/model/spec/spec_privilege.c lib/model/spec/spec_privilege.h \
+	lib/model/spec/spec_runner.c \
+	lib/model/spec/spec_schedule.c \
+	lib/model/spec/variables.c lib/model/spec/variables.h
+nodist_lib_model_libmodel_a_SOURCES = lib/model/brood.pb-c.c lib/model/brood.pb-c.h
+# Most of the generated functions are never called: so the linker can drop them.
+%.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections
+MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
+
+BUILT_SOURCES += lib/model/brood.pb-c.c lib/model/brood.pb-c.h
+CLEANFILES += lib/model/brood.pb-c.c lib/model/brood.pb-c.h
+EXTRA_DIST += lib/model/brood.proto
+
+lib/model/brood.pb-c.c: $(top_srcdir)/lib/model/brood.proto
+	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(MKDIR_P) $(@D) && $(PROTOC) --c_out=$(@D) --proto_path=$(<D) $<
+lib/model/brood.pb-c.h: lib/model/brood.pb-c.c
+	@test -f $@ || { rm -f lib/model/brood.pb-c.c; $(MAKE) $(AM_MAKEFLAGS) lib/model/brood.pb-c.c; }

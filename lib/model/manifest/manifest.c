@@ -1,0 +1,356 @@
+#include "lib/model/manifest/manifest.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json_internal.h"
+#include "lib/model/json/json_tree.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest_rollout.h"
+#include "lib/model/nearest.h"
+#include "lib/model/spec/spec.h"
+#include <glib.h>
+#include <stdio.h>
+
+/* The state while a manifest is parsed. */
+struct reading {
+    struct manifest *manifest;
+    GPtrArray *children; /* Brood__ChildSpec * */
+    GHashTable *names;   /* borrowed name → position in the document, plus 1 */
+    GArray *entries;     /* struct manifest_entry */
+    size_t total;        /* children, replicas included */
+    struct fault *fault;
+};
+
+static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
+
+static const char *const entry_keys[] = {"count", "after", "start_first", NULL};
+
+/* A manifest also accepts every field of these messages, except the name. */
+static const ProtobufCMessageDescriptor *const parts[] = {&brood__supervisor_spec__descriptor,
+                                                          &brood__release__descriptor};
+
+static bool is_of(const ProtobufCMessageDescriptor *part, const char *key)
+{
+    return strcmp(key, "name") != 0 &&
+           protobuf_c_message_descriptor_get_field_by_name(part, key) != NULL;
+}
+
+/* An object for cJSON_Delete that refers to the members of one part. */
+static cJSON *members_of(const ProtobufCMessageDescriptor *part, const cJSON *object)
+{
+    cJSON *members = cJSON_CreateObject();
+    for (cJSON *item = object->child; item != NULL; item = item->next)
+        if (is_of(part, item->string) && !cJSON_IsNull(item))
+            cJSON_AddItemReferenceToObject(members, item->string, item);
+    return members;
+}
+
+static bool refuse_unknown(const char *key, const struct json_path *path, struct fault *fault)
+{
+    struct nearest nearest = {.word = key};
+    for (size_t part = 0; part < G_N_ELEMENTS(parts); part++)
+        for (unsigned i = 0; i < parts[part]->n_fields; i++)
+            if (is_of(parts[part], parts[part]->fields[i].name))
+                nearest_consider(&nearest, parts[part]->fields[i].name);
+    for (size_t i = 0; own_keys[i] != NULL; i++)
+        nearest_consider(&nearest, own_keys[i]);
+    if (nearest.known == NULL)
+        return json_path_refuse_key(path, key, fault, "unknown field '%.64s' in the manifest", key);
+    return json_path_refuse_key(path, key, fault,
+                                "unknown field '%.64s' in the manifest; did you mean '%s'?", key,
+                                nearest.known);
+}
+
+static const cJSON *member(const cJSON *object, const char *key)
+{
+    const cJSON *item = json_member(object, key);
+    return item != NULL && !cJSON_IsNull(item) ? item : NULL;
+}
+
+static bool check_keys(const cJSON *object, const struct json_path *path, struct fault *fault)
+{
+    if (!cJSON_IsObject(object))
+        return json_path_refuse(path, fault, "a manifest must be an object, not %s",
+                                json_kind(object));
+    for (const cJSON *item = object->child; item != NULL; item = item->next)
+        if (!g_strv_contains(own_keys, item->string) && !is_of(parts[0], item->string) &&
+            !is_of(parts[1], item->string))
+            return refuse_unknown(item->string, path, fault);
+    return true;
+}
+
+static bool read_supervisor(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    const cJSON *name = member(object, "supervisor");
+    if (name != NULL) {
+        if (!cJSON_IsString(name)) {
+            return fault_set(fault, FAULT_INVALID, "/supervisor", "must be a string, not %s",
+                             json_kind(name));
+        }
+        if (!name_check(name->valuestring, "/supervisor", fault)) return false;
+        manifest->supervisor = g_strdup(name->valuestring);
+    }
+    cJSON *spec = members_of(&brood__supervisor_spec__descriptor, object);
+    bool any = spec->child != NULL;
+    ProtobufCMessage *decoded =
+        any ? json_decode(&brood__supervisor_spec__descriptor, spec, "", fault) : NULL;
+    cJSON_Delete(spec);
+    if (!any) return true;
+    if (decoded == NULL) return false;
+    manifest->supervisor_spec = (Brood__SupervisorSpec *)decoded;
+    if (name == NULL) {
+        return fault_set(
+            fault, FAULT_INVALID, "/supervisor",
+            "'supervisor' is required when the manifest sets a strategy or supervisor limits");
+    }
+    manifest->supervisor_spec->name = g_strdup(manifest->supervisor);
+    return supervisor_check(manifest->supervisor_spec, "", fault);
+}
+
+static bool read_release(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    cJSON *members = members_of(&brood__release__descriptor, object);
+    manifest->release =
+        (Brood__Release *)json_decode(&brood__release__descriptor, members, "", fault);
+    cJSON_Delete(members);
+    return manifest->release != NULL && release_check(manifest->release, fault);
+}
+
+static bool read_flag(const cJSON *object, const char *key, bool *flag, struct fault *fault)
+{
+    const cJSON *item = member(object, key);
+    g_autofree char *field = g_strconcat("/", key, NULL);
+    if (item != NULL && !cJSON_IsBool(item)) {
+        return fault_set(fault, FAULT_INVALID, field, "must be true or false, not %s",
+                         json_kind(item));
+    }
+    *flag = cJSON_IsTrue(item);
+    return true;
+}
+
+static bool read_flags(const cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    if (!read_flag(object, "prune", &manifest->prune, fault) ||
+        !read_flag(object, "adopt", &manifest->adopt, fault)) {
+        return false;
+    }
+    if (manifest->prune && manifest->supervisor == NULL && manifest->release->owner == NULL) {
+        return fault_set(
+            fault, FAULT_INVALID, "/prune",
+            "'prune' requires 'supervisor' or 'owner', to select the children that it may delete");
+    }
+    return true;
+}
+
+static bool read_count(const cJSON *object, const struct json_path *path,
+                       const Brood__ChildSpec *spec, struct manifest_entry *entry,
+                       struct fault *fault)
+{
+    const cJSON *item = member(object, "count");
+    if (item == NULL) {
+        return spec->service == NULL ||
+               json_path_refuse_key(path, "service", fault,
+                                    "'service' is read-only; use 'count' to create a service");
+    }
+    entry->is_service = true;
+    if (g_strcmp0(cJSON_GetStringValue(item), COUNT_PER_NODE_TEXT) == 0) {
+        entry->count = COUNT_PER_NODE;
+        if (spec->placement != NULL && spec->placement->same_node_as != NULL)
+            return json_path_refuse_key(
+                path, "placement", fault,
+                "'count: per_node' and 'same_node_as' cannot be used together");
+        return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
+               json_path_refuse_key(path, "restart", fault,
+                                    "a per-node service must be permanent (restart: permanent)");
+    }
+    double number = cJSON_IsNumber(item) ? item->valuedouble : -1;
+    if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
+        return json_path_refuse_key(
+            path, "count", fault,
+            "'count' must be an integer between 0 and %d, or '" COUNT_PER_NODE_TEXT "'",
+            LIMIT_MANIFEST_CHILDREN);
+    }
+    entry->count = (int32_t)number;
+    return true;
+}
+
+static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
+                            const struct manifest *manifest, const struct json_path *path,
+                            struct fault *fault)
+{
+    if (manifest->supervisor == NULL) return true;
+    if (member(object, "supervisor") != NULL &&
+        strcmp(spec->supervisor, manifest->supervisor) != 0) {
+        return json_path_refuse_key(path, "supervisor", fault,
+                                    "the manifest is for the supervisor '%s': put children of "
+                                    "other supervisors in a separate manifest",
+                                    manifest->supervisor);
+    }
+    if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
+    spec->supervisor = g_strdup(manifest->supervisor);
+    return true;
+}
+
+static bool join_owner(Brood__ChildSpec *spec, const char *owner, const struct json_path *path,
+                       struct fault *fault)
+{
+    if (spec->owner == NULL) spec->owner = g_strdup(owner);
+    if (owner == NULL || strcmp(spec->owner, owner) == 0) return true;
+    return json_path_refuse_key(path, "owner", fault,
+                                "'owner' must match the owner of the manifest, '%s'", owner);
+}
+
+static bool refuse_twin(const struct reading *reading, const char *name, size_t first,
+                        size_t second)
+{
+    struct json_path start = json_path_start("/children");
+    struct json_path path = json_path_index(&start, MAX(first, second));
+    return json_path_refuse_key(&path, "name", reading->fault,
+                                "the name '%s' is already used by /children/%zu", name,
+                                MIN(first, second));
+}
+
+/* No entry may have the name of another one's replica. */
+static bool check_replica_names(const struct reading *reading)
+{
+    const struct manifest_entry *entries = (const void *)reading->entries->data;
+    for (guint i = 0; i < reading->entries->len; i++) {
+        const char *name = entries[i].spec->name, *dash = strrchr(name, '-');
+        if (dash == NULL) continue;
+        g_autofree char *stem = g_strndup(name, (gsize)(dash - name));
+        size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, stem));
+        int64_t index = other != 0 ? replica_index(stem, name) : -1;
+        if (index >= 0 && index < entries[other - 1].count)
+            return refuse_twin(reading, name, i, other - 1);
+    }
+    return true;
+}
+
+static bool check_service_name(const struct manifest_entry *entry, const struct json_path *path,
+                               struct fault *fault)
+{
+    if (entry->count == COUNT_PER_NODE && strlen(entry->spec->name) > PER_NODE_NAME_SIZE)
+        return json_path_refuse_key(path, "name", fault,
+                                    "the name of a per-node service must not exceed %d characters",
+                                    PER_NODE_NAME_SIZE);
+    g_autofree char *last = entry_longest_name(entry);
+    return name_is_valid(last) ||
+           json_path_refuse_key(path, "name", fault,
+                                "the replica name '%s' exceeds the limit of %d characters", last,
+                                LIMIT_NAME_SIZE);
+}
+
+static bool read_child(struct reading *reading, const cJSON *object, size_t position)
+{
+    struct fault *fault = reading->fault;
+    struct json_path start = json_path_start("/children");
+    struct json_path path = json_path_index(&start, position);
+    /* A file with a single child has no top level of its own, so this mistake is common. */
+    if (json_member(object, "update") != NULL) {
+        return json_path_refuse_key(&path, "update", fault,
+                                    "'update' is a field of the manifest, not of a child: list the "
+                                    "child under 'children:', and put 'update' beside 'children'");
+    }
+    Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
+        &brood__child_spec__descriptor, object, &path, entry_keys, fault);
+    if (spec == NULL) return false;
+    g_ptr_array_add(reading->children, spec);
+    char at[32];
+    json_path_format(&path, at, sizeof at);
+    struct manifest_entry entry = {.object = object, .spec = spec};
+    if (!read_count(object, &path, spec, &entry, fault) ||
+        !join_supervisor(spec, object, reading->manifest, &path, fault) ||
+        !join_owner(spec, reading->manifest->release->owner, &path, fault) ||
+        !spec_check(spec, at, fault) || !check_service_name(&entry, &path, fault)) {
+        return false;
+    }
+    if (entry.is_service && spec->schedule != NULL)
+        return json_path_refuse_key(&path, "count", fault,
+                                    "'count' and 'schedule' cannot be used together: a scheduled "
+                                    "job cannot have replicas");
+    /* Only its record keeps the next apply from running a finished job again. */
+    spec->has_retain_ms = false;
+    spec->retain_ms = 0;
+    spec_canonicalise(spec);
+    g_free(spec->service);
+    spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
+    reading->total += (size_t)MAX(entry.count, 1);
+    if (reading->total > LIMIT_MANIFEST_CHILDREN) {
+        return fault_set(fault, FAULT_LIMIT, "/children",
+                         "the manifest exceeds the limit of %d children, including replicas",
+                         LIMIT_MANIFEST_CHILDREN);
+    }
+    size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->names, spec->name));
+    if (other != 0) return refuse_twin(reading, spec->name, other - 1, position);
+    g_hash_table_insert(reading->names, spec->name, GSIZE_TO_POINTER(position + 1));
+    g_array_append_val(reading->entries, entry);
+    return true;
+}
+
+static bool read_children(struct reading *reading, const cJSON *object)
+{
+    const cJSON *children = member(object, "children");
+    if (children == NULL)
+        return fault_set(reading->fault, FAULT_INVALID, "/children", "'children' is required");
+    if (!cJSON_IsArray(children)) {
+        return fault_set(reading->fault, FAULT_INVALID, "/children", "must be an array, not %s",
+                         json_kind(children));
+    }
+    size_t position = 0;
+    for (const cJSON *child = children->child; child != NULL; child = child->next)
+        if (!read_child(reading, child, position++)) return false;
+    if (position == 0 && reading->manifest->prune && !reading->manifest->release->allow_empty) {
+        return fault_set(reading->fault, FAULT_INVALID, "/children",
+                         "'prune' with an empty manifest would delete all existing children: set "
+                         "allow_empty if that is intended");
+    }
+    return check_replica_names(reading) &&
+           manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,
+                               reading->fault);
+}
+
+bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault)
+{
+    struct manifest made = {.supervisor = NULL};
+    struct json_path path = json_path_start("");
+    struct reading reading = {.manifest = &made,
+                              .children = g_ptr_array_new(),
+                              .names = g_hash_table_new(g_str_hash, g_str_equal),
+                              .entries = g_array_new(FALSE, FALSE, sizeof(struct manifest_entry)),
+                              .fault = fault};
+    bool ok = check_keys(object, &path, fault) && read_supervisor(object, &made, fault) &&
+              read_release(object, &made, fault) && read_flags(object, &made, fault) &&
+              read_children(&reading, object);
+    g_hash_table_destroy(reading.names);
+    g_array_unref(reading.entries);
+    made.count = reading.children->len;
+    made.children = (Brood__ChildSpec **)g_ptr_array_free(reading.children, FALSE);
+    if (ok) *manifest = made;
+    else manifest_clear(&made);
+    return ok;
+}
+
+void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command)
+{
+    command->supervisor = manifest->supervisor;
+    command->supervisor_spec = manifest->supervisor_spec;
+    command->children = manifest->children;
+    command->n_children = manifest->count;
+    command->release = manifest->release;
+    command->rules = manifest->rules;
+    command->n_rules = manifest->rule_count;
+    MESSAGE_SET(command, prune, manifest->prune);
+    MESSAGE_SET(command, adopt, manifest->adopt);
+}
+
+void manifest_clear(struct manifest *manifest)
+{
+    for (size_t i = 0; i < manifest->count; i++)
+        message_free(manifest->children[i]);
+    g_free(manifest->children);
+    for (size_t i = 0; i < manifest->rule_count; i++)
+        message_free(manifest->rules[i]);
+    g_free(manifest->rules);
+    message_free(manifest->release);
+    g_free(manifest->supervisor);
+    message_free(manifest->supervisor_spec);
+    *manifest = (struct manifest){.supervisor = NULL};
+}

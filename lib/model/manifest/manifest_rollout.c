@@ -1,0 +1,200 @@
+#include "lib/model/manifest/manifest_rollout.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json_internal.h"
+#include "lib/model/json/json_tree.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include <glib.h>
+
+char *entry_longest_name(const struct manifest_entry *entry)
+{
+    return entry->count > 0 ? replica_name(entry->spec->name, (uint32_t)entry->count - 1)
+                            : g_strdup(entry->spec->name);
+}
+
+GHashTable *manifest_rules_by_name(Brood__EntryRule *const *rules, size_t count)
+{
+    GHashTable *by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(by_name, rules[i]->name, rules[i]);
+    return by_name;
+}
+
+/* -------------------------------------------------------------- the release */
+
+static bool is_within(int64_t value, int64_t min, int64_t max, const char *field,
+                      struct fault *fault)
+{
+    return (value >= min && value <= max) ||
+           fault_set(fault, FAULT_INVALID, field,
+                     "must be between %" G_GINT64_FORMAT " and %" G_GINT64_FORMAT, min, max);
+}
+
+static bool is_short(const char *text, const char *field, struct fault *fault)
+{
+    return text == NULL || strlen(text) <= LIMIT_TEXT_BYTES ||
+           fault_set(fault, FAULT_INVALID, field,
+                     "the value has %zu bytes, which exceeds the limit of %d", strlen(text),
+                     LIMIT_TEXT_BYTES);
+}
+
+bool author_check(const char *by, struct fault *fault)
+{
+    return is_short(by, "/by", fault);
+}
+
+bool release_check(const Brood__Release *release, struct fault *fault)
+{
+    const Brood__UpdatePolicy *update = release->update;
+    if (!owner_check(release->owner, "", fault) || !is_short(release->message, "/message", fault) ||
+        !is_short(release->git_sha, "/git_sha", fault) || !author_check(release->by, fault))
+        return false;
+    if (release->n_keep_supervisors > LIMIT_SUPERVISORS)
+        return fault_set(fault, FAULT_INVALID, "/keep_supervisors",
+                         "'keep_supervisors' must not exceed %d entries", LIMIT_SUPERVISORS);
+    for (size_t i = 0; i < release->n_keep_supervisors; i++)
+        if (strcmp(release->keep_supervisors[i], "*") != 0 &&
+            !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
+            return false;
+    if (update != NULL && update->canary > 0 &&
+        update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE)
+        return fault_set(fault, FAULT_INVALID, "/update/canary",
+                         "'canary' and 'on_failure: continue' cannot be used together: a failed "
+                         "canary must stop the release");
+    return update == NULL ||
+           (is_within(update->canary, 0, LIMIT_MANIFEST_CHILDREN, "/update/canary", fault) &&
+            is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
+                      fault) &&
+            is_within(update->stable_ms, 0, LIMIT_DEADLINE_MS, "/update/stable_ms", fault) &&
+            is_within(update->deadline_ms, 1, LIMIT_DEADLINE_MS, "/update/deadline_ms", fault) &&
+            is_within(update->max_failures, 1, LIMIT_WINDOW_RESTARTS, "/update/max_failures",
+                      fault));
+}
+
+/* -------------------------------------------------------------------- rules */
+
+enum visit { UNREAD, BEING_READ, READ };
+
+struct reading {
+    const struct manifest *manifest;
+    const struct manifest_entry *entries;
+    GHashTable *positions;    /* name → position of its entry, plus 1 */
+    Brood__EntryRule **rules; /* one for each entry; NULL: it needs none */
+    enum visit *visits;
+    unsigned depth;
+    struct fault *fault;
+};
+
+static Brood__EntryRule *rule_of(struct reading *reading, size_t position)
+{
+    if (reading->rules[position] == NULL) {
+        reading->rules[position] = message_new(&brood__entry_rule__descriptor);
+        reading->rules[position]->name = g_strdup(reading->entries[position].spec->name);
+    }
+    return reading->rules[position];
+}
+
+static bool read_start_first(struct reading *reading, size_t position, const struct json_path *path)
+{
+    const struct manifest_entry *entry = &reading->entries[position];
+    const Brood__UpdatePolicy *update = reading->manifest->release->update;
+    const cJSON *item = json_member(entry->object, "start_first");
+    if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
+        return json_path_refuse_key(path, "start_first", reading->fault,
+                                    "must be true or false, not %s", json_kind(item));
+    }
+    bool inherits = update != NULL && update->start_first &&
+                    entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+    if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
+    g_autofree char *name = entry_longest_name(entry);
+    const char *obstacle = surge_obstacle(name, entry->spec);
+    if (obstacle != NULL) {
+        return json_path_refuse_key(
+            path, "start_first", reading->fault,
+            "cannot use start_first, which runs two instances of '%s' at once: %s",
+            entry->spec->name, obstacle);
+    }
+    MESSAGE_SET(rule_of(reading, position), start_first, true);
+    return true;
+}
+
+static bool read_entry(struct reading *reading, size_t position);
+
+/* Also reads the entry that `item` names, which detects cycles. */
+static bool read_predecessor(struct reading *reading, size_t position, const cJSON *item,
+                             const struct json_path *parent)
+{
+    struct json_path path = json_path_key(parent, item->string);
+    struct fault *fault = reading->fault;
+    bool completed = g_strcmp0(cJSON_GetStringValue(item), "completed") == 0;
+    if (!completed && g_strcmp0(cJSON_GetStringValue(item), "ready") != 0)
+        return json_path_refuse(&path, fault, "must be 'ready' or 'completed'");
+    size_t other = GPOINTER_TO_SIZE(g_hash_table_lookup(reading->positions, item->string));
+    if (other-- == 0)
+        return json_path_refuse(&path, fault, "child '%.64s' not found in this manifest",
+                                item->string);
+    const struct manifest_entry *entry = &reading->entries[other];
+    if (completed && entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
+        return json_path_refuse(&path, fault, "'%s' is permanent, so it never completes",
+                                item->string);
+    if (entry->spec->schedule != NULL)
+        return json_path_refuse(
+            &path, fault,
+            "cannot wait for '%s': it has a schedule, so applying the manifest does not run it",
+            item->string);
+    if (reading->visits[other] == BEING_READ)
+        return json_path_refuse(&path, fault, "dependency cycle: '%s' would wait for itself",
+                                item->string);
+    Brood__EntryRule *rule = rule_of(reading, position);
+    if (rule->n_after == LIMIT_AFTER || reading->depth > LIMIT_MANIFEST_CHILDREN)
+        return json_path_refuse(parent, fault, "'after' must not exceed %d entries", LIMIT_AFTER);
+    Brood__EntryRule__After *after = message_new(&brood__entry_rule__after__descriptor);
+    after->name = g_strdup(entry->spec->name);
+    MESSAGE_SET(after, completed, completed);
+    rule->after = g_renew(Brood__EntryRule__After *, rule->after, rule->n_after + 1);
+    rule->after[rule->n_after++] = after;
+    if (completed) MESSAGE_SET(rule_of(reading, other), job, true);
+    return read_entry(reading, other);
+}
+
+static bool read_entry(struct reading *reading, size_t position)
+{
+    if (reading->visits[position] == READ) return true;
+    struct json_path start = json_path_start("/children");
+    struct json_path entry = json_path_index(&start, position),
+                     path = json_path_key(&entry, "after");
+    const cJSON *after = json_member(reading->entries[position].object, "after");
+    if (after != NULL && !cJSON_IsNull(after) && !cJSON_IsObject(after)) {
+        return json_path_refuse(&path, reading->fault,
+                                "'after' must be an object such as {\"db\": \"ready\", "
+                                "\"migrate\": \"completed\"}, not %s",
+                                json_kind(after));
+    }
+    reading->visits[position] = BEING_READ;
+    reading->depth += 1;
+    for (const cJSON *item = after != NULL ? after->child : NULL; item != NULL; item = item->next)
+        if (!read_predecessor(reading, position, item, &path)) return false;
+    reading->depth -= 1;
+    reading->visits[position] = READ;
+    if (reading->entries[position].is_service)
+        MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
+    return read_start_first(reading, position, &entry);
+}
+
+bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry *entries,
+                         size_t count, struct fault *fault)
+{
+    g_autoptr(GHashTable) positions = g_hash_table_new(g_str_hash, g_str_equal);
+    g_autofree enum visit *visits = g_new0(enum visit, count);
+    manifest->rules = g_new0(Brood__EntryRule *, count);
+    struct reading reading = {manifest, entries, positions, manifest->rules, visits, 0, fault};
+    bool ok = true;
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(positions, entries[i].spec->name, GSIZE_TO_POINTER(i + 1));
+    for (size_t i = 0; ok && i < count; i++)
+        ok = read_entry(&reading, i);
+    for (size_t i = 0; i < count; i++)
+        if (manifest->rules[i] != NULL)
+            manifest->rules[manifest->rule_count++] = manifest->rules[i];
+    return ok;
+}

@@ -1,0 +1,34 @@
+/* replica.h — the names of a service's replicas, and of surge replicas. Pure; any thread.
+ *
+ * A replica is named SERVICE-INDEX, with indexes from 0. A replica of a per-node service is named
+ * SERVICE-NODE. */
+#ifndef BROOD_MODEL_MANIFEST_REPLICA_H
+#define BROOD_MODEL_MANIFEST_REPLICA_H
+
+#include "lib/model/brood.pb-c.h"
+#include <stdbool.h>
+
+/* In the place of a count: one replica on each node that meets placement.require. */
+#define COUNT_PER_NODE (-1)
+/* How a manifest writes it. */
+#define COUNT_PER_NODE_TEXT "per_node"
+/* The longest name of a per-node service, which leaves room for a shortened node name. */
+#define PER_NODE_NAME_SIZE 48
+
+/* Is it COUNT_PER_NODE, or a number of replicas that a service may have? */
+bool count_is_valid(int32_t count);
+
+/* Both return a string for g_free. A node's name that does not fit is shortened, and ends in a hash
+ * of the whole. */
+char *replica_name(const char *service, uint32_t index);
+char *replica_name_on_node(const char *service, const char *node);
+/* The index in the name of a replica, or -1 if `name` is not SERVICE-INDEX. */
+int64_t replica_index(const char *service, const char *name);
+
+/* With start_first, "web.next" serves while "web" is replaced. */
+#define SURGE_SUFFIX ".next"
+/* The reason (a static string) why the child `name` cannot have a surge replica with this spec, or
+ * NULL. */
+const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec);
+
+#endif

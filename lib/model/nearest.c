@@ -1,0 +1,122 @@
+#include "lib/model/nearest.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <string.h>
+
+#define WORD_SIZE_MAX 48 /* longer words get no suggestion */
+
+/* The number of letters to insert, remove, replace, or swap with their neighbour (optimal string
+ * alignment). */
+static unsigned edit_distance(const char *a, size_t a_size, const char *b, size_t b_size)
+{
+    unsigned rows[3][WORD_SIZE_MAX + 1];
+    unsigned *before = rows[0], *previous = rows[1], *current = rows[2];
+    for (size_t j = 0; j <= b_size; j++) {
+        before[j] = 0;
+        previous[j] = (unsigned)j;
+    }
+    for (size_t i = 1; i <= a_size; i++) {
+        current[0] = (unsigned)i;
+        for (size_t j = 1; j <= b_size; j++) {
+            unsigned replaced = previous[j - 1] + (a[i - 1] != b[j - 1]);
+            unsigned best = MIN(MIN(previous[j], current[j - 1]) + 1, replaced);
+            if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
+                best = MIN(best, before[j - 2] + 1);
+            current[j] = best;
+        }
+        unsigned *oldest = before;
+        before = previous;
+        previous = current;
+        current = oldest;
+    }
+    return previous[b_size];
+}
+
+/* Terms of Kubernetes, Nomad, Compose, systemd and supervisord, with their equivalents in brood. */
+static const struct {
+    const char *elsewhere, *here;
+} synonyms[] = {
+    /* in a spec and in a manifest */
+    {"replicas", "count"},
+    {"instances", "count"},
+    {"numprocs", "count"},
+    {"scale", "count"},
+    {"cmd", "command"},
+    {"args", "command"},
+    {"exec", "command"},
+    {"entrypoint", "command"},
+    {"environment", "env"},
+    {"directory", "cwd"},
+    {"workdir", "cwd"},
+    {"working_dir", "cwd"},
+    {"working_directory", "cwd"},
+    {"restart_policy", "restart"},
+    {"stop_grace_period", "shutdown_ms"},
+    {"kill_timeout", "shutdown_ms"},
+    {"resources", "limits"},
+    {"healthcheck", "health"},
+    {"readiness", "ready"},
+    {"labels", "meta"},
+    {"constraints", "placement"},
+    {"services", "children"},
+    {"processes", "children"},
+    {"programs", "children"},
+    /* on the command line */
+    {"scale", "apply"},
+    {"deploy", "apply"},
+    {"validate", "apply"},
+    {"plan", "diff"},
+    {"rollout", "deployments"},
+    {"revert", "rollback"},
+    {"undo", "rollback"},
+    {"top", "status"},
+    {"alerts", "status"},
+    {"alarms", "status"},
+    {"health", "status"},
+    {"ls", "ps"},
+    {"list", "ps"},
+    {"children", "ps"},
+    {"get", "show"},
+    {"describe", "show"},
+    {"inspect", "show"},
+    {"info", "show"},
+    {"delete", "rm"},
+    {"remove", "rm"},
+    {"kill", "signal"},
+    {"servers", "cluster"},
+    {"members", "cluster"},
+    {"cordon", "drain"},
+    {"uncordon", "undrain"},
+    {"migrate", "move"},
+    {"dump", "export"},
+    {"backup", "snapshot"},
+    {"where", "whereis"},
+};
+
+static bool means(const char *word, const char *known)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(synonyms); i++)
+        if (strcmp(synonyms[i].here, known) == 0 && strcmp(synonyms[i].elsewhere, word) == 0)
+            return true;
+    return false;
+}
+
+void nearest_consider(struct nearest *nearest, const char *known)
+{
+    if (means(nearest->word, known)) {
+        nearest->known = known;
+        nearest->distance = 0;
+        return;
+    }
+    size_t size = strlen(nearest->word);
+    size_t known_size = strlen(known);
+    if (size > WORD_SIZE_MAX || known_size > WORD_SIZE_MAX) return;
+    unsigned distance = edit_distance(nearest->word, size, known, known_size);
+    /* Allow one edit in three letters and two in five; otherwise all short words are near each
+     * other. */
+    if (distance > 2 || distance * 2 >= MAX(size, known_size)) return;
+    if (nearest->known == NULL || distance < nearest->distance) {
+        nearest->known = known;
+        nearest->distance = distance;
+    }
+}

@@ -1,0 +1,213 @@
+#include "lib/model/spec/artifact.h"
+#include "lib/base/hex.h"
+#include "lib/model/limits.h"
+#include <glib.h>
+#include <string.h>
+
+#define VARIABLE "${BROOD_ARTIFACTS}"
+#define TARGET_SIZE 255
+#define FOLDER_DIGITS 40 /* short enough for paths, long enough to prevent collisions */
+
+bool sha256_is_valid(const char *text)
+{
+    return strspn(text, HEX_DIGITS) == SHA256_DIGITS && text[SHA256_DIGITS] == '\0';
+}
+
+static bool check_sum(const char *text, struct json_path at, struct fault *fault)
+{
+    if (text == NULL || sha256_is_valid(text)) return true;
+    return json_path_refuse(&at, fault,
+                            "invalid SHA-256 '%.80s': must be 64 lower-case hexadecimal digits, as "
+                            "printed by sha256sum and 'brood push'",
+                            text);
+}
+
+bool sha256_check(const char *text, const char *field, struct fault *fault)
+{
+    return check_sum(text, json_path_start(field), fault);
+}
+
+static bool check_url(const char *url, const struct json_path *at, struct fault *fault)
+{
+    bool good = g_str_has_prefix(url, "http://") || g_str_has_prefix(url, "https://");
+    for (const char *c = url; good && *c != '\0'; c++)
+        good = g_ascii_isgraph(*c) && c - url < LIMIT_URL_BYTES;
+    g_autoptr(GUri) uri = good ? g_uri_parse(url, G_URI_FLAGS_ENCODED, NULL) : NULL;
+    if (uri == NULL || g_uri_get_host(uri) == NULL || g_uri_get_host(uri)[0] == '\0') {
+        return json_path_refuse_key(at, "url", fault,
+                                    "'url' must be http://HOST/PATH or https://HOST/PATH, with at "
+                                    "most %d ASCII characters and no spaces",
+                                    LIMIT_URL_BYTES);
+    }
+    if (g_uri_get_userinfo(uri) == NULL) return true;
+    return json_path_refuse_key(
+        at, "url", fault,
+        "'url' must not contain a user name or password, which every reader of the spec would see: "
+        "use a presigned URL, or 'brood push'");
+}
+
+static bool check_text(const Brood__Artifact *artifact, const struct json_path *at,
+                       struct fault *fault)
+{
+    if (artifact->sha256 != NULL)
+        return json_path_refuse_key(at, "sha256", fault,
+                                    "'text' and 'sha256' cannot be used together");
+    if (artifact->unpack)
+        return json_path_refuse_key(at, "unpack", fault,
+                                    "'text' and 'unpack' cannot be used together");
+    if (artifact->to == NULL)
+        return json_path_refuse_key(at, "to", fault, "'text' requires a file name in 'to'");
+    size_t size = strlen(artifact->text);
+    return size <= LIMIT_ARTIFACT_TEXT_BYTES ||
+           json_path_refuse_key(at, "text", fault,
+                                "'text' has %zu bytes, which exceeds the limit of %u: use 'brood "
+                                "push' for a larger file",
+                                size, LIMIT_ARTIFACT_TEXT_BYTES);
+}
+
+static bool check_source(const Brood__Artifact *artifact, const struct json_path *at,
+                         struct fault *fault)
+{
+    if (!check_sum(artifact->blob, json_path_key(at, "blob"), fault) ||
+        !check_sum(artifact->sha256, json_path_key(at, "sha256"), fault))
+        return false;
+    if ((artifact->url != NULL) + (artifact->blob != NULL) + (artifact->text != NULL) != 1)
+        return json_path_refuse(at, fault,
+                                "an artifact requires exactly one of 'url', 'blob' and 'text'");
+    if (artifact->text != NULL) return check_text(artifact, at, fault);
+    if (artifact->blob != NULL) {
+        return artifact->sha256 == NULL || strcmp(artifact->sha256, artifact->blob) == 0 ||
+               json_path_refuse_key(
+                   at, "sha256", fault,
+                   "'sha256' must be omitted or equal to 'blob', which is already a checksum");
+    }
+    if (artifact->sha256 != NULL) return check_url(artifact->url, at, fault);
+    return json_path_refuse_key(
+        at, "sha256", fault,
+        "'sha256' is required with 'url': without it, nodes could run different files");
+}
+
+/* Relative, and without empty parts, "." and "..". */
+static bool is_plain_path(const char *path)
+{
+    if (path[0] == '\0' || strlen(path) > TARGET_SIZE) return false;
+    for (const char *c = path; *c != '\0'; c++)
+        if (g_ascii_iscntrl(*c)) return false;
+    g_auto(GStrv) parts = g_strsplit(path, "/", -1);
+    for (char **part = parts; *part != NULL; part++)
+        if (g_str_has_prefix("..", *part)) return false;
+    return true;
+}
+
+static bool is_at_or_below(const char *path, const char *folder)
+{
+    size_t size = strlen(folder);
+    return strncmp(path, folder, size) == 0 && (path[size] == '\0' || path[size] == '/');
+}
+
+static bool check_target(Brood__Artifact *const *artifacts, size_t index,
+                         const struct json_path *at, struct fault *fault)
+{
+    const Brood__Artifact *artifact = artifacts[index];
+    g_autofree char *target = artifact_target(artifact);
+    if (!is_plain_path(target) && !(artifact->unpack && strcmp(target, ".") == 0)) {
+        if (artifact->to == NULL)
+            return json_path_refuse_key(
+                at, "to", fault,
+                "cannot derive a file name for the artifact: set 'to' to a file name, or set "
+                "'unpack' if the artifact is an archive");
+        return json_path_refuse_key(at, "to", fault,
+                                    "invalid path '%.64s': must be a relative path such as "
+                                    "'bin/web', without '.' or '..', and at most %d bytes long",
+                                    target, TARGET_SIZE);
+    }
+    for (size_t i = 0; i < index; i++) {
+        g_autofree char *other = artifact_target(artifacts[i]);
+        if ((!artifacts[i]->unpack && is_at_or_below(target, other)) ||
+            (!artifact->unpack && is_at_or_below(other, target)))
+            return json_path_refuse_key(at, "to", fault,
+                                        "the path '%.64s' conflicts with the path of the artifact "
+                                        "at index %zu",
+                                        target, i);
+    }
+    return true;
+}
+
+bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
+{
+    struct json_path list = json_path_key(at, "artifacts");
+    if (spec->n_artifacts > LIMIT_ARTIFACTS) {
+        return json_path_refuse(&list, fault, "too many artifacts: %zu exceeds the limit of %d",
+                                spec->n_artifacts, LIMIT_ARTIFACTS);
+    }
+    for (size_t i = 0; i < spec->n_artifacts; i++) {
+        struct json_path item = json_path_index(&list, i);
+        if (!check_source(spec->artifacts[i], &item, fault) ||
+            !check_target(spec->artifacts, i, &item, fault))
+            return false;
+    }
+    return true;
+}
+
+bool artifacts_hold_path(const Brood__ChildSpec *spec, const char *path)
+{
+    return spec->n_artifacts > 0 && is_at_or_below(path, VARIABLE);
+}
+
+const char *artifact_sum(const Brood__Artifact *artifact)
+{
+    if (artifact->blob != NULL) return artifact->blob;
+    return artifact->sha256 != NULL ? artifact->sha256 : "";
+}
+
+char *artifact_target(const Brood__Artifact *artifact)
+{
+    if (artifact->to != NULL) return g_strdup(artifact->to);
+    g_autofree char *path = NULL;
+    if (artifact->unpack || artifact->url == NULL ||
+        !g_uri_split(artifact->url, G_URI_FLAGS_ENCODED, NULL, NULL, NULL, NULL, &path, NULL, NULL,
+                     NULL))
+        return g_strdup(".");
+    const char *slash = strrchr(path, '/');
+    return g_strdup(slash != NULL ? slash + 1 : path);
+}
+
+char *artifact_describe(const Brood__Artifact *artifact)
+{
+    if (artifact->text != NULL) return g_strdup("inline text");
+    if (artifact->url == NULL) return g_strdup_printf("blob %.12s", artifact_sum(artifact));
+    return g_strndup(artifact->url, MIN(strcspn(artifact->url, "?#"), 160));
+}
+
+char *artifacts_folder(Brood__Artifact *const *artifacts, size_t count)
+{
+    if (count == 0) return NULL;
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = 0; i < count; i++) {
+        g_autofree char *target = artifact_target(artifacts[i]);
+        g_autofree char *sum =
+            artifacts[i]->text != NULL
+                ? g_compute_checksum_for_string(G_CHECKSUM_SHA256, artifacts[i]->text, -1)
+                : g_strdup(artifact_sum(artifacts[i]));
+        g_string_append_printf(text, "%s %s %s\n", sum, artifacts[i]->unpack ? "archive" : "file",
+                               target);
+    }
+    char *folder = g_compute_checksum_for_string(G_CHECKSUM_SHA256, text->str, -1);
+    folder[FOLDER_DIGITS] = '\0';
+    return folder;
+}
+
+bool artifact_link_stays_inside(const char *target, unsigned depth)
+{
+    if (target[0] == '/') return false;
+    g_auto(GStrv) parts = g_strsplit(target, "/", -1);
+    for (char **part = parts; *part != NULL; part++) {
+        if (strcmp(*part, "..") == 0) {
+            if (depth == 0) return false;
+            depth -= 1;
+        } else if (!g_str_has_prefix(".", *part)) {
+            depth = 0; /* this name may be a link to the root */
+        }
+    }
+    return true;
+}

@@ -1,0 +1,37 @@
+/* artifact.h — the artifacts of a spec: which are valid, and where their files go. Pure; any
+ * thread. */
+#ifndef BROOD_MODEL_SPEC_ARTIFACT_H
+#define BROOD_MODEL_SPEC_ARTIFACT_H
+
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/json/json_path.h"
+
+#define SHA256_DIGITS 64
+#define ARTIFACTS_DIRECTORY "artifacts" /* below an agent's data directory */
+
+/* 64 hexadecimal digits in lower case, as sha256sum prints them. */
+bool sha256_is_valid(const char *text);
+/* The same with a fault that names `field`. */
+bool sha256_check(const char *text, const char *field, struct fault *fault);
+
+/* Validates `artifacts` of the spec at `at`. */
+bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
+/* Whether the spec has artifacts, and `path` is ${BROOD_ARTIFACTS} or below it. */
+bool artifacts_hold_path(const Brood__ChildSpec *spec, const char *path);
+
+/* The checksum that the download of a URL or a blob must have; borrowed. */
+const char *artifact_sum(const Brood__Artifact *artifact);
+/* `to`, or else "." for an archive and the last part of the URL's path for a file. For g_free. */
+char *artifact_target(const Brood__Artifact *artifact);
+/* For messages: "blob 3fa2…", "inline text", or the URL without its query, which may be a
+ * signature. For g_free. */
+char *artifact_describe(const Brood__Artifact *artifact);
+/* The name of the directory that holds these artifacts on a node. It depends on their content, not
+ * on their source. For g_free; NULL if `count` is 0. */
+char *artifacts_folder(Brood__Artifact *const *artifacts, size_t count);
+
+/* Whether a symbolic link that is `depth` directories below a root points to a location below that
+ * root, provided that all other links there do. */
+bool artifact_link_stays_inside(const char *target, unsigned depth);
+
+#endif

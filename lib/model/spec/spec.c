@@ -1,0 +1,716 @@
+/* spec.c — the rules for each field of a spec: which values are valid, and what a change does.
+ * Every refusal names its field and says what is allowed. */
+#include "lib/model/spec/spec.h"
+#include "lib/base/address.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/json/json_path.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
+#include "lib/model/spec/constraint.h"
+#include "lib/model/spec/spec_helpers.h"
+#include <glib.h>
+#include <string.h>
+
+#define RESTARTS_MAX 10000
+#define GOOD_ENDS_MAX 256
+#define PORT_LABEL_SIZE 32
+#define KEY_SIZE 128
+#define NOFILE_MIN 16
+#define MEMORY_MIN 1048576 /* with less, no program even reaches main */
+#define MEMORY_MAX (INT64_C(1) << 50)
+#define CPU_MIN 10 /* the kernel's smallest quota per period of 100 ms */
+#define CPU_MAX 1000000
+#define PIDS_MAX (1 << 22) /* the kernel's maximum */
+#define NOFILE_MAX (1u << 30)
+#define LOG_BYTES_MIN 4096
+#define LOG_BYTES_MAX (UINT64_C(1) << 40)
+#define LOG_FILES_MAX 100
+#define PROBE_MAX_MS DAY_MS /* timeouts and intervals of `ready` and `health` */
+#define INTERVAL_MIN_MS 100
+#define FAILURES_MAX 1000
+#define HTTP_PATH_SIZE 1024
+#define HOST_SIZE 255
+
+static bool is_name_edge(char c)
+{
+    return g_ascii_islower(c) || g_ascii_isdigit(c);
+}
+
+bool name_is_valid(const char *name)
+{
+    size_t size = 0;
+    for (; name[size] != '\0'; size++) {
+        char c = name[size];
+        if (size == LIMIT_NAME_SIZE) return false;
+        if (!is_name_edge(c) && c != '.' && c != '_' && c != '-') return false;
+    }
+    return size > 0 && is_name_edge(name[0]) && is_name_edge(name[size - 1]);
+}
+
+static bool check_name(const char *name, const struct json_path *at, struct fault *fault)
+{
+    if (name == NULL) return json_path_refuse(at, fault, "a name is required");
+    if (name_is_valid(name)) return true;
+    return json_path_refuse(at, fault,
+                            "invalid name '%.80s': must be 1 to %d characters from a-z, 0-9, '.', "
+                            "'_' and '-', and begin and end with a letter or digit",
+                            name, LIMIT_NAME_SIZE);
+}
+
+bool name_check(const char *name, const char *field, struct fault *fault)
+{
+    struct json_path at = json_path_start(field);
+    return check_name(name, &at, fault);
+}
+
+/* ------------------------------------------------------------- the process */
+
+static bool check_command(const Brood__ChildSpec *spec, const struct json_path *at,
+                          struct fault *fault)
+{
+    struct json_path command = json_path_key(at, "command");
+    if (spec->n_command == 0) {
+        return json_path_refuse(&command, fault,
+                                "'command' is required: the program and its arguments, such as "
+                                "[\"/bin/sleep\", \"60\"]");
+    }
+    if (spec->command[0][0] == '\0') {
+        struct json_path program = json_path_index(&command, 0);
+        return json_path_refuse(&program, fault, "the program's name is empty");
+    }
+    return check_count(spec->n_command, LIMIT_EXEC_STRINGS, "arguments", "command", at, fault);
+}
+
+static bool check_variable(const char *key, const struct json_path *at, struct fault *fault)
+{
+    if (key[0] == '\0')
+        return json_path_refuse(at, fault, "the name of an environment variable is empty");
+    if (strchr(key, '=') != NULL || has_control_character(key)) {
+        return json_path_refuse(
+            at, fault,
+            "invalid environment variable name '%.64s': '=' and control characters are not allowed",
+            key);
+    }
+    if (strncmp(key, "BROOD_", 6) == 0) {
+        return json_path_refuse(at, fault,
+                                "'%.64s' is reserved: variables that begin with BROOD_ are set by "
+                                "brood itself",
+                                key);
+    }
+    return true;
+}
+
+static bool check_env(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
+{
+    struct json_path env = json_path_key(at, "env");
+    if (!check_count(spec->n_env, LIMIT_EXEC_STRINGS, "variables", "env", at, fault)) return false;
+    for (size_t i = 0; i < spec->n_env; i++) {
+        struct json_path entry = json_path_key(&env, spec->env[i]->key);
+        if (!check_variable(spec->env[i]->key, &entry, fault)) return false;
+    }
+    return true;
+}
+
+static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *at,
+                          struct fault *fault)
+{
+    struct json_path secrets = json_path_key(at, "secrets"), env = json_path_key(at, "env");
+    if (!check_count(spec->n_secrets, LIMIT_SECRETS, "secrets", "secrets", at, fault)) return false;
+    for (size_t i = 0; i < spec->n_secrets; i++) {
+        struct json_path entry = json_path_key(&secrets, spec->secrets[i]->key);
+        if (strchr(entry.key, '=') != NULL) /* not quoted: the value may follow */
+            return json_path_refuse(&secrets, fault, "the name of a secret cannot contain '='");
+        if (!check_variable(entry.key, &entry, fault)) return false;
+    }
+    for (size_t i = 0; i < spec->n_env; i++) {
+        const Brood__Secret *secret = secrets_find(spec, spec->env[i]->key);
+        if (secret == NULL || !secret->set) continue;
+        return json_path_refuse_key(&env, spec->env[i]->key, fault,
+                                    "'%.64s' is set in 'env' but is also a secret of '%s'; "
+                                    "remove it from 'env', or delete the secret by setting it to "
+                                    "null in 'secrets'",
+                                    spec->env[i]->key, spec->name);
+    }
+    return check_count(spec->n_env + spec->n_secrets, LIMIT_EXEC_STRINGS, "variables and secrets",
+                       "secrets", at, fault);
+}
+
+/* Command and environment travel to the warden in one message, with a NUL after each string. */
+static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path *at,
+                            struct fault *fault)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < spec->n_command; i++)
+        size += strlen(spec->command[i]) + 1;
+    for (size_t i = 0; i < spec->n_env; i++)
+        size += strlen(spec->env[i]->key) + strlen(spec->env[i]->value) + 2;
+    for (size_t i = 0; i < spec->n_secrets; i++)
+        size += strlen(spec->secrets[i]->key) + secret_size(spec->secrets[i]->value) + 2;
+    if (size <= LIMIT_EXEC_BYTES) return true;
+    return json_path_refuse_key(
+        at, "command", fault,
+        "the total size of command, env and secrets is %zu bytes, which exceeds the limit of %u",
+        size, LIMIT_EXEC_BYTES);
+}
+
+bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault)
+{
+    struct json_path at = json_path_start("");
+    return check_secrets(spec, &at, fault) && check_exec_size(spec, &at, fault);
+}
+
+static bool check_umask(const char *umask, const struct json_path *at, struct fault *fault)
+{
+    size_t size = strlen(umask);
+    if (size >= 1 && size <= 4 && strspn(umask, "01234567") == size) return true;
+    return json_path_refuse_key(
+        at, "umask", fault, "invalid umask '%.64s': must be 1 to 4 octal digits, such as \"0022\"",
+        umask);
+}
+
+static bool check_process(const Brood__ChildSpec *spec, const struct json_path *at,
+                          struct fault *fault)
+{
+    if (!check_command(spec, at, fault) || !check_env(spec, at, fault) ||
+        !check_secrets(spec, at, fault) || !check_exec_size(spec, at, fault)) {
+        return false;
+    }
+    if (!artifacts_check(spec, at, fault)) return false;
+    if (spec->cwd != NULL) {
+        if (spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd)) {
+            return json_path_refuse_key(at, "cwd", fault,
+                                        "'%.64s' is not an absolute path: it must begin with '/', "
+                                        "or with ${BROOD_ARTIFACTS} if the spec has artifacts",
+                                        spec->cwd);
+        }
+        if (!check_size(spec->cwd, PATH_SIZE, "cwd", at, fault)) return false;
+    }
+    if (spec->user != NULL) {
+        if (spec->user[0] == '\0' || has_control_character(spec->user)) {
+            return json_path_refuse_key(at, "user", fault,
+                                        "'user' must not be empty or contain control characters; "
+                                        "omit it to run as the agent's user");
+        }
+        const char *colon = strchr(spec->user, ':');
+        if (colon != NULL && (colon == spec->user || colon[1] == '\0' || strchr(colon + 1, ':'))) {
+            return json_path_refuse_key(
+                at, "user", fault,
+                "invalid user '%.64s': must be USER or USER:GROUP, each a name or a number",
+                spec->user);
+        }
+        if (!check_size(spec->user, USER_SIZE, "user", at, fault)) return false;
+    }
+    return check_umask(spec->umask, at, fault);
+}
+
+/* ----------------------------------------------------- readiness and health */
+
+static bool has_port(const Brood__ChildSpec *spec, const char *port)
+{
+    for (size_t i = 0; i < spec->n_ports; i++)
+        if (strcmp(spec->ports[i]->key, port) == 0) return true;
+    return false;
+}
+
+static bool check_probe_port(const Brood__ChildSpec *spec, const char *port,
+                             const struct json_path *at, struct fault *fault)
+{
+    if (port == NULL) {
+        return json_path_refuse_key(at, "port", fault,
+                                    "'port' is required: a label from 'ports', or a port number");
+    }
+    if (has_port(spec, port) || address_read_port(port) != 0) return true;
+    return json_path_refuse_key(
+        at, "port", fault,
+        "invalid port '%.64s': must be a label from 'ports', or a number from 1 to 65535", port);
+}
+
+/* The path goes into an HTTP request line verbatim. */
+static bool check_path(const char *path, const struct json_path *at, struct fault *fault)
+{
+    bool good = path[0] == '/' && strlen(path) <= HTTP_PATH_SIZE;
+    for (const char *letter = path; good && *letter != '\0'; letter++)
+        good = g_ascii_isgraph(*letter);
+    if (good) return true;
+    return json_path_refuse_key(at, "path", fault,
+                                "invalid path '%.64s': must begin with '/', contain no spaces or "
+                                "control characters, and not exceed %d bytes",
+                                path, HTTP_PATH_SIZE);
+}
+
+/* The host goes into an HTTP header verbatim. */
+static bool check_host(const char *host, const struct json_path *at, struct fault *fault)
+{
+    bool good = host == NULL || (host[0] != '\0' && strlen(host) <= HOST_SIZE);
+    for (const char *letter = host; good && letter != NULL && *letter != '\0'; letter++)
+        good = g_ascii_isalnum(*letter) || strchr(".-_:[]", *letter) != NULL;
+    if (good) return true;
+    return json_path_refuse_key(at, "host", fault,
+                                "invalid host '%.64s': must be a name or an address with an "
+                                "optional port, and not exceed %d bytes",
+                                host, HOST_SIZE);
+}
+
+/* Refuses a field that belongs to another type of probe. */
+static bool refuse_useless(bool given, const char *key, const char *types,
+                           const struct json_path *at, struct fault *fault)
+{
+    if (!given) return true;
+    return json_path_refuse_key(at, key, fault, "'%s' is allowed only with type %s", key, types);
+}
+
+/* The fields that `ready` and `health` share. */
+struct probe {
+    bool http, tcp, command;
+    const char *command_type;
+    const char *port, *path, *host;
+    char *const *arguments;
+    size_t count;
+};
+
+static bool check_probe(const Brood__ChildSpec *spec, const struct probe *probe,
+                        const struct json_path *at, struct fault *fault)
+{
+    return (probe->http || probe->tcp
+                ? check_probe_port(spec, probe->port, at, fault)
+                : refuse_useless(probe->port != NULL, "port", "http or tcp", at, fault)) &&
+           (probe->http
+                ? check_path(probe->path, at, fault) && check_host(probe->host, at, fault)
+                : refuse_useless(strcmp(probe->path, "/") != 0, "path", "http", at, fault) &&
+                      refuse_useless(probe->host != NULL, "host", "http", at, fault)) &&
+           (probe->command
+                ? check_arguments(probe->arguments, probe->count, at, fault)
+                : refuse_useless(probe->count > 0, "command", probe->command_type, at, fault));
+}
+
+static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *parent,
+                        struct fault *fault)
+{
+    const Brood__Ready *ready = spec->ready;
+    struct json_path at = json_path_key(parent, "ready");
+    struct probe probe = {.http = ready->type == BROOD__READY__TYPE__HTTP,
+                          .tcp = ready->type == BROOD__READY__TYPE__TCP,
+                          .command = ready->type == BROOD__READY__TYPE__COMMAND,
+                          .command_type = "command",
+                          .port = ready->port,
+                          .path = ready->path,
+                          .host = ready->host,
+                          .arguments = ready->command,
+                          .count = ready->n_command};
+    return check_range(ready->timeout_ms, 1, PROBE_MAX_MS, "timeout_ms", &at, fault) &&
+           check_range(ready->stable_ms, 0, TIME_MAX_MS, "stable_ms", &at, fault) &&
+           check_probe(spec, &probe, &at, fault);
+}
+
+static bool check_health(const Brood__ChildSpec *spec, const struct json_path *parent,
+                         struct fault *fault)
+{
+    const Brood__Health *health = spec->health;
+    struct json_path at = json_path_key(parent, "health");
+    bool notify = health->type == BROOD__HEALTH__TYPE__NOTIFY;
+    struct probe probe = {.http = health->type == BROOD__HEALTH__TYPE__HTTP,
+                          .tcp = health->type == BROOD__HEALTH__TYPE__TCP,
+                          .command = health->type == BROOD__HEALTH__TYPE__EXEC,
+                          .command_type = "exec",
+                          .port = health->port,
+                          .path = health->path,
+                          .host = health->host,
+                          .arguments = health->command,
+                          .count = health->n_command};
+    return check_probe(spec, &probe, &at, fault) &&
+           check_range(health->interval_ms, INTERVAL_MIN_MS, PROBE_MAX_MS, "interval_ms", &at,
+                       fault) &&
+           check_range(health->timeout_ms, 1, PROBE_MAX_MS, "timeout_ms", &at, fault) &&
+           check_range(health->failures, 1, FAILURES_MAX, "failures", &at, fault) &&
+           check_range(health->start_period_ms, 0, PROBE_MAX_MS, "start_period_ms", &at, fault) &&
+           refuse_useless(notify && health->start_period_ms > 0, "start_period_ms",
+                          "http, tcp or exec", &at, fault);
+}
+
+/* ----------------------------------------------------------------- restarts */
+
+static bool check_exit_codes(const Brood__ChildSpec *spec, const struct json_path *at,
+                             struct fault *fault)
+{
+    struct json_path codes = json_path_key(at, "success_exit_codes");
+    for (size_t i = 0; i < spec->n_success_exit_codes; i++) {
+        int32_t code = spec->success_exit_codes[i];
+        if (code < 0 || code > 255) {
+            struct json_path item = json_path_index(&codes, i);
+            return json_path_refuse(&item, fault, "invalid exit code %d: must be between 0 and 255",
+                                    code);
+        }
+    }
+    return check_count(spec->n_success_exit_codes, GOOD_ENDS_MAX, "exit codes",
+                       "success_exit_codes", at, fault);
+}
+
+static bool check_signals(const Brood__ChildSpec *spec, const struct json_path *at,
+                          struct fault *fault)
+{
+    struct json_path stop = json_path_key(at, "stop_signal");
+    struct json_path successes = json_path_key(at, "success_signals");
+    for (size_t i = 0; i < spec->n_success_signals; i++) {
+        struct json_path item = json_path_index(&successes, i);
+        if (!check_signal(spec->success_signals[i], &item, fault)) return false;
+    }
+    if (!check_signal(spec->stop_signal, &stop, fault)) return false;
+    return check_count(spec->n_success_signals, GOOD_ENDS_MAX, "signals", "success_signals", at,
+                       fault);
+}
+
+static bool check_backoff(const Brood__Backoff *backoff, const struct json_path *spec,
+                          struct fault *fault)
+{
+    if (backoff == NULL) return true;
+    struct json_path at = json_path_key(spec, "backoff");
+    return check_time(backoff->initial_ms, 0, "initial_ms", &at, fault) &&
+           check_share(backoff->factor, 1, 100, "factor", &at, fault) &&
+           check_time(backoff->max_ms, 0, "max_ms", &at, fault) &&
+           check_time(backoff->min_ms, 0, "min_ms", &at, fault) &&
+           check_share(backoff->jitter, 0, 1, "jitter", &at, fault) &&
+           check_time(backoff->reset_after_ms, 0, "reset_after_ms", &at, fault);
+}
+
+static bool check_restart_limit(const Brood__RestartLimit *limit, const struct json_path *spec,
+                                struct fault *fault)
+{
+    if (limit == NULL) return true;
+    struct json_path at = json_path_key(spec, "restart_limit");
+    return check_range(limit->max, 0, RESTARTS_MAX, "max", &at, fault) &&
+           check_time(limit->within_ms, 1, "within_ms", &at, fault);
+}
+
+static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
+                       struct fault *fault)
+{
+    if (spec->has_time_limit_ms && spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+        spec->schedule == NULL)
+        return json_path_refuse_key(
+            at, "time_limit_ms", fault,
+            "'time_limit_ms' is allowed only for a job: set 'restart' to 'temporary'");
+    return (!spec->has_time_limit_ms ||
+            check_time(spec->time_limit_ms, 1, "time_limit_ms", at, fault)) &&
+           check_range(spec->retries, 0, LIMIT_RETRIES, "retries", at, fault) &&
+           check_range(spec->keep_runs, 1, LIMIT_KEPT_RUNS, "keep_runs", at, fault) &&
+           check_time(spec->retain_ms, 0, "retain_ms", at, fault);
+}
+
+static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
+                       struct fault *fault)
+{
+    return check_exit_codes(spec, at, fault) &&
+           check_time(spec->shutdown_ms, -1, "shutdown_ms", at, fault) &&
+           check_time(spec->stop_delay_ms, 0, "stop_delay_ms", at, fault) &&
+           check_signals(spec, at, fault) && check_backoff(spec->backoff, at, fault) &&
+           check_restart_limit(spec->restart_limit, at, fault) &&
+           (spec->ready == NULL || check_ready(spec, at, fault)) &&
+           (spec->health == NULL || check_health(spec, at, fault)) && check_runs(spec, at, fault) &&
+           check_time(spec->handoff_timeout_ms, 0, "handoff_timeout_ms", at, fault);
+}
+
+/* --------------------------------------------- ports, placement and limits */
+
+static bool port_label_is_valid(const char *label)
+{
+    size_t size = 0;
+    for (; label[size] != '\0'; size++) {
+        char c = label[size];
+        if (size == PORT_LABEL_SIZE) return false;
+        if (!g_ascii_islower(c) && !g_ascii_isdigit(c) && c != '_' && c != '-') return false;
+    }
+    return size > 0;
+}
+
+/* Both "a-b" and "a_b" would be the child's BROOD_PORT_A_B. */
+static bool port_labels_collide(const char *a, const char *b)
+{
+    for (; *a != '\0' && *b != '\0'; a++, b++) {
+        char x = *a == '-' ? '_' : *a;
+        char y = *b == '-' ? '_' : *b;
+        if (x != y) return false;
+    }
+    return *a == *b;
+}
+
+static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at,
+                        struct fault *fault)
+{
+    struct json_path ports = json_path_key(at, "ports");
+    if (!check_count(spec->n_ports, LIMIT_PORTS, "ports", "ports", at, fault)) return false;
+    for (size_t i = 0; i < spec->n_ports; i++) {
+        const Brood__PortEntry *port = spec->ports[i];
+        struct json_path entry = json_path_key(&ports, port->key);
+        if (!port_label_is_valid(port->key)) {
+            return json_path_refuse(
+                &entry, fault,
+                "invalid port label '%.64s': must be 1 to %d characters from a-z, 0-9, '_' and '-'",
+                port->key, PORT_LABEL_SIZE);
+        }
+        if (port->value > 65535) {
+            return json_path_refuse(
+                &entry, fault,
+                "invalid port %u: must be between 1 and 65535, or 0 for any free port",
+                port->value);
+        }
+        for (size_t j = 0; j < i; j++) {
+            if (port_labels_collide(spec->ports[j]->key, port->key)) {
+                return json_path_refuse(&entry, fault,
+                                        "the ports '%s' and '%s' would have the same environment "
+                                        "variable",
+                                        spec->ports[j]->key, port->key);
+            }
+        }
+    }
+    return true;
+}
+
+static bool check_groups(const Brood__ChildSpec *spec, const struct json_path *at,
+                         struct fault *fault)
+{
+    struct json_path groups = json_path_key(at, "groups");
+    if (!check_count(spec->n_groups, LIMIT_GROUPS, "groups", "groups", at, fault)) return false;
+    for (size_t i = 0; i < spec->n_groups; i++) {
+        struct json_path item = json_path_index(&groups, i);
+        if (!check_name(spec->groups[i], &item, fault)) return false;
+    }
+    return true;
+}
+
+static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
+                       struct fault *fault)
+{
+    struct json_path meta = json_path_key(at, "meta");
+    if (!check_count(spec->n_meta, LIMIT_LABELS, "entries", "meta", at, fault)) return false;
+    for (size_t i = 0; i < spec->n_meta; i++) {
+        const char *key = spec->meta[i]->key;
+        struct json_path entry = json_path_key(&meta, key);
+        if (key[0] == '\0' || strlen(key) > KEY_SIZE || has_control_character(key)) {
+            return json_path_refuse(
+                &entry, fault,
+                "invalid key '%.64s': must be 1 to %d bytes without control characters", key,
+                KEY_SIZE);
+        }
+        if (!check_size(spec->meta[i]->value, LIMIT_TEXT_BYTES, key, &meta, fault)) return false;
+    }
+    return true;
+}
+
+static bool check_constraints(char *const *texts, size_t count, const char *key,
+                              const struct json_path *placement, struct fault *fault)
+{
+    struct json_path at = json_path_key(placement, key);
+    if (!check_count(count, LIMIT_CONSTRAINTS, "constraints", key, placement, fault)) return false;
+    for (size_t i = 0; i < count; i++) {
+        struct constraint constraint;
+        if (!constraint_parse(texts[i], &constraint)) {
+            struct json_path item = json_path_index(&at, i);
+            return json_path_refuse(
+                &item, fault, "invalid constraint '%.64s': the allowed forms are " CONSTRAINT_FORMS,
+                texts[i]);
+        }
+    }
+    return true;
+}
+
+static bool check_apart_from(const Brood__Placement *placement, const struct json_path *at,
+                             struct fault *fault)
+{
+    struct json_path entries = json_path_key(at, "apart_from");
+    if (!check_count(placement->n_apart_from, LIMIT_CONSTRAINTS, "entries", "apart_from", at,
+                     fault)) {
+        return false;
+    }
+    for (size_t i = 0; i < placement->n_apart_from; i++) {
+        const char *text = placement->apart_from[i];
+        const char *name = g_str_has_prefix(text, "group:") ? text + strlen("group:") : text;
+        if (!name_is_valid(name)) {
+            struct json_path item = json_path_index(&entries, i);
+            return json_path_refuse(
+                &item, fault, "invalid entry '%.64s': must be 'group:NAME' or the name of a child",
+                text);
+        }
+    }
+    return true;
+}
+
+static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_path *at,
+                               struct fault *fault)
+{
+    const char *target = spec->placement->same_node_as;
+    struct json_path path = json_path_key(at, "same_node_as");
+    if (target == NULL) return true;
+    if (!name_is_valid(target))
+        return json_path_refuse(&path, fault, "invalid child name '%.64s'", target);
+    if (g_strcmp0(target, spec->name) == 0)
+        return json_path_refuse(&path, fault, "'same_node_as' cannot name the child itself");
+    return !strings_contain(spec->placement->apart_from, spec->placement->n_apart_from, target) ||
+           json_path_refuse(&path, fault, "'%s' cannot be in both 'same_node_as' and 'apart_from'",
+                            target);
+}
+
+static bool check_limits(const Brood__Limits *limits, const struct json_path *spec,
+                         struct fault *fault)
+{
+    if (limits == NULL) return true;
+    struct json_path at = json_path_key(spec, "limits");
+    int64_t memory = (int64_t)MIN(limits->memory_bytes, (uint64_t)INT64_MAX);
+    int64_t nofile = (int64_t)MIN(limits->nofile, (uint64_t)INT64_MAX);
+    return (!limits->has_memory_bytes ||
+            check_range(memory, MEMORY_MIN, MEMORY_MAX, "memory_bytes", &at, fault)) &&
+           (!limits->has_cpu_millis ||
+            check_range(limits->cpu_millis, CPU_MIN, CPU_MAX, "cpu_millis", &at, fault)) &&
+           (!limits->has_pids || check_range(limits->pids, 1, PIDS_MAX, "pids", &at, fault)) &&
+           (!limits->has_nofile ||
+            check_range(nofile, NOFILE_MIN, NOFILE_MAX, "nofile", &at, fault));
+}
+
+static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at,
+                        struct fault *fault)
+{
+    if (!check_ports(spec, at, fault) || !check_groups(spec, at, fault) ||
+        !check_meta(spec, at, fault)) {
+        return false;
+    }
+    if (spec->placement != NULL) {
+        const Brood__Placement *placement = spec->placement;
+        struct json_path path = json_path_key(at, "placement");
+        if (!check_constraints(placement->require, placement->n_require, "require", &path, fault) ||
+            !check_constraints(placement->prefer, placement->n_prefer, "prefer", &path, fault) ||
+            !check_apart_from(placement, &path, fault) || !check_same_node_as(spec, &path, fault)) {
+            return false;
+        }
+    }
+    if (!check_limits(spec->limits, at, fault)) return false;
+    if (spec->logs != NULL) {
+        struct json_path logs = json_path_key(at, "logs");
+        int64_t max_bytes = (int64_t)MIN(spec->logs->max_bytes, (uint64_t)INT64_MAX);
+        if (!check_range(max_bytes, LOG_BYTES_MIN, LOG_BYTES_MAX, "max_bytes", &logs, fault) ||
+            !check_range(spec->logs->keep, 0, LOG_FILES_MAX, "keep", &logs, fault)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool owner_check(const char *owner, const char *at, struct fault *fault)
+{
+    struct json_path path = json_path_start(at);
+    if (owner == NULL) return true;
+    size_t size = 0;
+    while (g_ascii_isgraph(owner[size]))
+        size += 1;
+    if (size > 0 && size <= LIMIT_ADDRESS_BYTES && owner[size] == '\0') return true;
+    return json_path_refuse_key(
+        &path, "owner", fault,
+        "'owner' must be 1 to %d ASCII characters without spaces, such as 'git:shop'",
+        LIMIT_ADDRESS_BYTES);
+}
+
+bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault)
+{
+    struct json_path path = json_path_start(at);
+    struct json_path name = json_path_key(&path, "name");
+    struct json_path supervisor = json_path_key(&path, "supervisor");
+    if (!check_name(spec->name, &name, fault) ||
+        !check_name(spec->supervisor, &supervisor, fault) ||
+        !check_size(spec->description, LIMIT_TEXT_BYTES, "description", &path, fault) ||
+        !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
+        !check_life(spec, &path, fault) || !check_daemon(spec, &path, fault) ||
+        !check_schedule(spec, &path, fault) || !check_place(spec, &path, fault)) {
+        return false;
+    }
+    size_t size = brood__child_spec__get_packed_size(spec);
+    if (size > LIMIT_SPEC_BYTES) {
+        return json_path_refuse(&path, fault,
+                                "the spec has %zu bytes, which exceeds the limit of %u", size,
+                                LIMIT_SPEC_BYTES);
+    }
+    return true;
+}
+
+/* ------------------------------------------------------ what a change does */
+
+bool spec_ends_with_lease(const Brood__ChildSpec *spec)
+{
+    return spec->partition == BROOD__PARTITION_POLICY__FENCE;
+}
+
+bool spec_uses_notify(const Brood__ChildSpec *spec)
+{
+    return (spec->ready != NULL && spec->ready->type == BROOD__READY__TYPE__NOTIFY) ||
+           (spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY);
+}
+
+unsigned spec_level(const Brood__ChildSpec *spec)
+{
+    if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
+        spec_needs_runner(spec) || spec->stop_delay_ms > 0 || spec->has_time_limit_ms ||
+        spec->schedule != NULL || spec->has_retries ||
+        (spec->backoff != NULL && spec->backoff->min_ms > 0))
+        return 1;
+    return 0;
+}
+
+/* ---------------------------------------- supervisors and registered names */
+
+bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault)
+{
+    struct json_path path = json_path_start(at);
+    struct json_path name = json_path_key(&path, "name");
+    if (!check_name(spec->name, &name, fault)) return false;
+    if (spec->has_max_children &&
+        !check_range(spec->max_children, 0, LIMIT_CHILDREN, "max_children", &path, fault)) {
+        return false;
+    }
+    if (spec->has_max_restarts &&
+        !check_range(spec->max_restarts, 0, LIMIT_WINDOW_RESTARTS, "max_restarts", &path, fault)) {
+        return false;
+    }
+    if (!spec->has_max_seconds) return true;
+    if (!spec->has_max_restarts) {
+        return json_path_refuse_key(&path, "max_seconds", fault,
+                                    "'max_seconds' requires 'max_restarts'");
+    }
+    return check_range(spec->max_seconds, 1, LIMIT_WINDOW_SECONDS, "max_seconds", &path, fault);
+}
+
+static bool check_address(const char *address, struct fault *fault)
+{
+    if (address == NULL || address[0] == '\0')
+        return fault_set(fault, FAULT_INVALID, "/address", "'address' is required");
+    if (strlen(address) > LIMIT_ADDRESS_BYTES) {
+        return fault_set(fault, FAULT_INVALID, "/address", "'address' must not exceed %d bytes",
+                         LIMIT_ADDRESS_BYTES);
+    }
+    for (const char *at = address; *at != '\0'; at++) {
+        if (g_ascii_iscntrl(*at) || *at == ' ') {
+            return fault_set(fault, FAULT_INVALID, "/address",
+                             "'address' must not contain spaces or control characters");
+        }
+    }
+    return true;
+}
+
+bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
+{
+    if (!check_address(spec->address, fault)) return false;
+    if (spec->ttl_ms < LIMIT_NAME_TTL_MIN_MS || spec->ttl_ms > LIMIT_NAME_TTL_MAX_MS) {
+        return fault_set(fault, FAULT_INVALID, "/ttl_ms",
+                         "ttl_ms is %" G_GINT64_FORMAT ", but must be between %d and %d (a day)",
+                         spec->ttl_ms, LIMIT_NAME_TTL_MIN_MS, LIMIT_NAME_TTL_MAX_MS);
+    }
+    for (size_t i = 0; i < spec->n_ports; i++) {
+        if (spec->ports[i]->value != 0) continue;
+        g_autofree char *field = g_strconcat("/ports/", spec->ports[i]->key, NULL);
+        return fault_set(fault, FAULT_INVALID, field,
+                         "a registered name requires a fixed port number, not 0");
+    }
+    /* Ports and meta follow the same rules as a child's. */
+    const Brood__ChildSpec child = {
+        .ports = spec->ports, .n_ports = spec->n_ports, .meta = spec->meta, .n_meta = spec->n_meta};
+    struct json_path at = json_path_start("");
+    return check_ports(&child, &at, fault) && check_meta(&child, &at, fault);
+}

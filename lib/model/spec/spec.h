@@ -1,0 +1,77 @@
+/* spec.h — validates specs (spec.c) and gives them a canonical form (spec_form.c). Pure; any
+ * thread. */
+#ifndef BROOD_MODEL_SPEC_SPEC_H
+#define BROOD_MODEL_SPEC_SPEC_H
+
+#include "lib/model/brood.pb-c.h"
+#include "lib/model/fault.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* [a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])? */
+bool name_is_valid(const char *name);
+/* The same with a fault that names `field`. */
+bool name_check(const char *name, const char *field, struct fault *fault);
+/* The member "owner" of the object at `at`. Accepts NULL. */
+bool owner_check(const char *owner, const char *at, struct fault *fault);
+
+/* Validates every field of a spec. `at` is the JSON Pointer of the spec. */
+bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *fault);
+/* Validates again what depends on the secrets, once stored ones have been added (secrets.h). */
+bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
+
+/* Converts a validated spec to its canonical form, in which equal specs have equal bytes: fields
+ * equal to their defaults are unset, a sub-message without fields is removed, maps are sorted by
+ * key, groups sorted without repeats. A spec with a schedule becomes temporary. */
+void spec_canonicalise(Brood__ChildSpec *spec);
+
+/* Adds what `spec_canonicalise` leaves out, so that every default shows: sub-messages that have
+ * defaults (backoff, restart_limit, ready, placement, logs) and 0 in success_exit_codes. Fields
+ * that are unset keep their default in the struct, as protobuf-c's unpack leaves it. */
+void spec_fill_defaults(Brood__ChildSpec *spec);
+/* The same for a spec that lives in an arena (arena.h); NULL: on the heap. */
+void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
+
+/* Whether the child reports readiness or health through NOTIFY_SOCKET. */
+bool spec_uses_notify(const Brood__ChildSpec *spec);
+/* Is the child killed when its node's lease ends (partition policy `fence`)? */
+bool spec_ends_with_lease(const Brood__ChildSpec *spec);
+
+bool spec_has_state_directory(const Brood__ChildSpec *spec);
+/* Does the child start only where its data is? See placement.bind_to_data. */
+bool spec_is_bound(const Brood__ChildSpec *spec);
+
+/* These parts of a spec, or their defaults; never NULL. */
+const Brood__Process *spec_process(const Brood__ChildSpec *spec);
+const Brood__Sandbox *spec_sandbox(const Brood__ChildSpec *spec);
+const Brood__Hooks *spec_hooks(const Brood__ChildSpec *spec);
+const Brood__Reload *spec_reload(const Brood__ChildSpec *spec);
+
+/* An agent ignores the fields that it does not know, and would run a child without its sandbox or
+ * secrets. So a release that adds a field for agents raises this, and such a spec goes only to
+ * nodes that have registered with its level. 1: artifacts, secrets, reloads, the runner, stop
+ * delays, time limits, retries, minimum restart delays. */
+#define SPEC_LEVEL 1
+/* The lowest level that supports every field of a canonical spec. */
+unsigned spec_level(const Brood__ChildSpec *spec);
+
+/* Whether a canonical spec has a field that only a runner (agent/runner/) can carry out, or is
+ * bound. */
+bool spec_needs_runner(const Brood__ChildSpec *spec);
+/* Whether it has hooks.after_stop, or a runtime directory or private /tmp to be removed. */
+bool spec_needs_cleanup(const Brood__ChildSpec *spec);
+bool spec_can_reload(const Brood__ChildSpec *spec);
+
+bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
+
+/* A copy in canonical form, in which equal specs have equal bytes. For message_free. */
+Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec);
+
+/* Validates an external name: it needs an address, nonzero ports, meta as for a child, and ttl_ms
+ * within its limits. */
+bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault);
+/* Converts a validated NameSpec to its canonical form, in which equal specs have equal bytes. */
+void name_spec_canonicalise(Brood__NameSpec *spec);
+
+#endif

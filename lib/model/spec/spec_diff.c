@@ -1,0 +1,215 @@
+#include "lib/model/spec/spec_diff.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_internal.h"
+#include "lib/model/json/json_path.h"
+#include "lib/model/json/json_tree.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include <glib.h>
+#include <string.h>
+
+/* ------------------------------------------------------- changed fields */
+
+static bool messages_equal(const ProtobufCMessageDescriptor *type, const ProtobufCMessage *a,
+                           const ProtobufCMessage *b);
+
+static bool values_equal(const ProtobufCFieldDescriptor *field, const void *a, const void *b)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_STRING:
+        return g_strcmp0(*(const char *const *)a, *(const char *const *)b) == 0;
+    case PROTOBUF_C_TYPE_MESSAGE:
+        return messages_equal(field->descriptor, *(const ProtobufCMessage *const *)a,
+                              *(const ProtobufCMessage *const *)b);
+    case PROTOBUF_C_TYPE_BYTES: {
+        const ProtobufCBinaryData *x = a, *y = b;
+        return x->len == y->len && (x->len == 0 || memcmp(x->data, y->data, x->len) == 0);
+    }
+    default: return memcmp(a, b, message_value_size(field)) == 0;
+    }
+}
+
+static bool repeated_equal(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *a,
+                           const ProtobufCMessage *b)
+{
+    size_t count = JSON_CONST_MEMBER(size_t, a, field->quantifier_offset);
+    if (count != JSON_CONST_MEMBER(size_t, b, field->quantifier_offset)) return false;
+    size_t size = message_value_size(field);
+    const char *x = JSON_CONST_MEMBER(char *, a, field->offset);
+    const char *y = JSON_CONST_MEMBER(char *, b, field->offset);
+    for (size_t i = 0; i < count; i++)
+        if (!values_equal(field, x + i * size, y + i * size)) return false;
+    return true;
+}
+
+/* A field that is unset equals its default; one without a default differs from every set value. */
+static bool fields_equal(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *a,
+                         const ProtobufCMessage *b)
+{
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) return repeated_equal(field, a, b);
+    bool has_flag = field->label == PROTOBUF_C_LABEL_OPTIONAL &&
+                    field->type != PROTOBUF_C_TYPE_STRING && field->type != PROTOBUF_C_TYPE_MESSAGE;
+    if (has_flag && field->default_value == NULL) {
+        bool has_a = JSON_CONST_MEMBER(protobuf_c_boolean, a, field->quantifier_offset);
+        bool has_b = JSON_CONST_MEMBER(protobuf_c_boolean, b, field->quantifier_offset);
+        if (has_a != has_b) return false;
+        if (!has_a) return true;
+    }
+    return values_equal(field, (const char *)a + field->offset, (const char *)b + field->offset);
+}
+
+/* An absent message equals one without fields. */
+static bool messages_equal(const ProtobufCMessageDescriptor *type, const ProtobufCMessage *a,
+                           const ProtobufCMessage *b)
+{
+    if (a == b) return true;
+    g_autofree ProtobufCMessage *empty = NULL;
+    if (a == NULL || b == NULL) {
+        empty = message_new(type);
+        if (a == NULL) a = empty;
+        else b = empty;
+    }
+    for (unsigned i = 0; i < type->n_fields; i++)
+        if (!fields_equal(&type->fields[i], a, b)) return false;
+    return true;
+}
+
+const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *b,
+                             unsigned *position)
+{
+    const ProtobufCMessageDescriptor *type = &brood__child_spec__descriptor;
+    while (*position < type->n_fields) {
+        const ProtobufCFieldDescriptor *field = &type->fields[(*position)++];
+        if (!fields_equal(field, &a->base, &b->base)) return field->name;
+    }
+    return NULL;
+}
+
+char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    GPtrArray *names = g_ptr_array_new();
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        g_ptr_array_add(names, g_strdup(field));
+    g_ptr_array_add(names, NULL);
+    return (char **)g_ptr_array_free(names, FALSE);
+}
+
+/* -------------------------------------------------- effects of a change */
+
+/* The fields that a process receives only at its start. The servers or the agent apply a change of
+ * any other field while the process runs. */
+static const char *const fixed_at_start[] = {
+    "command", "env",       "secrets",   "cwd",       "user",        "umask",   "ports",
+    "limits",  "partition", "channel",   "env_files", "directories", "process", "sandbox",
+    "hooks",   "stop_mode", "artifacts", "service",   NULL};
+/* The fields that have no effect on how a child runs. */
+static const char *const descriptive[] = {"description", "owner", "groups",   "meta", "retain_ms",
+                                          "keep_runs",   "logs",  "schedule", NULL};
+
+/* The watchdog time that the process was given: WATCHDOG_USEC; 0: there is none. */
+static int64_t watchdog_ms(const Brood__ChildSpec *spec)
+{
+    const Brood__Health *health = spec->health;
+    if (health == NULL || health->type != BROOD__HEALTH__TYPE__NOTIFY) return 0;
+    return health->interval_ms * (int64_t)health->failures;
+}
+
+/* The runner receives the commands when it starts. The agent sends the signal. */
+static bool same_reload_commands(const Brood__Reload *a, const Brood__Reload *b)
+{
+    if (a->n_commands != b->n_commands) return false;
+    for (size_t i = 0; i < a->n_commands; i++)
+        if (!message_equal(&a->commands[i]->base, &b->commands[i]->base)) return false;
+    return true;
+}
+
+bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        if (g_strv_contains(fixed_at_start, field)) return true;
+    /* A process that was not started as a job may never end, and make every due time overlap. */
+    if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
+    if (!same_reload_commands(spec_reload(a), spec_reload(b))) return true;
+    /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
+    return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
+}
+
+bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    const char *field;
+    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
+        if (!g_strv_contains(descriptive, field)) return true;
+    return false;
+}
+
+bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
+{
+    const char *version = spec_reload(b)->config_version;
+    return version != NULL && g_strcmp0(spec_reload(a)->config_version, version) != 0;
+}
+
+/* --------------------------------------------------- old and new values */
+
+static cJSON *copy_or_null(const cJSON *value)
+{
+    return value != NULL ? cJSON_Duplicate(value, true) : cJSON_CreateNull();
+}
+
+static void compare(cJSON *diff, const struct json_path *path, const cJSON *from, const cJSON *to)
+{
+    bool both = from != NULL && to != NULL;
+    if (both && cJSON_IsObject(from) && cJSON_IsObject(to)) {
+        for (const cJSON *item = from->child; item != NULL; item = item->next) {
+            struct json_path inner = json_path_key(path, item->string);
+            compare(diff, &inner, item, json_member(to, item->string));
+        }
+        for (const cJSON *item = to->child; item != NULL; item = item->next) {
+            struct json_path inner = json_path_key(path, item->string);
+            if (json_member(from, item->string) == NULL) compare(diff, &inner, NULL, item);
+        }
+        return;
+    }
+    if (both && cJSON_IsArray(from) && cJSON_IsArray(to) && cJSON_IsObject(from->child) &&
+        cJSON_GetArraySize(from) == cJSON_GetArraySize(to)) {
+        size_t position = 0;
+        for (const cJSON *a = from->child, *b = to->child; a != NULL; a = a->next, b = b->next) {
+            struct json_path inner = json_path_index(path, position++);
+            compare(diff, &inner, a, b);
+        }
+        return;
+    }
+    if (cJSON_Compare(from, to, true)) return;
+    char field[LIMIT_TEXT_BYTES];
+    cJSON *change = cJSON_CreateObject();
+    json_path_format(path, field, sizeof field);
+    cJSON_AddStringToObject(change, "field", field);
+    cJSON_AddItemToObject(change, "from", copy_or_null(from));
+    cJSON_AddItemToObject(change, "to", copy_or_null(to));
+    cJSON_AddItemToArray(diff, change);
+}
+
+cJSON *json_diff(const cJSON *from, const cJSON *to)
+{
+    cJSON *diff = cJSON_CreateArray();
+    struct json_path path = json_path_start("");
+    compare(diff, &path, from, to);
+    return diff;
+}
+
+static cJSON *shown(const Brood__ChildSpec *spec)
+{
+    message_autofree Brood__ChildSpec *whole = message_copy(&spec->base);
+    spec_fill_defaults(whole);
+    return json_encode(&whole->base);
+}
+
+cJSON *spec_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to)
+{
+    cJSON *old = shown(from), *next = shown(to), *diff = json_diff(old, next);
+    cJSON_Delete(old);
+    cJSON_Delete(next);
+    return diff;
+}

@@ -1,0 +1,64 @@
+/* spec_schedule.c — validates the schedule of a spec. Whether its time zone exists depends on the
+ * machine, so the server that receives the spec checks that. */
+#include "lib/base/time_zone.h"
+#include "lib/model/limits.h"
+#include "lib/model/schedule/cron.h"
+#include "lib/model/spec/spec_helpers.h"
+
+#define PERIOD_MIN_MS 1000 /* each due time is a log entry */
+#define PERIOD_MAX_MS (366 * DAY_MS)
+
+static bool check_cron(const Brood__Schedule *schedule, const struct json_path *at,
+                       struct fault *fault)
+{
+    struct json_path path = json_path_key(at, "cron");
+    char field[LIMIT_TEXT_BYTES];
+    struct cron cron;
+    json_path_format(&path, field, sizeof field);
+    if (!check_size(schedule->cron, LIMIT_TEXT_BYTES, "cron", at, fault) ||
+        !cron_parse(schedule->cron, &cron, field, fault))
+        return false;
+    return time_zone_name_is_valid(schedule->time_zone) ||
+           json_path_refuse_key(at, "time_zone", fault,
+                                "invalid time zone '%.64s': use a name such as 'Europe/Berlin'",
+                                schedule->time_zone);
+}
+
+static bool check_interval(const Brood__Schedule *schedule, const struct json_path *at,
+                           struct fault *fault)
+{
+    if (strcmp(schedule->time_zone, "UTC") != 0)
+        return json_path_refuse_key(at, "time_zone", fault,
+                                    "'time_zone' and 'every_ms' cannot be used together");
+    return true;
+}
+
+static bool check_periods(const Brood__Schedule *schedule, const struct json_path *at,
+                          struct fault *fault)
+{
+    return (!schedule->has_every_ms ||
+            check_range(schedule->every_ms, PERIOD_MIN_MS, PERIOD_MAX_MS, "every_ms", at, fault)) &&
+           check_range(schedule->missed_deadline_ms, PERIOD_MIN_MS, PERIOD_MAX_MS,
+                       "missed_deadline_ms", at, fault);
+}
+
+bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
+{
+    const Brood__Schedule *schedule = spec->schedule;
+    struct json_path path = json_path_key(at, "schedule");
+    if (schedule == NULL) return true;
+    if (!check_periods(schedule, &path, fault)) return false;
+    if (spec->has_restart && spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
+        return json_path_refuse_key(at, "restart", fault,
+                                    "'restart' must be 'temporary' for a job with a schedule; use "
+                                    "'retries' to repeat a run that fails");
+    if (spec->has_retain_ms)
+        return json_path_refuse_key(at, "retain_ms", fault,
+                                    "'retain_ms' and 'schedule' cannot be used together: a "
+                                    "scheduled job is kept until it is removed");
+    if ((schedule->cron != NULL) == (schedule->has_every_ms != 0))
+        return json_path_refuse(&path, fault,
+                                "a schedule requires exactly one of 'cron' and 'every_ms'");
+    return schedule->cron != NULL ? check_cron(schedule, &path, fault)
+                                  : check_interval(schedule, &path, fault);
+}

@@ -1,0 +1,36 @@
+/* verify.h — verifies certificates against the wall clock, and extracts their identity. Any
+ * thread. */
+#ifndef BROOD_TLS_VERIFY_H
+#define BROOD_TLS_VERIFY_H
+
+#include "lib/tls/identity.h"
+#include <glib.h>
+#include <gnutls/x509.h>
+
+#define TLS_CHAIN_MAX 8 /* certificates */
+
+G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_crt_t, gnutls_x509_crt_deinit, NULL)
+G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_privkey_t, gnutls_x509_privkey_deinit, NULL)
+
+/* Its DNS names in lower case and its addresses, or else its common name; for g_strfreev. */
+char **tls_certificate_names(gnutls_x509_crt_t certificate);
+/* Whether the certificate is for exactly this role and name. A server certificate may be for
+ * several ids. */
+bool tls_certificate_is_for(gnutls_x509_crt_t certificate, enum tls_role role, const char *name);
+
+/* Verifies a chain (the holder's certificate first) against the authorities of `trust`. It must be
+ * valid for a TLS client, and for a TLS server if it names a server. It may have no identity.
+ * errors  a sentence about the holder, without its subject: "has a certificate that …" */
+bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t *chain,
+                      unsigned count, struct tls_identity *identity, GError **error);
+
+/* For an error about a chain that is expired or not valid yet: "valid from … to …, and the clock
+ * here says …". `encoded` has the certificates as a peer sent them. `trust` may be NULL.
+ * Returns a string for g_free, or NULL if there is no certificate that can be parsed. */
+char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_datum_t *encoded,
+                          unsigned count, gnutls_x509_crt_fmt_t format);
+
+/* Whether `key` is the private key of `certificate`. */
+bool tls_certificate_has_key(gnutls_x509_crt_t certificate, gnutls_x509_privkey_t key);
+
+#endif

@@ -1,0 +1,43 @@
+#include "lib/base/message.h"
+#include "lib/model/brood.pb-c.h"
+#include "tests/unit/lib/base/suites.h"
+#include <glib.h>
+
+START_TEST(a_copy_is_equal_and_shares_nothing)
+{
+    message_autofree Brood__ChildSpec *spec = message_new(&brood__child_spec__descriptor);
+    spec->backoff = message_new(&brood__backoff__descriptor);
+    MESSAGE_SET(spec->backoff, max_ms, 1);
+    message_autofree Brood__ChildSpec *copy = message_copy(&spec->base);
+    ck_assert(message_equal(&spec->base, &copy->base));
+    copy->backoff->max_ms = 2;
+    ck_assert(!message_equal(&spec->base, &copy->base));
+}
+END_TEST
+
+START_TEST(fields_are_borrowed_by_name_and_type)
+{
+    Brood__StringEntry label = BROOD__STRING_ENTRY__INIT, *labels[] = {&label};
+    Brood__LiveChild child = BROOD__LIVE_CHILD__INIT, *children[] = {&child};
+    Brood__AgentRegistration from = BROOD__AGENT_REGISTRATION__INIT;
+    from.id = (char *)"id";
+    from.labels = labels;
+    from.children = children;
+    from.n_labels = from.n_children = 1;
+    MESSAGE_SET(&from, weight, 7);
+    Brood__Node to = BROOD__NODE__INIT;
+    message_borrow_fields(&to.base, &from.base);
+    ck_assert_ptr_eq(to.id, from.id);
+    ck_assert(to.n_labels == 1 && to.labels == labels);
+    ck_assert(to.has_weight && to.weight == 7 && !to.has_containment);
+    ck_assert(!to.has_children && to.children == 0); /* a list in one, a number in the other */
+}
+END_TEST
+
+TCase *message_tests(void)
+{
+    TCase *tests = tcase_create("message");
+    tcase_add_test(tests, a_copy_is_equal_and_shares_nothing);
+    tcase_add_test(tests, fields_are_borrowed_by_name_and_type);
+    return tests;
+}

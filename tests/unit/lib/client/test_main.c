@@ -1,0 +1,14 @@
+#include "tests/unit/lib/client/suites.h"
+#include <stdlib.h>
+
+int main(void)
+{
+    SRunner *runner = srunner_create(endpoints_suite());
+    srunner_add_suite(runner, client_suite());
+    srunner_add_suite(runner, call_suite());
+    srunner_add_suite(runner, turns_suite());
+    srunner_run_all(runner, CK_ENV);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

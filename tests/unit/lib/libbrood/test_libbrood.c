@@ -1,0 +1,261 @@
+/* test_libbrood.c — a program that brood runs, over a real socket of which the test is the agent.
+ */
+#include "lib/libbrood/brood.h"
+#include <check.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+static int agent;
+static struct brood *brood;
+static char heard[256]; /* what the callbacks were told */
+
+static void set_up(void)
+{
+    int pair[2];
+    char number[16];
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, pair), 0);
+    snprintf(number, sizeof number, "%d", pair[1]);
+    setenv("BROOD_CHANNEL_FD", number, 1);
+    agent = pair[0];
+    brood = brood_open();
+    ck_assert_ptr_nonnull(brood);
+    heard[0] = '\0';
+}
+
+static void tear_down(void)
+{
+    brood_close(brood);
+    if (agent >= 0) close(agent);
+}
+
+static void say(const char *text)
+{
+    ck_assert_int_eq(write(agent, text, strlen(text)), strlen(text));
+}
+
+static void expect_answer(const char *line)
+{
+    char text[256] = "";
+    for (size_t size = 0; size < sizeof text - 1 && strchr(text, '\n') == NULL; size++)
+        ck_assert_int_eq(read(agent, text + size, 1), 1);
+    ck_assert_str_eq(text, line);
+}
+
+static void expect_event(enum brood_kind kind, uint64_t id, const char *value)
+{
+    struct brood_event event = {.value = NULL};
+    ck_assert_int_eq(brood_receive(brood, &event, 10000), 1);
+    ck_assert_int_eq(event.kind, kind);
+    ck_assert_uint_eq(event.id, id);
+    char *text = event.value == NULL ? NULL : cJSON_PrintUnformatted(event.value);
+    if (value == NULL) ck_assert_ptr_null(text);
+    else ck_assert_str_eq(text, value);
+    cJSON_free(text);
+    brood_event_clear(&event);
+}
+
+START_TEST(without_a_channel_it_does_not_open)
+{
+    static const char *const bad[] = {"", "x", "-1", "3x"};
+    ck_assert_ptr_null(getenv("BROOD_CHANNEL_FD")); /* its own programs do not see it */
+    ck_assert_int_ne(fcntl(brood_fd(brood), F_GETFD) & FD_CLOEXEC, 0);
+    ck_assert_ptr_null(brood_open());
+    ck_assert_int_eq(errno, ENOENT);
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        setenv("BROOD_CHANNEL_FD", bad[i], 1);
+        ck_assert_ptr_null(brood_open());
+        ck_assert_int_eq(errno, ENOENT);
+    }
+    setenv("BROOD_CHANNEL_FD", "999", 1);
+    ck_assert_ptr_null(brood_open());
+    ck_assert_int_eq(errno, EBADF);
+}
+END_TEST
+
+START_TEST(each_kind_of_line_is_an_event)
+{
+    struct brood_event none;
+    ck_assert_int_eq(brood_receive(brood, &none, 0), 0);
+    say("\nnonsense\n{\"no\":\"type\"}\n{\"type\":\"message\",\"body\":{\"a\":1}}\n"
+        "{\"type\":\"message\",\"id\":9007199254740990,\"body\":[2]}\n{\"type\":\"begin_"
+        "handoff\",");
+    expect_event(BROOD_MESSAGE, 0, "{\"a\":1}");
+    expect_event(BROOD_CALL, 9007199254740990, "[2]");
+    ck_assert_int_eq(brood_receive(brood, &none, 10), 0);
+    say("\"id\":8}\n{\"type\":\"end_handoff\",\"state\":7}\n{\"type\":\"resolve_conflict\","
+        "\"state\":null}\n{\"type\":\"of_a_later_version\"}\n");
+    expect_event(BROOD_BEGIN_HANDOFF, 8, NULL);
+    expect_event(BROOD_END_HANDOFF, 0, "7");
+    expect_event(BROOD_RESOLVE_CONFLICT, 0, "null");
+    expect_event(BROOD_OTHER, 0, NULL);
+}
+END_TEST
+
+START_TEST(answers_are_lines)
+{
+    struct brood_event event = {.id = 8};
+    cJSON *value = cJSON_Parse("{\"delay\":1234}");
+    ck_assert_int_eq(brood_reply(brood, &event, value), 0);
+    expect_answer("{\"type\":\"reply\",\"id\":8,\"body\":{\"delay\":1234}}\n");
+    ck_assert_int_eq(brood_reply(brood, &event, NULL), 0);
+    expect_answer("{\"type\":\"reply\",\"id\":8,\"body\":null}\n");
+    ck_assert_int_eq(brood_resume(brood, &event, value), 0);
+    expect_answer("{\"type\":\"resume\",\"id\":8,\"state\":{\"delay\":1234}}\n");
+    event.id = 0;
+    ck_assert_int_eq(brood_restart(brood, &event), 0);
+    expect_answer("{\"type\":\"restart\"}\n");
+    ck_assert_int_eq(brood_ignore(brood, &event), 0);
+    expect_answer("{\"type\":\"ignore\"}\n");
+    cJSON_Delete(value);
+}
+END_TEST
+
+START_TEST(what_is_too_large_is_refused_or_left_out)
+{
+    static char large[80 * 1024];
+    struct brood_event event = {.id = 1};
+    memset(large, 'x', sizeof large - 1);
+    cJSON *value = cJSON_CreateString(large);
+    ck_assert_int_eq(brood_reply(brood, &event, value), -1);
+    ck_assert_int_eq(errno, EMSGSIZE);
+    cJSON_Delete(value);
+    say("{\"type\":\"message\",\"body\":\"");
+    say(large); /* the socket holds it all */
+    say("\"}\n{\"type\":\"message\",\"body\":1}\n");
+    expect_event(BROOD_MESSAGE, 0, "1");
+}
+END_TEST
+
+START_TEST(the_end_of_the_channel_is_told)
+{
+    struct brood_event event = {.id = 1};
+    say("{\"type\":\"message\",\"body\":1}\n{\"rest");
+    close(agent);
+    agent = -1;
+    expect_event(BROOD_MESSAGE, 0, "1");
+    ck_assert_int_eq(brood_receive(brood, &event, 10000), -1);
+    ck_assert_int_eq(errno, ECONNRESET);
+    ck_assert_int_eq(brood_reply(brood, &event, NULL), -1);
+    ck_assert_int_eq(errno, EPIPE);
+}
+END_TEST
+
+static void note(const char *what, const cJSON *value)
+{
+    char *text = cJSON_PrintUnformatted(value);
+    size_t size = strlen(heard);
+    snprintf(heard + size, sizeof heard - size, "%s %s;", what, text);
+    cJSON_free(text);
+}
+
+static void on_message(const cJSON *body, void *data)
+{
+    note(data, body);
+}
+
+static cJSON *on_call(const cJSON *body, void *data)
+{
+    (void)data;
+    return cJSON_Duplicate(body, 1);
+}
+
+static cJSON *on_begin(void *data)
+{
+    (void)data;
+    return cJSON_CreateNumber(7);
+}
+
+static void on_end(const cJSON *state, void *data)
+{
+    (void)data;
+    note("state", state);
+}
+
+START_TEST(a_loop_of_callbacks_answers_by_itself)
+{
+    struct brood_callbacks callbacks = {.data = (void *)"message",
+                                        .message = on_message,
+                                        .call = on_call,
+                                        .begin_handoff = on_begin,
+                                        .end_handoff = on_end,
+                                        .resolve_conflict = on_end};
+    say("{\"type\":\"message\",\"body\":1}\n{\"type\":\"message\",\"id\":3,\"body\":\"x\"}\n"
+        "{\"type\":\"begin_handoff\",\"id\":4}\n{\"type\":\"end_handoff\",\"state\":[5]}\n"
+        "{\"type\":\"resolve_conflict\",\"state\":6}\n{\"type\":\"resolve_conflict\",\"id\":9}\n"
+        "{\"type\":\"other\"}\n");
+    for (int i = 0; i < 7; i++)
+        ck_assert_int_eq(brood_step(brood, &callbacks, 10000), 1);
+    ck_assert_int_eq(brood_step(brood, &callbacks, 0), 0);
+    ck_assert_str_eq(heard, "message 1;state [5];state 6;");
+    expect_answer("{\"type\":\"reply\",\"id\":3,\"body\":\"x\"}\n");
+    expect_answer("{\"type\":\"resume\",\"id\":4,\"state\":7}\n");
+    expect_answer("{\"type\":\"resume\",\"id\":9,\"state\":7}\n");
+}
+END_TEST
+
+START_TEST(without_callbacks_every_question_has_an_answer)
+{
+    struct brood_callbacks callbacks = {.data = NULL};
+    say("{\"type\":\"message\",\"body\":1}\n{\"type\":\"message\",\"id\":3,\"body\":1}\n"
+        "{\"type\":\"begin_handoff\",\"id\":4}\n{\"type\":\"end_handoff\",\"state\":1}\n"
+        "{\"type\":\"resolve_conflict\",\"state\":1}\n");
+    for (int i = 0; i < 5; i++)
+        ck_assert_int_eq(brood_step(brood, &callbacks, 10000), 1);
+    expect_answer("{\"type\":\"reply\",\"id\":3,\"body\":null}\n");
+    expect_answer("{\"type\":\"restart\",\"id\":4}\n");
+}
+END_TEST
+
+START_TEST(readiness_is_told_where_someone_wants_to_know)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    char text[64] = "";
+    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    unsetenv("NOTIFY_SOCKET");
+    ck_assert(!brood_notify("READY=1"));
+    ck_assert_int_eq(errno, 0);
+    int size =
+        snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "brood-test-%d", (int)getpid());
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&address,
+                          (socklen_t)(sizeof address.sun_family + 1 + (size_t)size)),
+                     0);
+    char path[64];
+    snprintf(path, sizeof path, "@brood-test-%d", (int)getpid());
+    setenv("NOTIFY_SOCKET", path, 1);
+    ck_assert(brood_notify("READY=1"));
+    ck_assert_int_eq(read(fd, text, sizeof text), 7);
+    ck_assert_str_eq(text, "READY=1");
+    setenv("NOTIFY_SOCKET", "/no/such/socket", 1);
+    ck_assert(!brood_notify("READY=1"));
+    ck_assert_int_ne(errno, 0);
+    close(fd);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("libbrood");
+    TCase *tests = tcase_create("all");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_test(tests, without_a_channel_it_does_not_open);
+    tcase_add_test(tests, each_kind_of_line_is_an_event);
+    tcase_add_test(tests, answers_are_lines);
+    tcase_add_test(tests, what_is_too_large_is_refused_or_left_out);
+    tcase_add_test(tests, the_end_of_the_channel_is_told);
+    tcase_add_test(tests, a_loop_of_callbacks_answers_by_itself);
+    tcase_add_test(tests, without_callbacks_every_question_has_an_answer);
+    tcase_add_test(tests, readiness_is_told_where_someone_wants_to_know);
+    suite_add_tcase(suite, tests);
+    SRunner *runner = srunner_create(suite);
+    srunner_run_all(runner, CK_NORMAL);
+    int failed = srunner_ntests_failed(runner);
+    srunner_free(runner);
+    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,108 @@
+#include "tests/lib/terms.h"
+#include "tests/unit/lib/model/model_test.h"
+
+START_TEST(those_who_vouch_and_those_who_report_always_share_a_witness)
+{
+    static const size_t vouch[] = {1, 1, 2, 3, 3, 4}, report[] = {0, 1, 1, 1, 2, 2};
+    for (size_t size = 0; size <= LIMIT_WITNESSES; size++) {
+        ck_assert_uint_eq(witness_vouch_quorum(size), vouch[size]);
+        ck_assert_uint_eq(witness_report_quorum(size), report[size]);
+        ck_assert_uint_gt(witness_vouch_quorum(size) + witness_report_quorum(size), size);
+    }
+}
+END_TEST
+
+START_TEST(the_slots_of_the_next_set_follow_those_of_the_current_one)
+{
+    message_autofree Brood__LeaseTerms *terms = terms_new(7500, "abc", "bcdef");
+    static const char expected[] = "abc--bcdef-----";
+    for (unsigned slot = 0; slot < strlen(expected); slot++) {
+        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        ck_assert_int_eq(witness != NULL ? witness->name[0] : '-', expected[slot]);
+    }
+}
+END_TEST
+
+START_TEST(a_large_cluster_renews_less_often_and_gets_a_longer_grant)
+{
+    static const struct {
+        int64_t lease_ms;
+        size_t nodes;
+        int64_t renew_ms, duration_ms;
+    } cases[] = {{7500, 0, 375, 7500},    {7500, 93, 375, 7500},      {7500, 94, 750, 7875},
+                 {7500, 375, 1500, 8625}, {7500, 100000, 2000, 9125}, {300000, 1, 2000, 300000}};
+    for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
+        const Brood__LeaseTerms terms = {
+            .lease_ms = cases[i].lease_ms,
+            .renew_ms = lease_renew_interval_ms(cases[i].lease_ms, cases[i].nodes)};
+        ck_assert_int_eq(terms.renew_ms, cases[i].renew_ms);
+        ck_assert_int_eq(lease_terms_duration_ms(&terms), cases[i].duration_ms);
+    }
+}
+END_TEST
+
+START_TEST(the_longest_durations_only_grow)
+{
+    message_autofree Brood__LeaseTerms *terms = terms_new(7500, NULL, NULL);
+    terms->lease_ms = 2000;
+    terms->max_outage_ms = 0;
+    terms->maintenance_ms = 60000;
+    lease_terms_raise_longest(terms);
+    ck_assert_int_eq(terms->longest->lease_ms, 7500);
+    ck_assert_int_eq(terms->longest->max_outage_ms, LIMIT_OUTAGE_DEFAULT_MS);
+    ck_assert_int_eq(terms->longest->maintenance_ms, 60000);
+}
+END_TEST
+
+static void replace(char **text, char *value)
+{
+    g_free(*text);
+    *text = value;
+}
+
+START_TEST(terms_with_one_bad_value_are_refused)
+{
+    message_autofree Brood__LeaseTerms *terms = terms_new(7500, "abc", "cd");
+    Brood__Witness *witness = lease_terms_witness(terms, LIMIT_WITNESSES + 1);
+    struct fault fault;
+    ck_assert(lease_terms_check(terms, "/terms", &fault));
+    switch (_i) {
+    case 0: terms->renew_ms = 2001; break;
+    case 1: terms->lease_ms = 0; break;
+    case 2: terms->lease_ms = INT64_MAX; break;
+    case 3: terms->kill_budget_ms = -1; break;
+    case 4: terms->renew_ms = 0; break;
+    case 5: terms->maintenance_ms = -1; break;
+    case 6: terms->maintenance_ms = 1; break; /* more than the longest */
+    case 7: terms->max_outage_ms = -1; break;
+    case 8: terms->longest->lease_ms = 7499; break;
+    case 9: terms->longest->maintenance_ms = LIMIT_MAINTENANCE_MS + 1; break;
+    case 10: terms->longest->max_outage_ms = LIMIT_OUTAGE_MAX_MS + 1; break;
+    case 11: g_clear_pointer(&terms->longest, message_free); break;
+    case 12: replace(&terms->request_key, g_strnfill(65, 'k')); break;
+    case 13: replace(&witness->name, NULL); break;
+    case 14: replace(&witness->name, g_strdup("c")); break; /* it would count twice */
+    case 15: replace(&witness->address, NULL); break;
+    case 16: replace(&witness->address, g_strdup("0.0.0.0:4701")); break;
+    case 17: replace(&witness->key, NULL); break;
+    case 18: replace(&witness->key, g_strdup("AAAA")); break;
+    default: message_free(terms), terms = terms_new(7500, "abcdef", NULL);
+    }
+    ck_assert(!lease_terms_check(terms, "/terms", &fault));
+    ck_assert_int_eq(fault.code, FAULT_INVALID);
+    ck_assert_str_eq(fault.field, "/terms");
+}
+END_TEST
+
+Suite *lease_terms_suite(void)
+{
+    Suite *suite = suite_create("lease terms");
+    TCase *tests = tcase_create("lease terms");
+    tcase_add_test(tests, those_who_vouch_and_those_who_report_always_share_a_witness);
+    tcase_add_test(tests, the_slots_of_the_next_set_follow_those_of_the_current_one);
+    tcase_add_test(tests, a_large_cluster_renews_less_often_and_gets_a_longer_grant);
+    tcase_add_test(tests, the_longest_durations_only_grow);
+    tcase_add_loop_test(tests, terms_with_one_bad_value_are_refused, 0, 20);
+    suite_add_tcase(suite, tests);
+    return suite;
+}

@@ -1,0 +1,199 @@
+/* test_manifest.c — many children in one document. */
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest.h"
+#include "lib/model/spec/spec.h"
+#include "tests/unit/lib/model/model_test.h"
+
+static bool read_manifest(const char *quoted, struct manifest *manifest, struct fault *fault)
+{
+    g_autofree char *text = json_of(quoted);
+    *fault = (struct fault){.code = FAULT_NONE};
+    cJSON *tree = json_parse(text, strlen(text), fault);
+    ck_assert_msg(tree != NULL, "%s: %s", text, fault->detail);
+    bool ok = manifest_from_json(tree, manifest, fault);
+    cJSON_Delete(tree);
+    return ok;
+}
+
+static struct manifest good_manifest(const char *quoted)
+{
+    struct manifest manifest;
+    struct fault fault;
+    ck_assert_msg(read_manifest(quoted, &manifest, &fault), "%s: %s", fault.field, fault.detail);
+    return manifest;
+}
+
+START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
+{
+    struct manifest manifest =
+        good_manifest("{'supervisor':'shop','strategy':'rest_for_one','max_children':9,"
+                      "'max_restarts':3,'max_seconds':10,'on_limit':'stop_all','prune':true,"
+                      "'children':[{'name':'web','command':['a'],'umask':'0022','count':3},"
+                      "{'name':'db','command':['b'],'supervisor':'shop'},"
+                      "{'name':'off','command':['b'],'count':0},"
+                      "{'name':'one','command':['b'],'count':1}]}");
+    static const char *const names[] = {"web", "db", "off", "one"};
+    ck_assert_str_eq(manifest.supervisor, "shop");
+    ck_assert_str_eq(manifest.supervisor_spec->name, "shop");
+    ck_assert_uint_eq(manifest.supervisor_spec->max_children, 9);
+    ck_assert_uint_eq(manifest.supervisor_spec->max_restarts, 3);
+    ck_assert_uint_eq(manifest.supervisor_spec->max_seconds, 10);
+    ck_assert_int_eq(manifest.supervisor_spec->strategy,
+                     BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE);
+    ck_assert_int_eq(manifest.supervisor_spec->on_limit,
+                     BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL);
+    ck_assert(manifest.prune);
+    ck_assert_uint_eq(manifest.count, G_N_ELEMENTS(names));
+    for (size_t i = 0; i < manifest.count; i++) {
+        ck_assert_str_eq(manifest.children[i]->name, names[i]);
+        ck_assert_pstr_eq(manifest.children[i]->service, i != 1 ? names[i] : NULL);
+        ck_assert_str_eq(manifest.children[i]->supervisor, "shop");
+        ck_assert_ptr_eq(manifest.children[i]->umask, brood__child_spec__umask__default_value);
+    }
+    manifest_clear(&manifest);
+    ck_assert_uint_eq(manifest.count, 0);
+}
+END_TEST
+
+START_TEST(without_a_supervisor_each_child_keeps_its_own)
+{
+    struct manifest manifest = good_manifest("{'supervisor':null,'prune':false,'children':["
+                                             "{'name':'a','command':['a'],'supervisor':'x'},"
+                                             "{'name':'b','command':['a']}]}");
+    ck_assert_ptr_null(manifest.supervisor);
+    ck_assert_ptr_null(manifest.supervisor_spec);
+    ck_assert(!manifest.prune);
+    ck_assert_str_eq(manifest.children[0]->supervisor, "x");
+    ck_assert_str_eq(manifest.children[1]->supervisor, "default");
+    manifest_clear(&manifest);
+    manifest =
+        good_manifest("{'supervisor':'default','prune':true,'allow_empty':true,'children':[]}");
+    ck_assert_uint_eq(manifest.count, 0);
+    manifest_clear(&manifest);
+    manifest_clear(&manifest); /* twice is no harm */
+}
+END_TEST
+
+static const struct refusal refusals[] = {
+    {"[]", "", "a manifest must be an object, not an array"},
+    {"{}", "/children", "'children' is required"},
+    {"{'children':[{'name':'a','command':['a'],'update':{}}]}", "/children/0/update",
+     "under 'children:'"},
+    {"{'children':null}", "/children", "'children' is required"},
+    {"{'children':{}}", "/children", "must be an array, not an object"},
+    {"{'childern':[]}", "/childern", "did you mean 'children'?"},
+    {"{'canaries':{},'children':[]}", "/canaries", "unknown field 'canaries' in the manifest"},
+    {"{'supervisor':7,'children':[]}", "/supervisor", "must be a string"},
+    {"{'supervisor':'A','children':[]}", "/supervisor", "invalid name 'A'"},
+    {"{'strategy':'one_for_one','children':[]}", "/supervisor", "'supervisor' is required"},
+    {"{'supervisor':'a','strategy':'any_for_one','children':[]}", "/strategy",
+     "allowed: one_for_one, one_for_all, rest_for_one"},
+    {"{'supervisor':'a','on_limit':'restart','children':[]}", "/on_limit",
+     "allowed: stop_child, stop_all"},
+    {"{'supervisor':'a','max_seconds':5,'children':[]}", "/max_seconds", "max_restarts"},
+    {"{'supervisor':'a','max_restarts':9999,'children':[]}", "/max_restarts", "between"},
+    {"{'max_restarts':3,'children':[]}", "/supervisor", "'supervisor' is required"},
+    {"{'supervisor':'a','max_children':-1,'children':[]}", "/max_children", "an integer"},
+    {"{'supervisor':'a','max_children':4000000000,'children':[]}", "/max_children", "between"},
+    {"{'prune':1,'children':[]}", "/prune", "true or false"},
+    {"{'prune':true,'children':[]}", "/prune", "requires 'supervisor' or 'owner'"},
+    {"{'owner':'git:shop','prune':true,'children':[]}", "/children", "allow_empty"},
+    {"{'owner':'','children':[]}", "/owner", "'owner' must be 1 to"},
+    {"{'updte':{},'children':[]}", "/updte", "did you mean 'update'"},
+    {"{'update':{'deadline_ms':-5},'children':[]}", "/update/deadline_ms", "between 1 and"},
+    {"{'children':[{'name':'a','command':['a'],'after':['b']}]}", "/children/0/after",
+     "an object such as"},
+    {"{'children':[{'name':'a','command':['a'],'after':{'b':'ready'}}]}", "/children/0/after/b",
+     "child 'b' not found"},
+    {"{'children':[{'name':'a','command':['a'],'after':{'b':'ready'}},"
+     "{'name':'b','command':['a'],'after':{'a':'ready'}}]}",
+     "/children/1/after/a", "itself"},
+    {"{'children':[{'name':'a','command':['a'],'after':{'b':'completed'}},"
+     "{'name':'b','command':['a']}]}",
+     "/children/0/after/b", "never completes"},
+    {"{'children':[{'name':'a','command':['a'],'ports':{'p':80},'start_first':true}]}",
+     "/children/0/start_first", "fixed port"},
+    {"{'children':[{'name':'a','command':['a'],'service':'b'}]}", "/children/0/service",
+     "is read-only"},
+    {"{'children':[{'name':'a','command':['a'],'count':'per_node','restart':'transient'}]}",
+     "/children/0/restart", "must be permanent"},
+    {"{'update':{'canary':1,'on_failure':'continue'},'children':[]}", "/update/canary",
+     "'on_failure: continue' cannot be used together"},
+    {"{'children':[7]}", "/children/0", "must be an object"},
+    {"{'children':[{'name':'a','command':['x']},{'name':'b','command':['x'],"
+     "'backoff':{'max_ms':-1}}]}",
+     "/children/1/backoff/max_ms", "-1"},
+    {"{'children':[{'name':'a','comand':['x']}]}", "/children/0/comand", "did you mean 'command'?"},
+    {"{'children':[{'name':'a','command':['x'],'cuont':2}]}", "/children/0/cuont",
+     "did you mean 'count'?"},
+    {"{'children':[{'name':'a','command':['x'],'replicas':3}]}", "/children/0/replicas",
+     "did you mean 'count'?"},
+    {"{'services':[]}", "/services", "did you mean 'children'?"},
+    {"{'children':[{'name':'a','command':['x'],'count':1.5}]}", "/children/0/count",
+     "an integer between 0 and 1000"},
+    {"{'children':[{'name':'a','command':['x'],'count':-1}]}", "/children/0/count", "between"},
+    {"{'children':[{'name':'a','command':['x'],'count':1001}]}", "/children/0/count", "between"},
+    {"{'children':[{'name':'a','command':['x'],'count':'2'}]}", "/children/0/count", "between"},
+    {"{'children':[{'name':'a','command':['x']},{'name':'a','command':['x']}]}", "/children/1/name",
+     "'a' is already used by /children/0"},
+    {"{'children':[{'name':'a-1','command':['x']},{'name':'a','command':['x'],'count':2}]}",
+     "/children/1/name", "'a-1' is already used by /children/0"},
+    {"{'supervisor':'s','children':[{'name':'a','command':['x'],'supervisor':'t'}]}",
+     "/children/0/supervisor", "the manifest is for the supervisor 's'"},
+    {"{'children':[{'name':'abcdefghijklmnopqrstuvwxyz0123456789abcdefghijklmnopqrstuvwxyz',"
+     "'command':['x'],'count':11}]}",
+     "/children/0/name", "exceeds the limit of 63 characters"},
+    {"{'children':[{'name':'a','command':['x'],'count':600},"
+     "{'name':'b','command':['x'],'count':600}]}",
+     "/children", "1000 children"},
+};
+
+START_TEST(bad_manifests_are_refused)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++) {
+        struct manifest manifest;
+        struct fault fault;
+        ck_assert_msg(!read_manifest(refusals[i].text, &manifest, &fault), "accepted: %s",
+                      refusals[i].text);
+        expect_fault(&fault, &refusals[i]);
+    }
+}
+END_TEST
+
+START_TEST(replica_names_are_valid_and_distinct)
+{
+    g_autofree char *node = g_strnfill(LIMIT_NAME_SIZE, 'n'), *other = g_strdup(node);
+    other[LIMIT_NAME_SIZE - 1] = 'm';
+    g_autofree char *first = replica_name_on_node("web", node);
+    g_autofree char *second = replica_name_on_node("web", other), *tenth = replica_name("web", 10);
+    ck_assert(name_is_valid(first) && name_is_valid(second));
+    ck_assert_str_ne(first, second);
+    ck_assert_int_eq(replica_index("web", tenth), 10);
+    static const char *const others[] = {"web", "web-", "web-01", "web-1x", "web1", "api-1"};
+    for (size_t i = 0; i < G_N_ELEMENTS(others); i++)
+        ck_assert_int_eq(replica_index("web", others[i]), -1);
+}
+END_TEST
+
+START_TEST(a_full_manifest_is_read)
+{
+    struct manifest manifest =
+        good_manifest("{'children':[{'name':'a','command':['x'],'count':1000}]}");
+    ck_assert_uint_eq(manifest.rule_count, 1);
+    ck_assert_int_eq(manifest.rules[0]->count, LIMIT_MANIFEST_CHILDREN);
+    manifest_clear(&manifest);
+}
+END_TEST
+
+Suite *manifest_suite(void)
+{
+    Suite *suite = suite_create("manifest");
+    TCase *cases = tcase_create("manifest");
+    tcase_add_test(cases, an_entry_with_a_count_is_the_template_of_a_service);
+    tcase_add_test(cases, without_a_supervisor_each_child_keeps_its_own);
+    tcase_add_test(cases, bad_manifests_are_refused);
+    tcase_add_test(cases, replica_names_are_valid_and_distinct);
+    tcase_add_test(cases, a_full_manifest_is_read);
+    suite_add_tcase(suite, cases);
+    return suite;
+}
