@@ -200,7 +200,7 @@ START_TEST(entries_of_many_children_share_a_batch_only_when_they_have_waited_lon
 }
 END_TEST
 
-START_TEST(a_result_says_what_its_own_command_did)
+START_TEST(a_proposal_returns_the_result_of_its_own_command)
 {
     struct apply_result result = propose_for(&world, put_child("web", "/bin/true"));
     ck_assert(result.created);
@@ -238,7 +238,7 @@ static void *run_barriers(void *data)
     return NULL;
 }
 
-START_TEST(a_barrier_shows_what_was_acknowledged_before_it)
+START_TEST(a_read_barrier_sees_all_earlier_acknowledged_writes)
 {
     pthread_t threads[4];
     for (int i = 0; i < 4; i++)
@@ -358,7 +358,7 @@ static char *text_of(size_t size)
     return text;
 }
 
-START_TEST(a_command_that_is_too_large_is_refused_and_harms_nobody)
+START_TEST(an_oversized_command_is_rejected_and_later_writes_succeed)
 {
     g_autofree char *huge = text_of(9 * 1024 * 1024);
     ck_assert_int_eq(propose(&world, put_child("huge", huge)), FAULT_TOO_LARGE);
@@ -387,7 +387,7 @@ START_TEST(the_largest_commands_are_stored)
 }
 END_TEST
 
-START_TEST(a_wrong_command_is_refused_and_harms_nobody)
+START_TEST(a_malformed_command_is_rejected_and_later_writes_succeed)
 {
     Brood__Command *nothing = g_new(Brood__Command, 1);
     brood__command__init(nothing);
@@ -441,16 +441,16 @@ int main(void)
     tcase_add_checked_fixture(running, set_up, tear_down);
     tcase_set_timeout(running, 120);
     tcase_add_test(running, many_threads_write_and_read_at_once);
-    tcase_add_test(running, a_result_says_what_its_own_command_did);
+    tcase_add_test(running, a_proposal_returns_the_result_of_its_own_command);
     tcase_add_test(running, no_child_of_a_very_large_apply_is_overlooked);
-    tcase_add_test(running, a_barrier_shows_what_was_acknowledged_before_it);
+    tcase_add_test(running, a_read_barrier_sees_all_earlier_acknowledged_writes);
     tcase_add_test(running, only_the_newest_session_of_a_known_node_is_granted_a_lease);
     tcase_add_loop_test(
         running, entries_of_many_children_share_a_batch_only_when_they_have_waited_long, 0, 2);
     tcase_add_test(running, renewals_share_reads_and_write_no_log_entry);
-    tcase_add_test(running, a_command_that_is_too_large_is_refused_and_harms_nobody);
+    tcase_add_test(running, an_oversized_command_is_rejected_and_later_writes_succeed);
     tcase_add_test(running, the_largest_commands_are_stored);
-    tcase_add_test(running, a_wrong_command_is_refused_and_harms_nobody);
+    tcase_add_test(running, a_malformed_command_is_rejected_and_later_writes_succeed);
     tcase_add_test(running, a_full_queue_refuses_more_and_recovers);
     suite_add_tcase(suite, running);
     add_ends(suite);

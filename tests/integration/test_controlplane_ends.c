@@ -35,7 +35,7 @@ static void remove_only(void)
     world_remove(&world);
 }
 
-START_TEST(a_stop_under_load_answers_all_and_a_restart_remembers)
+START_TEST(a_shutdown_under_load_completes_all_calls_and_loses_no_write)
 {
     for (int round = 0; round < 3; round++) {
         struct writer *writers = start_writers(&world, WRITERS * (unsigned)round, WRITES_MAX, -1);
@@ -114,7 +114,7 @@ START_TEST(a_second_server_in_the_same_directory_is_refused)
 }
 END_TEST
 
-START_TEST(a_server_without_a_quorum_refuses_all_and_stops)
+START_TEST(a_server_without_a_quorum_rejects_calls_and_can_shut_down)
 {
     world.members = 3;
     world_start(&world);
@@ -134,7 +134,7 @@ START_TEST(a_server_without_a_quorum_refuses_all_and_stops)
 END_TEST
 
 /* http may ask before Raft runs, and while the server is closed without ever having run. */
-START_TEST(what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_closed)
+START_TEST(closing_a_server_that_never_ran_fails_its_pending_calls)
 {
     g_autoptr(GError) error = NULL;
     for (int started = 0; started < 2; started++) {
@@ -206,15 +206,15 @@ void add_ends(Suite *suite)
     TCase *running = tcase_create("ends"), *own = tcase_create("own");
     TCase *unstarted = tcase_create("unstarted");
     tcase_add_checked_fixture(running, set_up, tear_down);
-    tcase_add_test(running, a_stop_under_load_answers_all_and_a_restart_remembers);
+    tcase_add_test(running, a_shutdown_under_load_completes_all_calls_and_loses_no_write);
     tcase_add_test(running, a_second_server_in_the_same_directory_is_refused);
     tcase_add_checked_fixture(own, make_only, tear_down);
     tcase_add_test(own, a_kill_under_load_forgets_nothing_that_was_acknowledged);
-    tcase_add_test(own, a_server_without_a_quorum_refuses_all_and_stops);
+    tcase_add_test(own, a_server_without_a_quorum_rejects_calls_and_can_shut_down);
     tcase_add_test(own, a_leader_that_has_lost_its_quorum_grants_no_lease);
     tcase_add_checked_fixture(unstarted, make_only, remove_only);
     tcase_add_test(unstarted,
-                   what_is_asked_of_a_server_that_never_runs_is_answered_when_it_is_closed);
+                   closing_a_server_that_never_ran_fails_its_pending_calls);
     tcase_set_timeout(running, 120);
     tcase_set_timeout(own, 120);
     suite_add_tcase(suite, running);

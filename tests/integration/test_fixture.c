@@ -221,7 +221,7 @@ static void settle(void)
     pass(10000);
 }
 
-START_TEST(all_servers_apply_alike)
+START_TEST(all_servers_reach_the_same_state)
 {
     open_cluster(1000);
     write_children(30);
@@ -250,7 +250,7 @@ START_TEST(acknowledged_writes_survive_a_change_of_leader)
 }
 END_TEST
 
-START_TEST(a_server_that_missed_much_takes_a_snapshot_over)
+START_TEST(a_lagging_server_catches_up_from_a_snapshot)
 {
     open_cluster(16);
     write_children(5);
@@ -331,7 +331,7 @@ static void break_something(uint64_t *seed)
     }
 }
 
-START_TEST(nothing_is_lost_whatever_breaks)
+START_TEST(acknowledged_writes_survive_random_faults)
 {
     uint64_t seed = 0x9e3779b97f4a7c15u * (uint64_t)(_i + 1);
     open_cluster(32);
@@ -361,11 +361,11 @@ int main(void)
     Suite *suite = suite_create("fixture");
     TCase *tests = tcase_create("state machine");
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, all_servers_apply_alike);
+    tcase_add_test(tests, all_servers_reach_the_same_state);
     tcase_add_test(tests, acknowledged_writes_survive_a_change_of_leader);
-    tcase_add_test(tests, a_server_that_missed_much_takes_a_snapshot_over);
+    tcase_add_test(tests, a_lagging_server_catches_up_from_a_snapshot);
     tcase_add_test(tests, a_command_that_is_proposed_twice_is_applied_once);
-    tcase_add_loop_test(tests, nothing_is_lost_whatever_breaks, 0, 40);
+    tcase_add_loop_test(tests, acknowledged_writes_survive_random_faults, 0, 40);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

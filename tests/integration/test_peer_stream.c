@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-START_TEST(two_servers_with_the_secret_meet)
+START_TEST(servers_with_the_same_secret_connect)
 {
     open_both();
     one.known = two.address;
@@ -36,7 +36,7 @@ START_TEST(names_and_ipv6_are_dialled)
 }
 END_TEST
 
-START_TEST(another_secret_is_refused)
+START_TEST(a_peer_with_a_wrong_secret_is_rejected)
 {
     peer_files_clear(&two.options);
     two.options.secret_file = peer_files_secret(directory, "two", SECRET "x");
@@ -46,7 +46,7 @@ START_TEST(another_secret_is_refused)
 }
 END_TEST
 
-START_TEST(no_secret_is_refused)
+START_TEST(a_peer_without_the_secret_is_rejected)
 {
     peer_files_clear(&two.options);
     open_both();
@@ -55,7 +55,7 @@ START_TEST(no_secret_is_refused)
 }
 END_TEST
 
-START_TEST(without_any_secret_servers_meet_on_loopback_alone)
+START_TEST(servers_without_a_secret_connect_only_on_loopback)
 {
     g_autoptr(GError) error = NULL;
     peer_files_clear(&one.options);
@@ -71,7 +71,7 @@ START_TEST(without_any_secret_servers_meet_on_loopback_alone)
 }
 END_TEST
 
-START_TEST(another_cluster_is_refused)
+START_TEST(a_peer_of_another_cluster_is_rejected)
 {
     two.options.cluster = "theirs";
     open_both();
@@ -80,7 +80,7 @@ START_TEST(another_cluster_is_refused)
 }
 END_TEST
 
-START_TEST(one_that_knows_no_cluster_learns_it_from_whom_it_meets)
+START_TEST(a_new_server_learns_the_cluster_id_from_its_first_peer)
 {
     struct end third = {0};
     two.options.cluster = NULL;
@@ -131,7 +131,7 @@ START_TEST(an_address_that_the_cluster_does_not_know_is_refused)
 }
 END_TEST
 
-START_TEST(a_transport_that_closes_answers_whom_it_dials)
+START_TEST(closing_the_transport_cancels_pending_connects)
 {
     open_both();
     connect_to(&two, 1, &one);
@@ -142,7 +142,7 @@ START_TEST(a_transport_that_closes_answers_whom_it_dials)
 }
 END_TEST
 
-START_TEST(nobody_there_is_told_later)
+START_TEST(a_failed_connect_is_reported_asynchronously)
 {
     open_both();
     g_strlcpy(one.address, "127.0.0.1:1", sizeof one.address);
@@ -179,7 +179,7 @@ static int open_deaf(char *address, size_t size, int callers[static 4])
     return listener;
 }
 
-START_TEST(a_call_that_nothing_answers_is_given_up_before_the_kernel_repeats_it)
+START_TEST(an_unanswered_connect_times_out)
 {
     int callers[4];
     open_both();
@@ -235,19 +235,19 @@ int main(void)
 
     tcase_set_timeout(servers, 60);
     tcase_add_checked_fixture(servers, peer_set_up, peer_tear_down);
-    tcase_add_test(servers, two_servers_with_the_secret_meet);
+    tcase_add_test(servers, servers_with_the_same_secret_connect);
     tcase_add_test(servers, names_and_ipv6_are_dialled);
-    tcase_add_test(servers, another_secret_is_refused);
-    tcase_add_test(servers, no_secret_is_refused);
-    tcase_add_test(servers, without_any_secret_servers_meet_on_loopback_alone);
-    tcase_add_test(servers, another_cluster_is_refused);
-    tcase_add_test(servers, one_that_knows_no_cluster_learns_it_from_whom_it_meets);
+    tcase_add_test(servers, a_peer_with_a_wrong_secret_is_rejected);
+    tcase_add_test(servers, a_peer_without_the_secret_is_rejected);
+    tcase_add_test(servers, servers_without_a_secret_connect_only_on_loopback);
+    tcase_add_test(servers, a_peer_of_another_cluster_is_rejected);
+    tcase_add_test(servers, a_new_server_learns_the_cluster_id_from_its_first_peer);
     tcase_add_test(servers, a_server_of_another_id_is_refused);
     tcase_add_test(servers, a_servers_own_id_is_refused);
     tcase_add_test(servers, an_address_that_the_cluster_does_not_know_is_refused);
-    tcase_add_test(servers, a_transport_that_closes_answers_whom_it_dials);
-    tcase_add_test(servers, nobody_there_is_told_later);
-    tcase_add_test(servers, a_call_that_nothing_answers_is_given_up_before_the_kernel_repeats_it);
+    tcase_add_test(servers, closing_the_transport_cancels_pending_connects);
+    tcase_add_test(servers, a_failed_connect_is_reported_asynchronously);
+    tcase_add_test(servers, an_unanswered_connect_times_out);
     tcase_add_test(servers, a_probe_tells_a_stalled_peer_from_one_that_is_gone);
     suite_add_tcase(suite, servers);
     suite_add_tcase(suite, peer_tls_tests());

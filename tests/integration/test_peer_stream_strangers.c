@@ -60,7 +60,7 @@ static void right_hello(uint8_t bytes[PEER_HELLO_SIZE])
     peer_hello_encode(&hello, bytes);
 }
 
-START_TEST(a_stranger_who_knows_all_but_the_secret_is_refused)
+START_TEST(a_valid_hello_with_a_wrong_proof_is_rejected)
 {
     uint8_t hello[PEER_HELLO_SIZE], prove[PEER_PROVE_SIZE], heard[1024], proof[32] = {0};
     struct peer_verdict verdict;
@@ -80,7 +80,7 @@ START_TEST(a_stranger_who_knows_all_but_the_secret_is_refused)
 END_TEST
 
 /* What a server has once said, proof and all, is of no use a second time. */
-START_TEST(a_replayed_introduction_is_refused)
+START_TEST(a_replayed_handshake_is_rejected)
 {
     uint8_t hello[PEER_HELLO_SIZE], prove[PEER_PROVE_SIZE], heard[1024], proof[32];
     g_autoptr(GBytes) secret = g_bytes_new_static(SECRET, sizeof SECRET - 1);
@@ -117,7 +117,7 @@ static size_t memory_kib(void)
     return (size_t)g_ascii_strtoull(strstr(text, "VmRSS:") + 6, NULL, 10);
 }
 
-START_TEST(random_bytes_are_hung_up_on)
+START_TEST(a_connection_that_sends_random_bytes_is_closed)
 {
     enum { SIZE = 1024 * 1024 };
     uint8_t heard[1024];
@@ -140,7 +140,7 @@ START_TEST(random_bytes_are_hung_up_on)
 }
 END_TEST
 
-START_TEST(part_of_an_introduction_is_hung_up_on)
+START_TEST(a_connection_with_a_truncated_handshake_is_closed)
 {
     uint8_t hello[PEER_HELLO_SIZE], heard[1024];
     open_end(&one, 1, "127.0.0.1");
@@ -156,7 +156,7 @@ START_TEST(part_of_an_introduction_is_hung_up_on)
 }
 END_TEST
 
-START_TEST(a_crowd_of_silent_ones_does_not_keep_a_server_out)
+START_TEST(many_idle_connections_do_not_lock_out_a_peer)
 {
     enum { CROWD = 100 };
     int files[CROWD];
@@ -183,10 +183,10 @@ TCase *peer_stranger_tests(void)
     TCase *strangers = tcase_create("strangers");
     tcase_set_timeout(strangers, 60);
     tcase_add_checked_fixture(strangers, peer_set_up, peer_tear_down_tls);
-    tcase_add_test(strangers, a_stranger_who_knows_all_but_the_secret_is_refused);
-    tcase_add_test(strangers, a_replayed_introduction_is_refused);
-    tcase_add_loop_test(strangers, random_bytes_are_hung_up_on, 0, 2);
-    tcase_add_test(strangers, part_of_an_introduction_is_hung_up_on);
-    tcase_add_test(strangers, a_crowd_of_silent_ones_does_not_keep_a_server_out);
+    tcase_add_test(strangers, a_valid_hello_with_a_wrong_proof_is_rejected);
+    tcase_add_test(strangers, a_replayed_handshake_is_rejected);
+    tcase_add_loop_test(strangers, a_connection_that_sends_random_bytes_is_closed, 0, 2);
+    tcase_add_test(strangers, a_connection_with_a_truncated_handshake_is_closed);
+    tcase_add_test(strangers, many_idle_connections_do_not_lock_out_a_peer);
     return strangers;
 }

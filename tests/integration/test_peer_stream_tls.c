@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-START_TEST(two_servers_with_certificates_meet)
+START_TEST(servers_with_valid_certificates_connect)
 {
     certify(&one, "server-1.brood", "one");
     certify(&two, NULL, "server-2.brood");
@@ -55,7 +55,7 @@ static void expect_both_told(const char *text)
     turn_until(both_told);
 }
 
-START_TEST(another_authority_is_refused)
+START_TEST(a_certificate_from_another_ca_is_rejected)
 {
     struct peer_authority *other = peer_authority_new(directory, "other");
     certify(&one, "server-1.brood", "one");
@@ -69,7 +69,7 @@ START_TEST(another_authority_is_refused)
 }
 END_TEST
 
-START_TEST(tls_and_plain_do_not_meet)
+START_TEST(a_tls_server_and_a_plaintext_server_do_not_connect)
 {
     certify(_i == 0 ? &one : &two, _i == 0 ? "server-1.brood" : "server-2.brood", "x");
     open_both();
@@ -82,7 +82,7 @@ START_TEST(tls_and_plain_do_not_meet)
 END_TEST
 
 /* The one that is dialled shows its certificate first; it is told why that was not enough. */
-START_TEST(each_side_is_told_what_is_wrong_with_a_certificate)
+START_TEST(both_peers_log_why_a_certificate_was_rejected)
 {
     certify(&one, "server-3.brood", "one");
     certify(&two, "server-2.brood", "two");
@@ -92,7 +92,7 @@ START_TEST(each_side_is_told_what_is_wrong_with_a_certificate)
 }
 END_TEST
 
-START_TEST(files_that_do_not_fit_are_an_error_that_names_them)
+START_TEST(an_error_about_invalid_tls_files_names_the_file)
 {
     g_autoptr(GError) error = NULL;
     certify(&one, "server-1.brood", "one");
@@ -109,7 +109,7 @@ START_TEST(files_that_do_not_fit_are_an_error_that_names_them)
 }
 END_TEST
 
-START_TEST(what_is_no_message_never_reaches_libraft)
+START_TEST(a_malformed_message_never_reaches_libraft)
 {
     static const uint8_t wrong[16] = {1, 0, 0, 0, 0, 0, 0, 0, 8}; /* 0.15 crashes on its header */
     uv_write_t write;
@@ -141,7 +141,7 @@ static bool write_failed(void)
     return failed_write != 0;
 }
 
-START_TEST(a_peer_that_takes_nothing_is_given_up)
+START_TEST(a_peer_that_stops_reading_is_disconnected)
 {
     uv_write_t write;
     g_autofree char *much = g_malloc0(16 * 1024 * 1024);
@@ -192,15 +192,15 @@ TCase *peer_tls_tests(void)
     TCase *tls = tcase_create("TLS");
     tcase_set_timeout(tls, 60);
     tcase_add_checked_fixture(tls, peer_set_up, peer_tear_down_tls);
-    tcase_add_loop_test(tls, two_servers_with_certificates_meet, 0, 2);
+    tcase_add_loop_test(tls, servers_with_valid_certificates_connect, 0, 2);
     tcase_add_loop_test(tls, a_certificate_serves_one_id, 0, 4);
     tcase_add_test(tls, the_dialled_server_must_have_the_certificate_of_its_id);
-    tcase_add_test(tls, another_authority_is_refused);
-    tcase_add_loop_test(tls, tls_and_plain_do_not_meet, 0, 2);
-    tcase_add_test(tls, each_side_is_told_what_is_wrong_with_a_certificate);
-    tcase_add_test(tls, files_that_do_not_fit_are_an_error_that_names_them);
-    tcase_add_test(tls, what_is_no_message_never_reaches_libraft);
-    tcase_add_test(tls, a_peer_that_takes_nothing_is_given_up);
+    tcase_add_test(tls, a_certificate_from_another_ca_is_rejected);
+    tcase_add_loop_test(tls, a_tls_server_and_a_plaintext_server_do_not_connect, 0, 2);
+    tcase_add_test(tls, both_peers_log_why_a_certificate_was_rejected);
+    tcase_add_test(tls, an_error_about_invalid_tls_files_names_the_file);
+    tcase_add_test(tls, a_malformed_message_never_reaches_libraft);
+    tcase_add_test(tls, a_peer_that_stops_reading_is_disconnected);
     tcase_add_test(tls, a_peer_that_connects_again_and_again_loses_its_oldest_connection);
     return tls;
 }

@@ -97,7 +97,7 @@ static void write_odd_lengths(void)
         write_and_tell(number, 8 + (size_t)number);
 }
 
-START_TEST(what_is_acknowledged_is_there_after_a_restart_whatever_its_length)
+START_TEST(acknowledged_entries_survive_an_entry_of_unaligned_length)
 {
     unsigned acknowledged;
     int status = end_and_restart(write_odd_lengths, &acknowledged);
@@ -149,7 +149,7 @@ static void fail_several_at_once(void)
 }
 
 /* All of them, or the first one alone. */
-START_TEST(several_writes_that_fail_at_once_crash_nobody_and_leave_no_hole)
+START_TEST(concurrent_write_failures_cause_no_crash_and_no_log_gap)
 {
     unsigned acknowledged;
     fault = _i == 0 ? 1000 : 1;
@@ -302,9 +302,9 @@ int main(void)
         tcase_set_timeout(all[i], 20);
         suite_add_tcase(suite, all[i]);
     }
-    tcase_add_test(h1, what_is_acknowledged_is_there_after_a_restart_whatever_its_length);
+    tcase_add_test(h1, acknowledged_entries_survive_an_entry_of_unaligned_length);
     tcase_add_loop_test(h2, nothing_is_acknowledged_after_a_write_that_failed, 0, 2);
-    tcase_add_loop_test(h2, several_writes_that_fail_at_once_crash_nobody_and_leave_no_hole, 0, 2);
+    tcase_add_loop_test(h2, concurrent_write_failures_cause_no_crash_and_no_log_gap, 0, 2);
     tcase_add_test(h5, an_installation_that_failed_is_not_acknowledged_later);
     tcase_add_test(h6, a_leader_with_several_writes_pending_may_be_closed);
     tcase_add_test(h21, a_server_may_be_closed_while_its_log_is_shortened);

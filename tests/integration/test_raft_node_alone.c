@@ -92,7 +92,7 @@ static void propose_batch(struct raft_node *node, uint64_t *sequence)
     ck_assert(raft_node_batch_in_flight(node));
 }
 
-START_TEST(one_batch_at_a_time_and_each_is_ended_once)
+START_TEST(batches_are_proposed_one_at_a_time_and_complete_once)
 {
     uv_loop_t loop;
     uint64_t sequence = 0;
@@ -233,7 +233,7 @@ START_TEST(an_interrupted_first_start_begins_again)
 }
 END_TEST
 
-START_TEST(a_taken_port_is_an_error_that_says_so)
+START_TEST(opening_a_node_fails_if_its_port_is_in_use)
 {
     uv_loop_t loop;
     struct sockaddr_in taken = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -391,7 +391,7 @@ static char *listing(const char *directory)
     return text;
 }
 
-START_TEST(what_a_stopped_server_holds_is_told_and_not_changed)
+START_TEST(inspecting_a_data_directory_does_not_modify_it)
 {
     uv_loop_t loop;
     uint64_t sequence = 0;
@@ -448,12 +448,12 @@ int main(void)
     tcase_add_test(alone, snapshots_are_taken_by_bytes_as_well_as_by_entries);
     tcase_add_test(alone, the_next_snapshot_waits_until_the_log_is_as_long_as_the_last_one);
     tcase_add_test(alone, a_node_may_be_closed_while_it_takes_a_snapshot);
-    tcase_add_test(alone, what_a_stopped_server_holds_is_told_and_not_changed);
-    tcase_add_test(alone, one_batch_at_a_time_and_each_is_ended_once);
+    tcase_add_test(alone, inspecting_a_data_directory_does_not_modify_it);
+    tcase_add_test(alone, batches_are_proposed_one_at_a_time_and_complete_once);
     tcase_add_test(alone, a_directory_belongs_to_one_server);
     tcase_add_test(alone, a_directory_of_an_older_format_is_refused);
     tcase_add_test(alone, an_interrupted_first_start_begins_again);
-    tcase_add_test(alone, a_taken_port_is_an_error_that_says_so);
+    tcase_add_test(alone, opening_a_node_fails_if_its_port_is_in_use);
     suite_add_tcase(suite, alone);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

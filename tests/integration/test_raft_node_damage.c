@@ -203,7 +203,7 @@ static void expect_damage(const char *word)
     ck_assert_uint_eq(counts.applied, 0);
 }
 
-START_TEST(a_log_that_was_killed_is_whole_and_loads)
+START_TEST(the_log_of_a_killed_server_is_intact_and_loads)
 {
     struct counts counts = {0};
     g_autoptr(GError) error = NULL;
@@ -267,7 +267,7 @@ START_TEST(an_installation_that_was_interrupted_is_finished)
 END_TEST
 
 /* The same files, but it was another snapshot that was being installed: entries are lost. */
-START_TEST(a_log_that_ends_before_its_snapshot_is_damaged_otherwise)
+START_TEST(a_log_older_than_its_snapshot_is_damaged_unless_installing)
 {
     g_autoptr(GError) error = NULL;
     uint64_t term, index;
@@ -367,7 +367,7 @@ START_TEST(the_size_of_a_snapshots_content_is_checked)
 END_TEST
 
 /* A directory that cannot be read just now has lost nothing. */
-START_TEST(what_may_pass_is_no_damage)
+START_TEST(a_transient_error_is_not_reported_as_damage)
 {
     struct counts counts = {0};
     g_autoptr(GError) error = NULL;
@@ -385,7 +385,7 @@ START_TEST(what_may_pass_is_no_damage)
 }
 END_TEST
 
-START_TEST(files_that_are_moved_aside_are_all_there_and_moving_twice_does_no_harm)
+START_TEST(moving_damaged_files_aside_is_complete_and_idempotent)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *aside = g_build_filename(directory, "damaged-x", NULL);
@@ -435,7 +435,7 @@ START_TEST(a_recovered_server_is_the_only_one_and_has_all_that_its_log_held)
 END_TEST
 
 /* It would be an empty cluster, in which no child may live. */
-START_TEST(what_has_neither_a_log_nor_a_snapshot_is_not_recovered)
+START_TEST(recovery_fails_without_a_log_or_a_snapshot)
 {
     g_autoptr(GError) error = NULL;
     ck_assert(raft_directory_empty_files(directory, &error));
@@ -445,7 +445,7 @@ START_TEST(what_has_neither_a_log_nor_a_snapshot_is_not_recovered)
 END_TEST
 
 /* Nothing must take the directory for a server's before the state is in it. */
-START_TEST(a_restore_that_has_not_written_the_state_leaves_no_mark)
+START_TEST(a_failed_restore_leaves_no_mark_file)
 {
     g_autoptr(GError) error = NULL;
     g_autofree char *data_dir = g_build_filename(directory, "new", NULL);
@@ -465,17 +465,17 @@ TCase *damage_tests(void)
     TCase *damage = tcase_create("damage");
     tcase_set_timeout(damage, 60);
     tcase_add_checked_fixture(damage, set_up, tear_down);
-    tcase_add_test(damage, a_log_that_was_killed_is_whole_and_loads);
+    tcase_add_test(damage, the_log_of_a_killed_server_is_intact_and_loads);
     tcase_add_loop_test(damage, each_kind_of_damage_is_found, 0, G_N_ELEMENTS(kinds));
     tcase_add_test(damage, a_lost_term_and_vote_is_found_with_and_without_a_log);
     tcase_add_loop_test(damage, a_damaged_snapshot_is_found, 0, 2);
     tcase_add_test(damage, the_size_of_a_snapshots_content_is_checked);
     tcase_add_test(damage, an_installation_that_was_interrupted_is_finished);
-    tcase_add_test(damage, a_log_that_ends_before_its_snapshot_is_damaged_otherwise);
-    tcase_add_test(damage, what_may_pass_is_no_damage);
-    tcase_add_test(damage, files_that_are_moved_aside_are_all_there_and_moving_twice_does_no_harm);
+    tcase_add_test(damage, a_log_older_than_its_snapshot_is_damaged_unless_installing);
+    tcase_add_test(damage, a_transient_error_is_not_reported_as_damage);
+    tcase_add_test(damage, moving_damaged_files_aside_is_complete_and_idempotent);
     tcase_add_test(damage, a_recovered_server_is_the_only_one_and_has_all_that_its_log_held);
-    tcase_add_test(damage, what_has_neither_a_log_nor_a_snapshot_is_not_recovered);
-    tcase_add_test(damage, a_restore_that_has_not_written_the_state_leaves_no_mark);
+    tcase_add_test(damage, recovery_fails_without_a_log_or_a_snapshot);
+    tcase_add_test(damage, a_failed_restore_leaves_no_mark_file);
     return damage;
 }

@@ -127,7 +127,7 @@ static void try_truth(size_t row, enum end end, bool ordered)
     tear_down();
 }
 
-START_TEST(the_truth_table_holds)
+START_TEST(each_restart_policy_handles_each_kind_of_exit)
 {
     tear_down(); /* each case has a rig of its own */
     for (size_t row = 0; row < G_N_ELEMENTS(truths); row++) {
@@ -213,7 +213,7 @@ START_TEST(a_clean_exit_is_followed_by_the_minimum_delay)
 }
 END_TEST
 
-START_TEST(a_move_takes_the_wait_and_the_streak_along)
+START_TEST(a_move_preserves_the_backoff_and_the_failure_count)
 {
     into_back_off("x");
     rig_wait(rig, 400);
@@ -232,7 +232,7 @@ START_TEST(a_move_takes_the_wait_and_the_streak_along)
 }
 END_TEST
 
-START_TEST(a_long_run_forgets_the_streak_also_across_a_move)
+START_TEST(a_long_run_resets_the_failure_count_across_a_move)
 {
     into_back_off("x");
     rig_wait(rig, 1000 + 10000);
@@ -258,7 +258,7 @@ END_TEST
 
 /* -------------------------------------------------------------------- windows */
 
-START_TEST(one_child_too_often_fails_and_its_siblings_go_on)
+START_TEST(a_child_over_the_restart_limit_fails_without_its_siblings)
 {
     rig_supervisor(rig, "{'max_restarts':3,'max_seconds':10}");
     put("x", "{}"), put("y", "{}");
@@ -287,7 +287,7 @@ START_TEST(one_child_too_often_fails_and_its_siblings_go_on)
 }
 END_TEST
 
-START_TEST(the_window_slides_and_is_part_of_the_state)
+START_TEST(the_restart_window_slides_and_is_replicated)
 {
     rig_supervisor(rig, "{'max_restarts':2,'max_seconds':60}");
     put("x", "{'backoff':{'initial_ms':0}}");
@@ -379,16 +379,16 @@ TCase *restart_tests(void)
 {
     TCase *tests = tcase_create("restarts");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, the_truth_table_holds);
+    tcase_add_test(tests, each_restart_policy_handles_each_kind_of_exit);
     tcase_add_test(tests, start_in_back_off_starts_at_once_and_forgets_the_crashes);
     tcase_add_test(tests, stop_update_and_delete_in_back_off_take_effect_at_once);
     tcase_add_test(tests, retries_are_counted_across_nodes_and_a_restart_renews_them);
     tcase_add_test(tests, a_clean_exit_is_followed_by_the_minimum_delay);
-    tcase_add_test(tests, a_move_takes_the_wait_and_the_streak_along);
-    tcase_add_test(tests, a_long_run_forgets_the_streak_also_across_a_move);
+    tcase_add_test(tests, a_move_preserves_the_backoff_and_the_failure_count);
+    tcase_add_test(tests, a_long_run_resets_the_failure_count_across_a_move);
     tcase_add_test(tests, a_failed_restart_is_tried_again_and_counted);
-    tcase_add_test(tests, one_child_too_often_fails_and_its_siblings_go_on);
-    tcase_add_test(tests, the_window_slides_and_is_part_of_the_state);
+    tcase_add_test(tests, a_child_over_the_restart_limit_fails_without_its_siblings);
+    tcase_add_test(tests, the_restart_window_slides_and_is_replicated);
     tcase_add_test(tests, a_max_restarts_of_0_allows_none);
     tcase_add_test(tests, stop_all_counts_over_all_children_and_stops_them);
     tcase_add_test(tests, stop_all_of_an_ordered_supervisor_stops_in_reverse_order);

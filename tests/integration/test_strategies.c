@@ -62,7 +62,7 @@ START_TEST(one_for_all_stops_in_reverse_order_and_starts_in_order)
 }
 END_TEST
 
-START_TEST(rest_for_one_leaves_those_before_it_alone)
+START_TEST(rest_for_one_does_not_restart_earlier_siblings)
 {
     three("rest_for_one");
     uint64_t fence = child_fencing_token(rig_get(rig, "db"));
@@ -77,7 +77,7 @@ START_TEST(rest_for_one_leaves_those_before_it_alone)
 }
 END_TEST
 
-START_TEST(the_next_one_stops_only_when_the_one_before_it_has_ended)
+START_TEST(siblings_are_stopped_one_at_a_time)
 {
     three("one_for_all");
     rig->stubborn = true;
@@ -93,7 +93,7 @@ START_TEST(the_next_one_stops_only_when_the_one_before_it_has_ended)
 }
 END_TEST
 
-START_TEST(a_new_leader_goes_on_with_a_plan_wherever_it_was)
+START_TEST(a_new_leader_resumes_a_sibling_restart_at_any_step)
 {
     three("one_for_all");
     rig->stubborn = true;
@@ -127,7 +127,7 @@ START_TEST(a_death_during_a_plan_merges_into_it)
 }
 END_TEST
 
-START_TEST(a_death_while_they_start_stops_those_again_that_run)
+START_TEST(a_failure_during_a_sibling_restart_stops_the_started_siblings)
 {
     three("one_for_all");
     rig->fails = "web"; /* the last one: the others run by then */
@@ -139,7 +139,7 @@ START_TEST(a_death_while_they_start_stops_those_again_that_run)
 }
 END_TEST
 
-START_TEST(a_lost_node_takes_its_siblings_with_it)
+START_TEST(losing_a_node_restarts_the_siblings_of_its_children)
 {
     three("one_for_all");
     g_autofree char *node = g_strdup(rig_get(rig, "web")->node);
@@ -150,7 +150,7 @@ START_TEST(a_lost_node_takes_its_siblings_with_it)
 }
 END_TEST
 
-START_TEST(what_is_asked_of_one_child_leaves_its_siblings_alone)
+START_TEST(a_request_for_one_child_does_not_restart_its_siblings)
 {
     three("one_for_all");
     ck_assert_int_eq(rig_do(rig, child_request("web", KIND(RESTART), NULL)), FAULT_NONE);
@@ -178,7 +178,7 @@ START_TEST(what_is_asked_of_one_child_leaves_its_siblings_alone)
 }
 END_TEST
 
-START_TEST(what_was_asked_during_a_plan_is_not_forgotten)
+START_TEST(requests_during_a_sibling_restart_take_effect)
 {
     three("one_for_all");
     rig->stubborn = true;
@@ -270,7 +270,7 @@ START_TEST(a_plan_waits_out_the_back_off_of_the_child_that_ended)
 }
 END_TEST
 
-START_TEST(what_fails_for_good_is_left_behind)
+START_TEST(siblings_start_without_a_child_that_has_failed_permanently)
 {
     rig_supervisor(rig, "{'strategy':'one_for_all','max_restarts':2,'max_seconds':600}");
     for (const char *const *name = (const char *const[]){"db", "cache", "web", NULL}; *name != NULL;
@@ -309,7 +309,7 @@ START_TEST(a_temporary_child_stops_with_its_siblings_and_is_not_started_again)
 }
 END_TEST
 
-START_TEST(a_child_that_fits_nowhere_keeps_those_after_it_waiting)
+START_TEST(an_unplaceable_child_blocks_the_start_of_later_siblings)
 {
     three("one_for_all");
     ck_assert_int_eq(rig_do(rig, rig_child("cache", "{'placement':{'require':['disk == none']}}")),
@@ -326,7 +326,7 @@ START_TEST(a_child_that_fits_nowhere_keeps_those_after_it_waiting)
 }
 END_TEST
 
-START_TEST(what_is_held_on_a_silent_node_is_waited_for)
+START_TEST(a_sibling_restart_waits_for_a_held_child_on_a_lost_node)
 {
     three("one_for_all");
     ck_assert_int_eq(rig_do(rig, rig_child("late", "{'partition':'hold'}")), FAULT_NONE);
@@ -361,7 +361,7 @@ START_TEST(a_child_that_ends_too_often_on_one_node_is_tried_on_another)
 }
 END_TEST
 
-START_TEST(another_strategy_holds_from_the_next_end_on)
+START_TEST(a_new_strategy_applies_from_the_next_exit)
 {
     three("one_for_one");
     rig_end(rig, "db", 1, 0);
@@ -402,23 +402,23 @@ TCase *strategy_tests(void)
     TCase *tests = tcase_create("strategies");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, one_for_all_stops_in_reverse_order_and_starts_in_order);
-    tcase_add_test(tests, rest_for_one_leaves_those_before_it_alone);
-    tcase_add_test(tests, the_next_one_stops_only_when_the_one_before_it_has_ended);
-    tcase_add_test(tests, a_new_leader_goes_on_with_a_plan_wherever_it_was);
+    tcase_add_test(tests, rest_for_one_does_not_restart_earlier_siblings);
+    tcase_add_test(tests, siblings_are_stopped_one_at_a_time);
+    tcase_add_test(tests, a_new_leader_resumes_a_sibling_restart_at_any_step);
     tcase_add_test(tests, a_death_during_a_plan_merges_into_it);
-    tcase_add_test(tests, a_death_while_they_start_stops_those_again_that_run);
-    tcase_add_test(tests, a_lost_node_takes_its_siblings_with_it);
-    tcase_add_test(tests, what_is_asked_of_one_child_leaves_its_siblings_alone);
-    tcase_add_test(tests, what_was_asked_during_a_plan_is_not_forgotten);
+    tcase_add_test(tests, a_failure_during_a_sibling_restart_stops_the_started_siblings);
+    tcase_add_test(tests, losing_a_node_restarts_the_siblings_of_its_children);
+    tcase_add_test(tests, a_request_for_one_child_does_not_restart_its_siblings);
+    tcase_add_test(tests, requests_during_a_sibling_restart_take_effect);
     tcase_add_test(tests, children_of_one_manifest_start_in_its_order);
     tcase_add_test(tests, a_plan_keeps_the_minimum_delay_and_the_retries_of_the_child_that_ended);
     tcase_add_test(tests, a_plan_waits_out_the_back_off_of_the_child_that_ended);
-    tcase_add_test(tests, what_fails_for_good_is_left_behind);
+    tcase_add_test(tests, siblings_start_without_a_child_that_has_failed_permanently);
     tcase_add_test(tests, a_temporary_child_stops_with_its_siblings_and_is_not_started_again);
-    tcase_add_test(tests, a_child_that_fits_nowhere_keeps_those_after_it_waiting);
-    tcase_add_test(tests, what_is_held_on_a_silent_node_is_waited_for);
+    tcase_add_test(tests, an_unplaceable_child_blocks_the_start_of_later_siblings);
+    tcase_add_test(tests, a_sibling_restart_waits_for_a_held_child_on_a_lost_node);
     tcase_add_test(tests, a_child_that_ends_too_often_on_one_node_is_tried_on_another);
-    tcase_add_test(tests, another_strategy_holds_from_the_next_end_on);
+    tcase_add_test(tests, a_new_strategy_applies_from_the_next_exit);
     tcase_add_test(tests, a_removed_supervisor_waits_for_no_plan);
     return tests;
 }

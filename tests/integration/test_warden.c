@@ -13,7 +13,7 @@
 
 #define MANY 300
 
-START_TEST(a_child_ends_with_its_code)
+START_TEST(the_exit_code_of_a_child_is_reported)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "exit 7");
@@ -31,7 +31,7 @@ START_TEST(a_child_ends_with_its_code)
 }
 END_TEST
 
-START_TEST(a_signal_is_told_apart_from_a_code)
+START_TEST(death_by_a_signal_is_reported_without_an_exit_code)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "kill -9 $$");
@@ -58,7 +58,7 @@ static void expect_not_started(const struct rig_child *child, enum warden_step s
     rig_free(rig);
 }
 
-START_TEST(what_cannot_be_started_says_why)
+START_TEST(a_failed_start_reports_its_step_and_errno)
 {
     static const char *const absent[] = {"/no/such", NULL};
     static const char *const nowhere[] = {"no-such-command", NULL};
@@ -160,7 +160,7 @@ END_TEST
     "trap '' TERM; (setsid sh -c 'echo $$; sleep 1000; sleep 1000' &); sleep 0.01;"                \
     " sleep 1000; sleep 1000"
 
-START_TEST(one_that_ignores_sigterm_and_forks_twice_is_gone_after_a_stop)
+START_TEST(a_stop_kills_a_daemon_that_ignores_sigterm)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", STUBBORN);
@@ -182,7 +182,7 @@ START_TEST(one_that_ignores_sigterm_and_forks_twice_is_gone_after_a_stop)
 }
 END_TEST
 
-START_TEST(what_the_main_process_leaves_behind_is_killed)
+START_TEST(leftover_processes_are_killed_when_the_main_process_exits)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web",
@@ -228,7 +228,7 @@ START_TEST(a_stop_can_kill_at_once_and_a_signal_can_be_sent)
 }
 END_TEST
 
-START_TEST(cgroups_that_a_child_makes_go_with_it)
+START_TEST(nested_cgroups_are_removed_with_their_child)
 {
     struct rig *rig = rig_open();
     if (!rig->hello.weak && geteuid() == 0) {
@@ -250,7 +250,7 @@ START_TEST(cgroups_that_a_child_makes_go_with_it)
 }
 END_TEST
 
-START_TEST(a_name_lives_once)
+START_TEST(a_second_start_of_a_running_name_is_rejected)
 {
     struct rig *rig = rig_open();
     static const char *const command[] = {"sleep", "1000", NULL};
@@ -309,7 +309,7 @@ START_TEST(three_hundred_children_fit_into_little_memory)
 }
 END_TEST
 
-START_TEST(without_cgroups_a_session_is_the_containment)
+START_TEST(without_cgroups_the_whole_session_of_a_child_is_killed)
 {
     struct rig *rig = rig_new_weak();
     rig_await_ready(rig);
@@ -414,7 +414,7 @@ static void says_all(struct warden_start *start)
     start->header.size = WARDEN_MESSAGE_SIZE_MAX;
 }
 
-START_TEST(a_broken_agent_breaks_nothing)
+START_TEST(the_warden_ignores_malformed_requests)
 {
     struct rig *rig = rig_open();
     static char large[WARDEN_MESSAGE_SIZE_MAX + 1000];
@@ -459,21 +459,21 @@ static TCase *test_warden_children(void)
 {
     TCase *children = tcase_create("children");
     tcase_set_timeout(children, 60);
-    tcase_add_test(children, a_child_ends_with_its_code);
-    tcase_add_test(children, a_signal_is_told_apart_from_a_code);
-    tcase_add_test(children, what_cannot_be_started_says_why);
+    tcase_add_test(children, the_exit_code_of_a_child_is_reported);
+    tcase_add_test(children, death_by_a_signal_is_reported_without_an_exit_code);
+    tcase_add_test(children, a_failed_start_reports_its_step_and_errno);
     tcase_add_test(children, a_child_has_a_clean_environment);
     tcase_add_test(children, a_child_becomes_its_user_for_good);
     tcase_add_test(children, a_script_without_an_interpreter_is_for_the_shell);
-    tcase_add_test(children, one_that_ignores_sigterm_and_forks_twice_is_gone_after_a_stop);
-    tcase_add_test(children, what_the_main_process_leaves_behind_is_killed);
+    tcase_add_test(children, a_stop_kills_a_daemon_that_ignores_sigterm);
+    tcase_add_test(children, leftover_processes_are_killed_when_the_main_process_exits);
     tcase_add_test(children, a_paused_child_gets_its_stop_signal);
     tcase_add_test(children, a_stop_can_kill_at_once_and_a_signal_can_be_sent);
-    tcase_add_test(children, cgroups_that_a_child_makes_go_with_it);
-    tcase_add_test(children, a_name_lives_once);
+    tcase_add_test(children, nested_cgroups_are_removed_with_their_child);
+    tcase_add_test(children, a_second_start_of_a_running_name_is_rejected);
     tcase_add_test(children, three_hundred_children_fit_into_little_memory);
-    tcase_add_test(children, without_cgroups_a_session_is_the_containment);
-    tcase_add_test(children, a_broken_agent_breaks_nothing);
+    tcase_add_test(children, without_cgroups_the_whole_session_of_a_child_is_killed);
+    tcase_add_test(children, the_warden_ignores_malformed_requests);
     tcase_add_test(children, the_largest_command_fits);
     return children;
 }

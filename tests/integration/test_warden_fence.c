@@ -187,7 +187,7 @@ START_TEST(a_warden_that_runs_again_in_time_is_not_killed)
 }
 END_TEST
 
-START_TEST(what_was_asked_for_before_a_halt_is_not_started_after_the_lease)
+START_TEST(a_queued_start_is_rejected_after_the_lease_expires)
 {
     struct rig *rig = rig_open();
     uint64_t end_ms = rig_now_ms() + LEASE_MS;
@@ -321,7 +321,7 @@ static const char *const undead[] = {"python3", "-c",
                                      "time.sleep(1000)\n",
                                      NULL};
 
-START_TEST(what_outlives_the_lease_is_told_and_starves_the_watchdog)
+START_TEST(an_unkillable_process_is_reported_and_starves_the_watchdog)
 {
     int device = open_fifo();
     struct rig *rig = rig_new_watched(fifo, true);
@@ -466,7 +466,7 @@ static void expect_refused(struct rig *rig, const char *name)
     ck_assert_uint_eq(refused.not_started.step, WARDEN_STEP_LEASE);
 }
 
-START_TEST(what_could_not_be_ended_in_time_is_not_started)
+START_TEST(a_start_is_rejected_if_too_little_of_the_lease_remains)
 {
     struct rig *rig = rig_open();
     expect_refused(rig, "early"); /* no lease yet */
@@ -567,17 +567,17 @@ TCase *test_warden_halted(void)
 TCase *test_warden_lease(void)
 {
     TCase *lease = open_case("lease");
-    tcase_add_loop_test(lease, what_was_asked_for_before_a_halt_is_not_started_after_the_lease, 0,
+    tcase_add_loop_test(lease, a_queued_start_is_rejected_after_the_lease_expires, 0,
                         2);
     tcase_add_test(lease, a_child_that_outlives_the_lease_is_restarted_after_it);
     tcase_add_test(lease, the_watchdog_is_fed_until_a_clean_leave);
     tcase_add_loop_test(lease, a_leave_disarms_the_watchdog_once_nothing_needs_the_fence, 0, 2);
-    tcase_add_test(lease, what_outlives_the_lease_is_told_and_starves_the_watchdog);
+    tcase_add_test(lease, an_unkillable_process_is_reported_and_starves_the_watchdog);
     tcase_add_test(lease, a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all);
     tcase_add_loop_test(lease, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
                         3);
     tcase_add_test(lease, a_renewal_moves_the_fence);
-    tcase_add_test(lease, what_could_not_be_ended_in_time_is_not_started);
+    tcase_add_test(lease, a_start_is_rejected_if_too_little_of_the_lease_remains);
     tcase_add_test(lease, a_lease_that_no_cluster_can_grant_is_refused);
     tcase_add_loop_test(lease, a_shorter_lease_brings_the_fence_forward, 0, 2);
     tcase_add_test(lease, the_next_agent_receives_the_last_lease_with_its_note);

@@ -53,7 +53,7 @@ static void start_limited(struct rig *rig, const char *script, uint64_t memory, 
 /* A shell that holds a megabyte, then twice as much, and so on: it takes no other program. */
 #define EATER "x=x; while :; do x=$x$x; done"
 
-START_TEST(one_that_takes_more_memory_than_it_may_dies_of_that_and_it_is_said)
+START_TEST(exceeding_the_memory_limit_is_reported_as_an_oom_kill)
 {
     struct rig *rig = rig_open();
     start_limited(rig, EATER, 64 * MEBIBYTE, 0, 0);
@@ -74,7 +74,7 @@ START_TEST(one_that_takes_more_memory_than_it_may_dies_of_that_and_it_is_said)
 }
 END_TEST
 
-START_TEST(who_is_killed_by_others_is_not_said_to_be_out_of_memory)
+START_TEST(a_plain_sigkill_is_not_reported_as_an_oom_kill)
 {
     struct rig *rig = rig_open();
     start_limited(rig, "kill -9 $$", 64 * MEBIBYTE, 0, 0);
@@ -86,7 +86,7 @@ START_TEST(who_is_killed_by_others_is_not_said_to_be_out_of_memory)
 }
 END_TEST
 
-START_TEST(one_has_as_many_processes_as_it_may)
+START_TEST(the_pids_limit_is_enforced)
 {
     struct rig *rig = rig_open();
     start_limited(rig, "for i in 1 2 3 4 5 6 7 8; do sleep 1000 & done; sleep 1000", 0, 0, 4);
@@ -152,7 +152,7 @@ START_TEST(a_limit_keeps_no_stop_from_killing_all_of_a_child)
 }
 END_TEST
 
-START_TEST(a_new_warden_removes_what_a_dead_one_left_of_limits)
+START_TEST(a_new_warden_removes_stale_limit_cgroups)
 {
     struct rig *rig = rig_open();
     char memory[256];
@@ -172,7 +172,7 @@ START_TEST(a_new_warden_removes_what_a_dead_one_left_of_limits)
 }
 END_TEST
 
-START_TEST(what_a_warden_left_elsewhere_is_removed_too)
+START_TEST(a_new_warden_removes_stale_cgroups_at_a_former_path)
 {
     struct rig *rig = rig_open();
     char memory[256], former[300], path[300], line[600], id[16];
@@ -201,7 +201,7 @@ START_TEST(what_a_warden_left_elsewhere_is_removed_too)
 }
 END_TEST
 
-START_TEST(without_cgroups_the_addresses_are_limited)
+START_TEST(without_cgroups_the_memory_limit_is_an_rlimit)
 {
     struct rig *rig = rig_new_weak();
     rig_await_ready(rig);
@@ -239,14 +239,14 @@ TCase *test_warden_limits(void)
 {
     TCase *limits = tcase_create("limits");
     tcase_set_timeout(limits, 60);
-    tcase_add_test(limits, one_that_takes_more_memory_than_it_may_dies_of_that_and_it_is_said);
-    tcase_add_test(limits, who_is_killed_by_others_is_not_said_to_be_out_of_memory);
-    tcase_add_test(limits, one_has_as_many_processes_as_it_may);
+    tcase_add_test(limits, exceeding_the_memory_limit_is_reported_as_an_oom_kill);
+    tcase_add_test(limits, a_plain_sigkill_is_not_reported_as_an_oom_kill);
+    tcase_add_test(limits, the_pids_limit_is_enforced);
     tcase_add_test(limits, limits_are_in_force_before_its_program_is_executed);
     tcase_add_test(limits, a_limit_keeps_no_stop_from_killing_all_of_a_child);
-    tcase_add_test(limits, a_new_warden_removes_what_a_dead_one_left_of_limits);
-    tcase_add_test(limits, what_a_warden_left_elsewhere_is_removed_too);
-    tcase_add_test(limits, without_cgroups_the_addresses_are_limited);
+    tcase_add_test(limits, a_new_warden_removes_stale_limit_cgroups);
+    tcase_add_test(limits, a_new_warden_removes_stale_cgroups_at_a_former_path);
+    tcase_add_test(limits, without_cgroups_the_memory_limit_is_an_rlimit);
     tcase_add_test(limits, children_of_all_partition_policies_have_sibling_cgroups);
     return limits;
 }

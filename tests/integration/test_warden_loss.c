@@ -95,7 +95,7 @@ START_TEST(a_child_without_a_channel_has_no_such_descriptor)
 }
 END_TEST
 
-START_TEST(the_next_agent_learns_what_ended_unheard)
+START_TEST(a_new_agent_is_sent_the_exits_that_it_missed)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web",
@@ -145,7 +145,7 @@ START_TEST(the_next_agent_learns_what_ended_unheard)
 }
 END_TEST
 
-START_TEST(a_dying_agent_is_started_ever_later)
+START_TEST(a_crashing_agent_is_restarted_with_backoff)
 {
     struct rig *rig = rig_open();
     static const uint64_t delays_ms[] = {100, 200, 400, 800};
@@ -225,7 +225,7 @@ static pid_t await_guardian(struct rig *rig, pid_t other)
 
 #define WITH_DAEMON "setsid sh -c 'echo $$; sleep 1000; sleep 1000' & sleep 1000"
 
-START_TEST(children_die_with_the_warden_and_the_next_one_clears_up)
+START_TEST(children_die_with_the_warden_and_its_successor_cleans_up)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", WITH_DAEMON);
@@ -253,7 +253,7 @@ START_TEST(children_die_with_the_warden_and_the_next_one_clears_up)
 }
 END_TEST
 
-START_TEST(nothing_survives_warden_and_agent_though_nobody_comes_after_them)
+START_TEST(the_guardian_kills_children_when_warden_and_agent_die)
 {
     struct rig *rig = rig_open();
     if (!rig->hello.weak) {
@@ -392,7 +392,7 @@ START_TEST(only_a_stop_signal_ends_the_wait_for_leftovers)
 END_TEST
 
 /* As when a data directory is copied while its agent runs. */
-START_TEST(a_copied_directory_does_not_lead_to_the_first_ones_children)
+START_TEST(a_warden_in_a_copied_directory_spares_the_original_children)
 {
     struct rig *rig = rig_open();
     rig_start_script(rig, "web", "sleep 1000");
@@ -496,7 +496,7 @@ START_TEST(without_an_agent_a_leave_stops_all)
 END_TEST
 
 /* All that a warden does, by one that ends when anything asks for memory after its start. */
-START_TEST(no_memory_is_asked_for)
+START_TEST(the_warden_never_allocates_heap_memory)
 {
     if (SANITIZED) return; /* has a heap of its own */
     setenv("BROOD_WARDEN", "tests/integration/brood-warden-bare", 1);
@@ -546,19 +546,19 @@ TCase *test_warden_loss(void)
     tcase_add_test(loss, output_and_children_survive_the_agent);
     tcase_add_test(loss, a_channel_outlives_the_agent);
     tcase_add_test(loss, a_child_without_a_channel_has_no_such_descriptor);
-    tcase_add_test(loss, the_next_agent_learns_what_ended_unheard);
-    tcase_add_test(loss, a_dying_agent_is_started_ever_later);
+    tcase_add_test(loss, a_new_agent_is_sent_the_exits_that_it_missed);
+    tcase_add_test(loss, a_crashing_agent_is_restarted_with_backoff);
     tcase_add_test(loss, an_agent_that_does_not_listen_loses_nothing);
-    tcase_add_test(loss, children_die_with_the_warden_and_the_next_one_clears_up);
-    tcase_add_test(loss, nothing_survives_warden_and_agent_though_nobody_comes_after_them);
+    tcase_add_test(loss, children_die_with_the_warden_and_its_successor_cleans_up);
+    tcase_add_test(loss, the_guardian_kills_children_when_warden_and_agent_die);
     tcase_add_test(loss, a_guardian_that_dies_is_replaced);
     tcase_add_test(loss, leftovers_are_found_where_the_former_warden_had_them);
     tcase_add_test(loss, only_a_stop_signal_ends_the_wait_for_leftovers);
-    tcase_add_test(loss, a_copied_directory_does_not_lead_to_the_first_ones_children);
+    tcase_add_test(loss, a_warden_in_a_copied_directory_spares_the_original_children);
     tcase_add_test(loss, a_data_directory_has_one_warden);
     tcase_add_test(loss, sigterm_is_a_clean_leave_by_way_of_the_agent);
     tcase_add_test(loss, the_last_messages_of_a_dead_agent_are_carried_out);
     tcase_add_test(loss, without_an_agent_a_leave_stops_all);
-    tcase_add_test(loss, no_memory_is_asked_for);
+    tcase_add_test(loss, the_warden_never_allocates_heap_memory);
     return loss;
 }

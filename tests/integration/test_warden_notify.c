@@ -66,7 +66,7 @@ static void expect_notification(int descriptor, const char *text)
     ck_assert_int_eq(credentials.pid, getpid());
 }
 
-START_TEST(what_is_said_while_there_is_no_agent_waits_for_the_next)
+START_TEST(notifications_are_queued_while_no_agent_runs)
 {
     struct rig *rig = rig_open();
     start(rig, "web", environment("waits"));
@@ -120,7 +120,7 @@ TCase *test_warden_notify(void)
 {
     TCase *tests = tcase_create("notify");
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, what_is_said_while_there_is_no_agent_waits_for_the_next);
+    tcase_add_test(tests, notifications_are_queued_while_no_agent_runs);
     tcase_add_test(tests, a_socket_that_cannot_be_made_is_a_start_that_failed);
     return tests;
 }

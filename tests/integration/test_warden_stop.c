@@ -43,13 +43,13 @@ static void the_worker_of_a_script_has_time(struct rig *rig)
     rig_free(rig);
 }
 
-START_TEST(what_a_script_has_started_is_asked_as_well_and_has_time)
+START_TEST(a_stop_signals_the_workers_of_a_script_and_waits_for_them)
 {
     the_worker_of_a_script_has_time(rig_open());
 }
 END_TEST
 
-START_TEST(so_it_is_without_cgroups)
+START_TEST(a_stop_signals_the_workers_of_a_script_without_cgroups)
 {
     struct rig *rig = rig_new_weak();
     rig_await_ready(rig);
@@ -57,7 +57,7 @@ START_TEST(so_it_is_without_cgroups)
 }
 END_TEST
 
-START_TEST(what_is_left_after_a_good_end_has_time_too)
+START_TEST(leftover_processes_get_a_grace_period_after_a_clean_exit)
 {
     struct rig *rig = rig_open();
     start(rig, WORKER " & sleep 0.3; exit 0", PATIENT_MS);
@@ -70,7 +70,7 @@ START_TEST(what_is_left_after_a_good_end_has_time_too)
 END_TEST
 
 /* Its shell takes no signal before the program that it waits for has ended. */
-START_TEST(who_was_not_asked_by_the_main_process_is_asked_before_the_kill)
+START_TEST(a_worker_gets_the_stop_signal_before_it_is_killed)
 {
     struct rig *rig = rig_open();
     start(rig, "trap 'echo trap; exit 0' TERM; " WORKER, PATIENT_MS);
@@ -98,7 +98,7 @@ START_TEST(a_worker_that_started_just_before_the_stop_is_asked_too)
 END_TEST
 
 /* What it has begun in answer to the signal is not cut short, until its time is over. */
-START_TEST(one_that_takes_too_long_is_killed_and_that_is_told)
+START_TEST(a_child_that_exceeds_its_stop_timeout_is_killed_and_reported)
 {
     struct rig *rig = rig_open();
     start(rig, "trap 'sleep 1000; echo saved' TERM; echo up; while :; do sleep 0.05; done",
@@ -144,12 +144,12 @@ TCase *test_warden_stop(void)
 {
     TCase *stop = tcase_create("stop");
     tcase_set_timeout(stop, 120);
-    tcase_add_test(stop, what_a_script_has_started_is_asked_as_well_and_has_time);
-    tcase_add_test(stop, so_it_is_without_cgroups);
-    tcase_add_test(stop, what_is_left_after_a_good_end_has_time_too);
-    tcase_add_test(stop, who_was_not_asked_by_the_main_process_is_asked_before_the_kill);
+    tcase_add_test(stop, a_stop_signals_the_workers_of_a_script_and_waits_for_them);
+    tcase_add_test(stop, a_stop_signals_the_workers_of_a_script_without_cgroups);
+    tcase_add_test(stop, leftover_processes_get_a_grace_period_after_a_clean_exit);
+    tcase_add_test(stop, a_worker_gets_the_stop_signal_before_it_is_killed);
     tcase_add_loop_test(stop, a_worker_that_started_just_before_the_stop_is_asked_too, 0, 3);
-    tcase_add_test(stop, one_that_takes_too_long_is_killed_and_that_is_told);
+    tcase_add_test(stop, a_child_that_exceeds_its_stop_timeout_is_killed_and_reported);
     tcase_add_test(stop, a_stop_can_be_given_more_time_and_then_less);
     return stop;
 }

@@ -161,21 +161,21 @@ static const struct written not_linearizable[] = {
                                    "a 1 30 40 check fence=0 => current fence=0\n"},
 };
 
-START_TEST(what_can_be_ordered_is_taken)
+START_TEST(linearizable_histories_are_accepted)
 {
     const struct written *written = &linearizable[_i];
     ck_assert_msg(verdict_of(written->text) == LINEARIZABLE, "%s", written->what);
 }
 END_TEST
 
-START_TEST(what_cannot_be_ordered_is_found)
+START_TEST(non_linearizable_histories_are_rejected)
 {
     const struct written *written = &not_linearizable[_i];
     ck_assert_msg(verdict_of(written->text) == NOT_LINEARIZABLE, "%s", written->what);
 }
 END_TEST
 
-START_TEST(names_are_searched_alone)
+START_TEST(each_name_is_checked_independently)
 {
     g_autoptr(GError) error = NULL;
     struct history *history = history_parse("# two names\n"
@@ -192,7 +192,7 @@ START_TEST(names_are_searched_alone)
 }
 END_TEST
 
-START_TEST(what_is_no_history_is_refused_with_its_line)
+START_TEST(a_malformed_history_is_rejected_with_its_line_number)
 {
     static const char *const malformed[] = {
         "a 1 10 20 put value=x created\n",
@@ -277,7 +277,7 @@ static char *make_history(uint64_t seed, size_t count)
     return g_string_free(text, FALSE);
 }
 
-START_TEST(long_histories_of_a_correct_name_are_taken)
+START_TEST(long_linearizable_histories_are_accepted)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         g_autofree char *text = make_history(seed * 7919, 2000);
@@ -324,7 +324,7 @@ START_TEST(two_exchanged_answers_in_a_long_history_are_found)
 }
 END_TEST
 
-START_TEST(the_window_shows_what_contradicts_and_nothing_else)
+START_TEST(a_counterexample_contains_only_the_conflicting_operations)
 {
     g_autoptr(GError) error = NULL;
     struct history *history =
@@ -349,7 +349,7 @@ START_TEST(the_window_shows_what_contradicts_and_nothing_else)
 }
 END_TEST
 
-START_TEST(a_search_that_would_take_too_much_says_so)
+START_TEST(a_search_that_exceeds_its_limit_is_undecided)
 {
     GString *text = g_string_new("a 0 1 2 put value=w => created generation=1\n");
     for (unsigned i = 0; i < 24; i++)
@@ -366,15 +366,15 @@ int main(void)
 {
     Suite *suite = suite_create("linearizability");
     TCase *checker = tcase_create("checker");
-    tcase_add_loop_test(checker, what_can_be_ordered_is_taken, 0, G_N_ELEMENTS(linearizable));
-    tcase_add_loop_test(checker, what_cannot_be_ordered_is_found, 0,
+    tcase_add_loop_test(checker, linearizable_histories_are_accepted, 0, G_N_ELEMENTS(linearizable));
+    tcase_add_loop_test(checker, non_linearizable_histories_are_rejected, 0,
                         G_N_ELEMENTS(not_linearizable));
-    tcase_add_test(checker, names_are_searched_alone);
-    tcase_add_test(checker, what_is_no_history_is_refused_with_its_line);
-    tcase_add_test(checker, long_histories_of_a_correct_name_are_taken);
+    tcase_add_test(checker, each_name_is_checked_independently);
+    tcase_add_test(checker, a_malformed_history_is_rejected_with_its_line_number);
+    tcase_add_test(checker, long_linearizable_histories_are_accepted);
     tcase_add_test(checker, two_exchanged_answers_in_a_long_history_are_found);
-    tcase_add_test(checker, the_window_shows_what_contradicts_and_nothing_else);
-    tcase_add_test(checker, a_search_that_would_take_too_much_says_so);
+    tcase_add_test(checker, a_counterexample_contains_only_the_conflicting_operations);
+    tcase_add_test(checker, a_search_that_exceeds_its_limit_is_undecided);
     tcase_set_timeout(checker, 60);
     suite_add_tcase(suite, checker);
     SRunner *runner = srunner_create(suite);

@@ -117,13 +117,13 @@ static void write_text(int fd, const char *text)
     ck_assert_int_eq(write(fd, text, strlen(text)), (ssize_t)strlen(text));
 }
 
-START_TEST(it_says_that_it_lives)
+START_TEST(livez_responds_with_ok)
 {
     expect_response("GET", "/livez", 200, "ok\n");
 }
 END_TEST
 
-START_TEST(others_on_the_loop_have_their_turn_while_it_has_more_to_do)
+START_TEST(a_busy_http_server_does_not_starve_the_event_loop)
 {
     busy_daemon_set(true);
     expect_response("GET", "/livez", 200, "ok\n"); /* the client that asks is one of them */
@@ -143,7 +143,7 @@ START_TEST(the_tail_of_a_stream_is_read)
 }
 END_TEST
 
-START_TEST(what_makes_no_sense_is_refused_with_the_field)
+START_TEST(invalid_requests_are_rejected_with_the_field)
 {
     expect_response("GET", "/v1/children/other/logs", 404, "child not found");
     expect_response("GET", "/v1/children/..%2f..%2fetc/logs", 400, "invalid child name");
@@ -182,7 +182,7 @@ START_TEST(a_follower_gets_each_line_as_it_comes)
 }
 END_TEST
 
-START_TEST(a_follower_comes_to_the_end_with_its_epoch)
+START_TEST(a_followed_log_ends_with_its_epoch)
 {
     static const char *const paths[] = {"/v1/children/web/logs?follow&until=5",
                                         "/v1/children/web/logs?follow&epoch=5"};
@@ -237,7 +237,7 @@ START_TEST(many_followers_and_readers_do_not_disturb_each_other)
 }
 END_TEST
 
-START_TEST(it_closes_while_someone_follows)
+START_TEST(closing_the_server_ends_followed_logs)
 {
     struct got got;
     write_text(out_fd, "one\n");
@@ -250,7 +250,7 @@ START_TEST(it_closes_while_someone_follows)
 }
 END_TEST
 
-START_TEST(an_address_that_makes_no_sense_is_an_error)
+START_TEST(an_invalid_listen_address_is_an_error)
 {
     static const char *const addresses[] = {"nonsense", ":80", "127.0.0.1:notaport",
                                             "203.0.113.1:0"};
@@ -269,16 +269,16 @@ Suite *suite_agent_http(void)
     TCase *output = tcase_create("output");
     tcase_set_timeout(output, 30);
     tcase_add_checked_fixture(output, set_up, tear_down);
-    tcase_add_test(output, it_says_that_it_lives);
-    tcase_add_test(output, others_on_the_loop_have_their_turn_while_it_has_more_to_do);
+    tcase_add_test(output, livez_responds_with_ok);
+    tcase_add_test(output, a_busy_http_server_does_not_starve_the_event_loop);
     tcase_add_test(output, the_tail_of_a_stream_is_read);
-    tcase_add_test(output, what_makes_no_sense_is_refused_with_the_field);
+    tcase_add_test(output, invalid_requests_are_rejected_with_the_field);
     tcase_add_test(output, a_child_without_output_yet_has_an_empty_text);
     tcase_add_test(output, a_follower_gets_each_line_as_it_comes);
-    tcase_add_test(output, a_follower_comes_to_the_end_with_its_epoch);
+    tcase_add_test(output, a_followed_log_ends_with_its_epoch);
     tcase_add_test(output, many_followers_and_readers_do_not_disturb_each_other);
-    tcase_add_test(output, it_closes_while_someone_follows);
-    tcase_add_test(output, an_address_that_makes_no_sense_is_an_error);
+    tcase_add_test(output, closing_the_server_ends_followed_logs);
+    tcase_add_test(output, an_invalid_listen_address_is_an_error);
     suite_add_tcase(suite, output);
     return suite;
 }

@@ -236,7 +236,7 @@ START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
 }
 END_TEST
 
-START_TEST(a_refusal_says_why)
+START_TEST(a_refused_call_returns_the_reason)
 {
     static struct result result;
     g_autofree char *large = g_strnfill(LIMIT_MESSAGE_BYTES + 1, '1');
@@ -256,7 +256,7 @@ START_TEST(a_refusal_says_why)
 }
 END_TEST
 
-START_TEST(what_a_child_says_last_is_heard)
+START_TEST(a_reply_sent_just_before_exit_is_delivered)
 {
     static struct result responded, lost;
     call("1", &responded);
@@ -272,7 +272,7 @@ START_TEST(what_a_child_says_last_is_heard)
 }
 END_TEST
 
-START_TEST(a_child_that_closes_its_channel_has_none)
+START_TEST(calls_fail_after_the_child_closes_its_channel)
 {
     static struct result result;
     call("1", &result);
@@ -287,7 +287,7 @@ START_TEST(a_child_that_closes_its_channel_has_none)
 }
 END_TEST
 
-START_TEST(the_next_process_of_a_name_takes_its_place)
+START_TEST(the_channel_of_a_new_process_replaces_the_old_one)
 {
     static struct result result, next;
     call("1", &result);
@@ -320,7 +320,7 @@ START_TEST(a_line_that_was_cut_off_by_the_death_of_an_agent_ends)
 }
 END_TEST
 
-START_TEST(what_was_cancelled_is_not_sent)
+START_TEST(a_cancelled_call_is_not_sent)
 {
     static struct result cancelled, result;
     channel_cancel(call("1", &cancelled));
@@ -375,12 +375,12 @@ Suite *suite_channel(void)
     tcase_add_test(tests, a_question_takes_the_next_answer_of_its_types);
     tcase_add_test(tests, a_child_that_does_not_answer_is_not_waited_for);
     tcase_add_test(tests, a_child_that_does_not_read_gets_no_more_than_the_bound);
-    tcase_add_test(tests, a_refusal_says_why);
-    tcase_add_test(tests, what_a_child_says_last_is_heard);
-    tcase_add_test(tests, a_child_that_closes_its_channel_has_none);
-    tcase_add_test(tests, the_next_process_of_a_name_takes_its_place);
+    tcase_add_test(tests, a_refused_call_returns_the_reason);
+    tcase_add_test(tests, a_reply_sent_just_before_exit_is_delivered);
+    tcase_add_test(tests, calls_fail_after_the_child_closes_its_channel);
+    tcase_add_test(tests, the_channel_of_a_new_process_replaces_the_old_one);
     tcase_add_test(tests, a_line_that_was_cut_off_by_the_death_of_an_agent_ends);
-    tcase_add_test(tests, what_was_cancelled_is_not_sent);
+    tcase_add_test(tests, a_cancelled_call_is_not_sent);
     tcase_add_test(tests, a_child_that_floods_is_listened_to_at_a_bounded_rate);
     suite_add_tcase(suite, tests);
     return suite;

@@ -35,7 +35,7 @@ static void run_command(char **command, size_t count, int64_t timeout_ms)
     watch_health(BROOD__HEALTH__TYPE__EXEC, timeout_ms);
 }
 
-START_TEST(a_command_that_fails_is_told_of)
+START_TEST(a_failing_check_command_is_reported_with_the_reason)
 {
     run_command(bad_commands[_i].command, bad_commands[_i].count,
                 bad_commands[_i].command == hanging ? 300 : TEST_TIMEOUT_MS);
@@ -44,7 +44,7 @@ START_TEST(a_command_that_fails_is_told_of)
 }
 END_TEST
 
-START_TEST(a_command_can_make_it_ready)
+START_TEST(a_successful_check_command_makes_the_child_ready)
 {
     g_autofree char *path = g_build_filename(directory, "loaded", NULL);
     char *testing[] = {(char[]){"test"}, (char[]){"-e"}, path};
@@ -72,7 +72,7 @@ START_TEST(a_command_runs_as_the_childs_user)
 }
 END_TEST
 
-START_TEST(a_user_that_is_gone_is_told_of)
+START_TEST(a_check_command_fails_if_its_user_does_not_exist)
 {
     spec.user = (char[]){"no-such-user"};
     run_command(bad, G_N_ELEMENTS(bad), TEST_TIMEOUT_MS);
@@ -95,7 +95,7 @@ static pid_t read_pid(const char *path)
 }
 
 /* Also what it has begun in a session of its own; whether it ended by itself or was late. */
-START_TEST(what_a_command_has_started_ends_with_it)
+START_TEST(subprocesses_of_a_check_command_are_killed_with_it)
 {
     g_autofree char *path = g_build_filename(directory, "helper", NULL);
     /* Only the first check starts a helper: a later one would write while the folder is removed. */
@@ -126,7 +126,7 @@ START_TEST(a_script_without_an_interpreter_is_run_by_the_shell)
 }
 END_TEST
 
-START_TEST(a_command_sees_what_the_child_sees)
+START_TEST(a_check_command_gets_the_environment_of_the_child)
 {
     char *path = g_build_filename(directory, "seen", NULL);
     char *seeing[] = {"sh", "-c", "test \"$BROOD_NAME\" = web && echo x >>\"$1\"", "sh", path};
@@ -149,13 +149,13 @@ Suite *suite_check_command(void)
     TCase *tests = tcase_create("check command");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, checks_rig_set_up, checks_rig_tear_down);
-    tcase_add_loop_test(tests, a_command_that_fails_is_told_of, 0, (int)G_N_ELEMENTS(bad_commands));
-    tcase_add_test(tests, a_command_can_make_it_ready);
+    tcase_add_loop_test(tests, a_failing_check_command_is_reported_with_the_reason, 0, (int)G_N_ELEMENTS(bad_commands));
+    tcase_add_test(tests, a_successful_check_command_makes_the_child_ready);
     tcase_add_test(tests, a_command_runs_as_the_childs_user);
-    tcase_add_test(tests, a_user_that_is_gone_is_told_of);
-    tcase_add_loop_test(tests, what_a_command_has_started_ends_with_it, 0, 2);
+    tcase_add_test(tests, a_check_command_fails_if_its_user_does_not_exist);
+    tcase_add_loop_test(tests, subprocesses_of_a_check_command_are_killed_with_it, 0, 2);
     tcase_add_test(tests, a_script_without_an_interpreter_is_run_by_the_shell);
-    tcase_add_test(tests, a_command_sees_what_the_child_sees);
+    tcase_add_test(tests, a_check_command_gets_the_environment_of_the_child);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -19,7 +19,7 @@ START_TEST(a_port_that_takes_connections_is_ready)
 }
 END_TEST
 
-START_TEST(a_port_of_another_of_the_nodes_addresses_is_found)
+START_TEST(a_tcp_check_tries_the_other_addresses_of_the_node)
 {
     child_checks_set_address(checks, "127.0.0.77");
     if (serve_at(_i == 0 ? "::1" : "127.0.0.77", "")) {
@@ -30,7 +30,7 @@ START_TEST(a_port_of_another_of_the_nodes_addresses_is_found)
 }
 END_TEST
 
-START_TEST(a_page_is_ready_with_2xx_and_3xx)
+START_TEST(an_http_check_passes_on_2xx_and_3xx)
 {
     serve("HTTP/1.0 503 Not yet\r\n\r\n");
     await(BROOD__READY__TYPE__HTTP);
@@ -42,7 +42,7 @@ START_TEST(a_page_is_ready_with_2xx_and_3xx)
 }
 END_TEST
 
-START_TEST(a_page_may_want_a_host_of_its_own)
+START_TEST(an_http_check_sends_the_configured_host_header)
 {
     serve("HTTP/1.1 200 OK\r\n\r\n");
     readiness.host = (char[]){"shop.example"};
@@ -86,7 +86,7 @@ static pid_t begin_other(void)
     return pid;
 }
 
-START_TEST(another_program_at_its_port_does_not_answer_for_it)
+START_TEST(a_check_fails_if_another_process_owns_the_port)
 {
     status.pid = begin_other(); /* and this process, which serves, is none of the child's */
     serve("HTTP/1.1 200 OK\r\n\r\n");
@@ -101,7 +101,7 @@ START_TEST(another_program_at_its_port_does_not_answer_for_it)
 }
 END_TEST
 
-START_TEST(a_child_that_is_not_ready_in_time_is_told_of_with_the_reason)
+START_TEST(a_readiness_timeout_is_reported_with_the_reason)
 {
     serve("");
     stop_serving();
@@ -125,7 +125,7 @@ static const struct {
     {NULL, "no response within 300 ms"},
 };
 
-START_TEST(a_page_that_is_not_well_is_told_of)
+START_TEST(a_failing_http_check_is_reported_with_the_reason)
 {
     serve(bad_responses[_i].response);
     watch_health(BROOD__HEALTH__TYPE__HTTP,
@@ -147,7 +147,7 @@ static int attach(void)
     return ends[1];
 }
 
-START_TEST(a_notice_of_its_own_process_is_believed)
+START_TEST(a_notification_from_the_child_is_accepted)
 {
     await(BROOD__READY__TYPE__NOTIFY);
     int end = attach();
@@ -160,7 +160,7 @@ START_TEST(a_notice_of_its_own_process_is_believed)
 }
 END_TEST
 
-START_TEST(a_notice_of_a_stranger_is_not)
+START_TEST(a_notification_from_another_process_is_ignored)
 {
     status.pid = 1;
     readiness.has_timeout_ms = TRUE;
@@ -174,7 +174,7 @@ START_TEST(a_notice_of_a_stranger_is_not)
 }
 END_TEST
 
-START_TEST(a_descriptor_that_comes_along_is_closed)
+START_TEST(a_descriptor_sent_with_a_notification_is_closed)
 {
     int pipe_ends[2];
     union {
@@ -203,7 +203,7 @@ START_TEST(a_descriptor_that_comes_along_is_closed)
 }
 END_TEST
 
-START_TEST(another_process_is_another_matter)
+START_TEST(a_notification_for_an_earlier_incarnation_is_ignored)
 {
     await(BROOD__READY__TYPE__NOTIFY);
     int end = attach();
@@ -226,18 +226,18 @@ Suite *suite_checks(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, checks_rig_set_up, checks_rig_tear_down);
     tcase_add_test(tests, a_port_that_takes_connections_is_ready);
-    tcase_add_loop_test(tests, a_port_of_another_of_the_nodes_addresses_is_found, 0, 2);
-    tcase_add_test(tests, a_page_is_ready_with_2xx_and_3xx);
-    tcase_add_test(tests, a_page_may_want_a_host_of_its_own);
+    tcase_add_loop_test(tests, a_tcp_check_tries_the_other_addresses_of_the_node, 0, 2);
+    tcase_add_test(tests, an_http_check_passes_on_2xx_and_3xx);
+    tcase_add_test(tests, an_http_check_sends_the_configured_host_header);
     tcase_add_test(tests, an_answer_is_read_to_its_end);
-    tcase_add_loop_test(tests, another_program_at_its_port_does_not_answer_for_it, 0, 2);
-    tcase_add_test(tests, a_child_that_is_not_ready_in_time_is_told_of_with_the_reason);
-    tcase_add_loop_test(tests, a_page_that_is_not_well_is_told_of, 0,
+    tcase_add_loop_test(tests, a_check_fails_if_another_process_owns_the_port, 0, 2);
+    tcase_add_test(tests, a_readiness_timeout_is_reported_with_the_reason);
+    tcase_add_loop_test(tests, a_failing_http_check_is_reported_with_the_reason, 0,
                         (int)G_N_ELEMENTS(bad_responses));
-    tcase_add_test(tests, a_notice_of_its_own_process_is_believed);
-    tcase_add_test(tests, a_notice_of_a_stranger_is_not);
-    tcase_add_test(tests, a_descriptor_that_comes_along_is_closed);
-    tcase_add_test(tests, another_process_is_another_matter);
+    tcase_add_test(tests, a_notification_from_the_child_is_accepted);
+    tcase_add_test(tests, a_notification_from_another_process_is_ignored);
+    tcase_add_test(tests, a_descriptor_sent_with_a_notification_is_closed);
+    tcase_add_test(tests, a_notification_for_an_earlier_incarnation_is_ignored);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -85,7 +85,7 @@ START_TEST(a_port_that_something_listens_on_is_passed_over)
 }
 END_TEST
 
-START_TEST(a_declared_port_that_is_taken_is_said_with_who_has_it)
+START_TEST(a_port_conflict_names_the_owner_of_the_port)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t size = sizeof address;
@@ -111,7 +111,7 @@ START_TEST(a_declared_port_that_is_taken_is_said_with_who_has_it)
 }
 END_TEST
 
-START_TEST(an_order_holds_everything_that_a_start_needs)
+START_TEST(a_launch_order_is_built_from_the_assignment)
 {
     Brood__Assignment *assignment = assignment_of("web epoch=7 generation=3 shutdown=-1", 1);
     struct launch_order order;
@@ -180,7 +180,7 @@ START_TEST(a_user_is_a_name_or_a_number_with_or_without_a_group)
 }
 END_TEST
 
-START_TEST(a_user_that_does_not_exist_is_told_by_name)
+START_TEST(an_unknown_user_is_named_in_the_error)
 {
     struct account account;
     ck_assert(!account_find("no-such-user-here", &account, &failure));
@@ -198,11 +198,11 @@ Suite *suite_launch(void)
     tcase_add_test(orders, a_free_port_is_not_given_twice);
     tcase_add_test(orders, a_port_is_kept_over_restarts_and_given_back_at_the_end);
     tcase_add_test(orders, a_port_that_something_listens_on_is_passed_over);
-    tcase_add_test(orders, a_declared_port_that_is_taken_is_said_with_who_has_it);
-    tcase_add_test(orders, an_order_holds_everything_that_a_start_needs);
+    tcase_add_test(orders, a_port_conflict_names_the_owner_of_the_port);
+    tcase_add_test(orders, a_launch_order_is_built_from_the_assignment);
     tcase_add_test(orders, a_umask_keeps_only_its_permission_bits);
     tcase_add_test(orders, a_user_is_a_name_or_a_number_with_or_without_a_group);
-    tcase_add_test(orders, a_user_that_does_not_exist_is_told_by_name);
+    tcase_add_test(orders, an_unknown_user_is_named_in_the_error);
     suite_add_tcase(suite, orders);
     return suite;
 }

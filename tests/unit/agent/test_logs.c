@@ -121,7 +121,7 @@ START_TEST(streams_are_kept_in_the_order_of_arrival)
 }
 END_TEST
 
-START_TEST(a_tail_counts_lines_of_what_was_asked_for)
+START_TEST(a_tail_counts_only_lines_of_the_selected_streams)
 {
     write_text(out_fd, "one\ntwo\n"), write_text(err_fd, "bad\n"), write_text(out_fd, "three\n\n");
     expect_tail(both, 2, "three\n\n");
@@ -156,7 +156,7 @@ START_TEST(a_line_of_one_stream_is_whole_though_the_other_one_speaks_meanwhile)
 }
 END_TEST
 
-START_TEST(a_follower_may_see_a_line_before_its_end_and_then_nothing_stands_within_it)
+START_TEST(a_partial_line_is_shown_without_mixing_streams)
 {
     struct log_reader *reader = open_reader(following, 100);
     write_text(out_fd, "name? ");
@@ -184,7 +184,7 @@ START_TEST(each_process_begins_with_a_line_of_its_own)
 }
 END_TEST
 
-START_TEST(who_does_not_follow_comes_to_an_end)
+START_TEST(a_reader_without_follow_ignores_later_output)
 {
     write_text(out_fd, "one\ntwo\n");
     struct log_reader *reader = open_reader((struct log_reader_options){.filter = both}, 1);
@@ -241,7 +241,7 @@ START_TEST(a_file_that_was_moved_or_removed_is_made_anew)
 }
 END_TEST
 
-START_TEST(a_file_that_was_cut_has_less_to_say)
+START_TEST(readers_handle_a_truncated_log_file)
 {
     g_autofree char *file = newest_file();
     struct log_reader *reader = open_reader(following, 100);
@@ -257,7 +257,7 @@ START_TEST(a_file_that_was_cut_has_less_to_say)
 }
 END_TEST
 
-START_TEST(what_the_disk_refuses_is_counted_where_it_is_missing)
+START_TEST(a_write_error_leaves_a_marker_with_the_number_of_lost_bytes)
 {
     g_autofree char *path = g_build_filename(directory, "web", NULL);
     write_text(out_fd, "one\n");
@@ -280,7 +280,7 @@ START_TEST(what_the_disk_refuses_is_counted_where_it_is_missing)
 END_TEST
 
 /* A pipe that nobody reads takes no more than a disk that stands still. */
-START_TEST(nobody_waits_for_a_disk_that_stands_still)
+START_TEST(a_stalled_disk_blocks_neither_the_child_nor_the_loop)
 {
     g_autofree char *path = g_build_filename(directory, "web", NULL), *file = newest_file();
     g_autofree char *line = g_strnfill(1000, 'x');
@@ -401,7 +401,7 @@ START_TEST(a_follower_reads_on_over_rotations)
 }
 END_TEST
 
-START_TEST(an_epoch_can_be_asked_for)
+START_TEST(output_can_be_filtered_by_epoch)
 {
     write_text(out_fd, "old\n");
     attach("web", 6);
@@ -413,7 +413,7 @@ START_TEST(an_epoch_can_be_asked_for)
 }
 END_TEST
 
-START_TEST(nothing_written_yet_is_an_empty_text_that_may_grow)
+START_TEST(an_empty_log_can_be_followed)
 {
     struct log_reader *reader = open_reader(following, 100);
     expect_text(reader, "");
@@ -439,7 +439,7 @@ static bool has_files(const char *name)
     return g_file_test(path, G_FILE_TEST_IS_DIR);
 }
 
-START_TEST(old_output_of_what_is_gone_is_removed)
+START_TEST(old_logs_of_removed_children_are_deleted)
 {
     static const char *const names[] = {"db", "gone", "fresh"};
     char *files[3];
@@ -467,7 +467,7 @@ static void count_change(void *data)
     *(int *)data += 1;
 }
 
-START_TEST(the_last_words_of_a_process_are_read_to_their_end_and_told_once)
+START_TEST(the_last_output_of_a_process_is_drained_and_returned_once)
 {
     write_text(err_fd, "warming up\n");
     ck_assert_int_eq(write(err_fd, "no database\n", 12), 12); /* the loop has not read it yet */
@@ -484,7 +484,7 @@ START_TEST(the_last_words_of_a_process_are_read_to_their_end_and_told_once)
 }
 END_TEST
 
-START_TEST(a_watch_is_told_of_its_child_alone)
+START_TEST(a_watch_fires_only_for_its_own_child)
 {
     int changes = 0;
     struct logs_watch *watch = logs_watch(logs, "web", count_change, &changes);
@@ -592,7 +592,7 @@ START_TEST(the_journal_gets_whole_lines_with_their_fields)
 }
 END_TEST
 
-START_TEST(a_stalled_journal_costs_no_line_of_the_files_and_learns_what_it_has_missed)
+START_TEST(a_stalled_journal_counts_dropped_lines_and_files_stay_complete)
 {
     enum { LINE_BYTES = 4096, LINES = 2 * LOG_JOURNAL_SOURCE_BYTES / LINE_BYTES };
     g_autofree char *line = g_strnfill(LINE_BYTES, 'x');
@@ -636,34 +636,34 @@ Suite *suite_logs(void)
     tcase_set_timeout(files, 60);
     tcase_add_checked_fixture(files, set_up, tear_down);
     tcase_add_test(files, streams_are_kept_in_the_order_of_arrival);
-    tcase_add_test(files, a_tail_counts_lines_of_what_was_asked_for);
+    tcase_add_test(files, a_tail_counts_only_lines_of_the_selected_streams);
     tcase_add_test(files, a_line_may_come_in_parts);
     tcase_add_test(files, a_line_of_one_stream_is_whole_though_the_other_one_speaks_meanwhile);
     tcase_add_test(files,
-                   a_follower_may_see_a_line_before_its_end_and_then_nothing_stands_within_it);
+                   a_partial_line_is_shown_without_mixing_streams);
     tcase_add_test(files, each_process_begins_with_a_line_of_its_own);
-    tcase_add_test(files, who_does_not_follow_comes_to_an_end);
+    tcase_add_test(files, a_reader_without_follow_ignores_later_output);
     tcase_add_test(files, each_line_can_have_its_time);
     tcase_add_test(files, each_line_can_name_its_process);
     tcase_add_test(files, a_file_that_was_moved_or_removed_is_made_anew);
-    tcase_add_test(files, a_file_that_was_cut_has_less_to_say);
-    tcase_add_test(files, what_the_disk_refuses_is_counted_where_it_is_missing);
-    tcase_add_test(files, nobody_waits_for_a_disk_that_stands_still);
+    tcase_add_test(files, readers_handle_a_truncated_log_file);
+    tcase_add_test(files, a_write_error_leaves_a_marker_with_the_number_of_lost_bytes);
+    tcase_add_test(files, a_stalled_disk_blocks_neither_the_child_nor_the_loop);
     tcase_add_test(files, a_loss_that_is_reported_after_the_end_removes_no_output);
     tcase_add_test(files, short_lines_of_many_children_stay_within_the_limit_of_all);
     tcase_add_test(files, files_are_rotated_and_read_as_one);
     tcase_add_test(files, a_follower_reads_on_over_rotations);
-    tcase_add_test(files, an_epoch_can_be_asked_for);
-    tcase_add_test(files, nothing_written_yet_is_an_empty_text_that_may_grow);
+    tcase_add_test(files, output_can_be_filtered_by_epoch);
+    tcase_add_test(files, an_empty_log_can_be_followed);
     tcase_add_test(files, long_lines_and_any_bytes_come_back_as_they_were);
-    tcase_add_test(files, old_output_of_what_is_gone_is_removed);
-    tcase_add_test(files, the_last_words_of_a_process_are_read_to_their_end_and_told_once);
-    tcase_add_test(files, a_watch_is_told_of_its_child_alone);
+    tcase_add_test(files, old_logs_of_removed_children_are_deleted);
+    tcase_add_test(files, the_last_output_of_a_process_is_drained_and_returned_once);
+    tcase_add_test(files, a_watch_fires_only_for_its_own_child);
     tcase_add_test(files,
                    a_group_can_read_existing_rotated_and_recreated_files_until_that_is_withdrawn);
     tcase_add_test(files, the_journal_gets_whole_lines_with_their_fields);
     tcase_add_test(files,
-                   a_stalled_journal_costs_no_line_of_the_files_and_learns_what_it_has_missed);
+                   a_stalled_journal_counts_dropped_lines_and_files_stay_complete);
     tcase_add_test(files, lines_that_an_absent_journal_refused_are_reported_when_it_is_back);
     suite_add_tcase(suite, files);
     return suite;

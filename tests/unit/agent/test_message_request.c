@@ -180,7 +180,7 @@ START_TEST(a_process_that_ends_leaves_the_outcome_unknown)
 }
 END_TEST
 
-START_TEST(a_caller_that_goes_away_leaves_nothing_behind)
+START_TEST(a_cancelled_call_does_not_affect_the_next_one)
 {
     struct got got;
     struct client_call *call =
@@ -199,7 +199,7 @@ START_TEST(a_caller_that_goes_away_leaves_nothing_behind)
 }
 END_TEST
 
-START_TEST(it_closes_while_a_child_is_called)
+START_TEST(closing_the_server_ends_pending_calls)
 {
     struct got got;
     post("{\"call\":true,\"timeout_ms\":600000,\"to\":[{\"name\":\"c0\",\"epoch\":5}],\"body\":1}",
@@ -212,7 +212,7 @@ START_TEST(it_closes_while_a_child_is_called)
 }
 END_TEST
 
-START_TEST(what_makes_no_sense_is_refused)
+START_TEST(invalid_message_requests_are_rejected)
 {
     static const struct {
         const char *body, *part;
@@ -248,9 +248,9 @@ Suite *suite_message_request(void)
     tcase_add_test(tests, each_child_that_is_called_answers_for_itself);
     tcase_add_test(tests, a_message_is_answered_once_the_socket_has_it);
     tcase_add_test(tests, a_process_that_ends_leaves_the_outcome_unknown);
-    tcase_add_test(tests, a_caller_that_goes_away_leaves_nothing_behind);
-    tcase_add_test(tests, it_closes_while_a_child_is_called);
-    tcase_add_test(tests, what_makes_no_sense_is_refused);
+    tcase_add_test(tests, a_cancelled_call_does_not_affect_the_next_one);
+    tcase_add_test(tests, closing_the_server_ends_pending_calls);
+    tcase_add_test(tests, invalid_message_requests_are_rejected);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -29,7 +29,7 @@ static int listen_at(const char *host, unsigned *number)
 }
 
 /* It is none that brood picks, but does not keep a child from its own address. */
-START_TEST(a_port_that_is_had_at_one_address_is_not_taken)
+START_TEST(a_port_bound_on_one_address_is_neither_taken_nor_free)
 {
     static const char *const hosts[] = {"127.0.0.53", "127.0.0.1", "::1"};
     unsigned number = 0;
@@ -69,7 +69,7 @@ Suite *suite_port_owner(void)
     Suite *suite = suite_create("port_owner");
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
-    tcase_add_loop_test(all, a_port_that_is_had_at_one_address_is_not_taken, 0, 3);
+    tcase_add_loop_test(all, a_port_bound_on_one_address_is_neither_taken_nor_free, 0, 3);
     tcase_add_test(all, the_owner_of_a_port_is_found);
     suite_add_tcase(suite, all);
     return suite;

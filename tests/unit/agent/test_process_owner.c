@@ -29,7 +29,7 @@ static const struct {
     {"/", false},
 };
 
-START_TEST(a_cgroup_is_that_of_one_start_of_one_child)
+START_TEST(a_cgroup_path_matches_only_one_incarnation_of_one_child)
 {
     ck_assert_msg(process_owner_has_cgroup(&web, paths[_i].path) == paths[_i].inside, "%s",
                   paths[_i].path);
@@ -39,7 +39,7 @@ START_TEST(a_cgroup_is_that_of_one_start_of_one_child)
 }
 END_TEST
 
-START_TEST(its_directory_is_where_the_warden_makes_it)
+START_TEST(the_cgroup_path_follows_the_layout_of_the_warden)
 {
     g_autofree char *directory = process_owner_cgroup(&web);
     ck_assert_str_eq(directory, "/sys/fs/cgroup/unified/sub/brood-7/fenced@web.812.2");
@@ -77,7 +77,7 @@ static int check_within_a_session(void)
     return member > 0 && waitpid(member, &status, 0) == member && status == 0 ? 0 : 1;
 }
 
-START_TEST(without_cgroups_it_is_the_session_that_counts)
+START_TEST(without_cgroups_other_sessions_do_not_belong_to_the_child)
 {
     struct process_owner weak = web;
     weak.cgroup = NULL;
@@ -92,7 +92,7 @@ START_TEST(without_cgroups_it_is_the_session_that_counts)
 }
 END_TEST
 
-START_TEST(without_cgroups_all_of_its_session_are_its_own)
+START_TEST(without_cgroups_the_whole_session_belongs_to_the_child)
 {
     pid_t leader = fork();
     if (leader == 0) _exit(check_within_a_session());
@@ -106,11 +106,11 @@ Suite *suite_process_owner(void)
 {
     Suite *suite = suite_create("process_owner");
     TCase *tests = tcase_create("belonging");
-    tcase_add_loop_test(tests, a_cgroup_is_that_of_one_start_of_one_child, 0,
+    tcase_add_loop_test(tests, a_cgroup_path_matches_only_one_incarnation_of_one_child, 0,
                         (int)G_N_ELEMENTS(paths));
-    tcase_add_test(tests, its_directory_is_where_the_warden_makes_it);
-    tcase_add_test(tests, without_cgroups_it_is_the_session_that_counts);
-    tcase_add_test(tests, without_cgroups_all_of_its_session_are_its_own);
+    tcase_add_test(tests, the_cgroup_path_follows_the_layout_of_the_warden);
+    tcase_add_test(tests, without_cgroups_other_sessions_do_not_belong_to_the_child);
+    tcase_add_test(tests, without_cgroups_the_whole_session_belongs_to_the_child);
     suite_add_tcase(suite, tests);
     return suite;
 }

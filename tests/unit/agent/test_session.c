@@ -269,7 +269,7 @@ static void put(const char *name, bool ended)
 
 /* ---------------------------------------------------------------- tests */
 
-START_TEST(it_registers_renews_and_fetches)
+START_TEST(a_session_registers_renews_and_fetches_assignments)
 {
     uint64_t before_ms = clock_boot_ms();
     open_session(fake_server_address(plane.server));
@@ -457,7 +457,7 @@ START_TEST(a_server_that_does_not_respond_is_passed_over)
 }
 END_TEST
 
-START_TEST(what_is_put_is_reported_and_ends_are_known)
+START_TEST(queued_statuses_are_reported_and_exits_acknowledged)
 {
     open_session(fake_server_address(plane.server));
     UNTIL(logged("registered"));
@@ -599,7 +599,7 @@ START_TEST(a_report_that_times_out_goes_to_the_server_that_grants_the_lease)
 }
 END_TEST
 
-START_TEST(a_leave_is_the_last_word)
+START_TEST(a_leave_is_sent_after_all_other_reports)
 {
     open_session(fake_server_address(plane.server));
     UNTIL(logged("all 7"));
@@ -651,7 +651,7 @@ START_TEST(an_unacknowledged_leave_ends_at_its_limit)
 }
 END_TEST
 
-START_TEST(a_list_of_servers_must_make_sense)
+START_TEST(an_invalid_server_list_is_rejected)
 {
     g_autoptr(GError) error = NULL;
     struct session_hooks hooks = {.describe = describe};
@@ -668,7 +668,7 @@ Suite *suite_session(void)
     TCase *servers = tcase_create("servers");
     tcase_set_timeout(servers, 60);
     tcase_add_checked_fixture(servers, set_up, tear_down);
-    tcase_add_test(servers, it_registers_renews_and_fetches);
+    tcase_add_test(servers, a_session_registers_renews_and_fetches_assignments);
     tcase_add_test(servers, a_server_of_another_cluster_does_not_end_the_session);
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
     tcase_add_test(servers, the_first_request_still_counts_after_the_second_has_left);
@@ -679,7 +679,7 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_mute_server_is_not_waited_for_until_all_assignments_could_have_come);
     tcase_add_test(servers, a_refused_name_is_requested_again);
     tcase_add_test(servers, a_server_that_does_not_respond_is_passed_over);
-    tcase_add_test(servers, what_is_put_is_reported_and_ends_are_known);
+    tcase_add_test(servers, queued_statuses_are_reported_and_exits_acknowledged);
     tcase_add_test(servers, a_report_that_fails_is_sent_again);
     tcase_add_test(servers, renewals_say_whether_reports_are_pending);
     tcase_add_test(servers,
@@ -690,12 +690,12 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_response_that_is_older_than_a_report_is_ignored);
     tcase_add_test(servers, a_server_whose_response_a_report_has_overtaken_is_polled_again);
     tcase_add_test(servers, a_report_that_times_out_goes_to_the_server_that_grants_the_lease);
-    tcase_add_test(servers, a_leave_is_the_last_word);
+    tcase_add_test(servers, a_leave_is_sent_after_all_other_reports);
     tcase_add_test(servers, nothing_follows_a_leave);
     tcase_add_test(servers,
                    a_leave_is_not_reported_while_the_warden_keeps_the_lease_for_the_next_agent);
     tcase_add_test(servers, an_unacknowledged_leave_ends_at_its_limit);
-    tcase_add_test(servers, a_list_of_servers_must_make_sense);
+    tcase_add_test(servers, an_invalid_server_list_is_rejected);
     suite_add_tcase(suite, servers);
     return suite;
 }

@@ -6,7 +6,7 @@
 #include <glib/gstdio.h>
 #include <unistd.h>
 
-START_TEST(a_script_whose_interpreter_is_missing_says_so)
+START_TEST(a_missing_script_interpreter_is_diagnosed)
 {
     g_autofree char *path = NULL;
     int fd = g_file_open_tmp("brood-script-XXXXXX", &path, NULL);
@@ -41,7 +41,7 @@ START_TEST(a_command_cannot_make_the_agent_read_from_its_pipes)
 }
 END_TEST
 
-START_TEST(a_limit_that_the_node_does_not_allow_is_named_with_what_it_does)
+START_TEST(a_refused_rlimit_is_reported_with_the_maximum_of_the_node)
 {
     Brood__Limits limits = BROOD__LIMITS__INIT;
     ck_assert_ptr_null(launch_find_refused_limit(NULL));
@@ -75,9 +75,9 @@ Suite *suite_start_diagnosis(void)
     Suite *suite = suite_create("start_diagnosis");
     TCase *all = tcase_create("all");
     tcase_set_timeout(all, 60);
-    tcase_add_test(all, a_script_whose_interpreter_is_missing_says_so);
+    tcase_add_test(all, a_missing_script_interpreter_is_diagnosed);
     tcase_add_test(all, a_command_cannot_make_the_agent_read_from_its_pipes);
-    tcase_add_test(all, a_limit_that_the_node_does_not_allow_is_named_with_what_it_does);
+    tcase_add_test(all, a_refused_rlimit_is_reported_with_the_maximum_of_the_node);
     tcase_add_test(all, a_forking_daemon_is_not_started_without_cgroups);
     suite_add_tcase(suite, all);
     return suite;

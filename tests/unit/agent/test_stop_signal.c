@@ -12,7 +12,7 @@ static void on_signal(bool of_warden, void *data)
     else stop_signal_close();
 }
 
-START_TEST(one_that_comes_while_another_is_acted_on_is_heard)
+START_TEST(a_signal_raised_during_the_callback_is_delivered)
 {
     uv_loop_t loop;
     int received = 0;
@@ -29,7 +29,7 @@ Suite *suite_stop_signal(void)
 {
     Suite *suite = suite_create("stop_signal");
     TCase *tests = tcase_create("stop_signal");
-    tcase_add_test(tests, one_that_comes_while_another_is_acted_on_is_heard);
+    tcase_add_test(tests, a_signal_raised_during_the_callback_is_delivered);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -101,7 +101,7 @@ START_TEST(records_are_there_for_the_next_agent)
 }
 END_TEST
 
-START_TEST(what_was_cut_costs_no_more_than_itself)
+START_TEST(a_truncated_record_does_not_affect_the_others)
 {
     save("web epoch=5"), save("db epoch=3");
     g_autofree char *path = records_path();
@@ -120,7 +120,7 @@ START_TEST(what_was_cut_costs_no_more_than_itself)
 }
 END_TEST
 
-START_TEST(rubbish_is_no_record)
+START_TEST(a_corrupt_record_file_is_read_as_empty)
 {
     g_autofree char *path = records_path();
     store_close(store);
@@ -180,7 +180,7 @@ START_TEST(records_that_cannot_be_read_are_an_error)
 }
 END_TEST
 
-START_TEST(the_id_is_made_once)
+START_TEST(the_agent_id_is_stable_across_restarts)
 {
     const struct identity *identity = store_identity(store);
     g_autofree char *id = g_strdup(identity->id), *instance = g_strdup(identity->instance);
@@ -221,7 +221,7 @@ START_TEST(the_servers_are_known_at_the_next_start)
 END_TEST
 
 /* It would go back to the cluster that it was taken from. */
-START_TEST(the_servers_are_forgotten_by_who_is_given_others)
+START_TEST(saved_servers_are_ignored_when_the_configured_ones_change)
 {
     ck_assert(store_save_servers(store, "10.0.0.1:4700", "10.0.0.2:4700", NULL));
     open_again();
@@ -396,7 +396,7 @@ static void expect_states(const char *expected)
     ck_assert_str_eq(found->str, expected);
 }
 
-START_TEST(a_full_disk_keeps_what_it_has)
+START_TEST(existing_records_survive_a_full_disk)
 {
     struct rlimit before;
     save("web epoch=5"), save("db epoch=3");
@@ -443,7 +443,7 @@ START_TEST(an_end_is_noted_on_a_full_disk_and_keeps_its_incarnation)
 END_TEST
 
 /* There is room for none of the new file: the old one, most of which is old, stays. */
-START_TEST(a_file_that_cannot_be_written_anew_stays)
+START_TEST(records_survive_a_failed_compaction)
 {
     g_autofree char *path = records_path();
     g_autofree char *new_path = g_strconcat(path, ".new", NULL);
@@ -514,22 +514,22 @@ Suite *suite_store(void)
     tcase_add_checked_fixture(records, set_up, tear_down);
     tcase_add_test(records, records_are_replaced_and_forgotten);
     tcase_add_test(records, records_are_there_for_the_next_agent);
-    tcase_add_test(records, what_was_cut_costs_no_more_than_itself);
-    tcase_add_test(records, rubbish_is_no_record);
+    tcase_add_test(records, a_truncated_record_does_not_affect_the_others);
+    tcase_add_test(records, a_corrupt_record_file_is_read_as_empty);
     tcase_add_test(records, the_file_does_not_grow_for_ever);
     tcase_add_test(records, a_lack_of_descriptors_loses_no_record);
     tcase_add_test(records, records_that_cannot_be_read_are_an_error);
-    tcase_add_test(records, the_id_is_made_once);
+    tcase_add_test(records, the_agent_id_is_stable_across_restarts);
     tcase_add_test(records, the_servers_are_known_at_the_next_start);
-    tcase_add_test(records, the_servers_are_forgotten_by_who_is_given_others);
+    tcase_add_test(records, saved_servers_are_ignored_when_the_configured_ones_change);
     tcase_add_test(records, a_clean_up_is_kept_with_its_secrets_sealed);
     tcase_add_test(records, a_damaged_clean_up_is_removed);
     tcase_add_test(records, a_copied_directory_is_another_agent);
     tcase_add_test(records, the_cluster_is_remembered_and_a_damaged_file_is_an_error);
     tcase_add_test(records, a_start_that_cannot_be_recorded_continues_the_previous_instance);
-    tcase_add_test(records, a_full_disk_keeps_what_it_has);
+    tcase_add_test(records, existing_records_survive_a_full_disk);
     tcase_add_test(records, an_end_is_noted_on_a_full_disk_and_keeps_its_incarnation);
-    tcase_add_test(records, a_file_that_cannot_be_written_anew_stays);
+    tcase_add_test(records, records_survive_a_failed_compaction);
     tcase_add_test(records, a_lease_is_kept_within_one_boot_and_read_once);
     tcase_add_test(records, a_directory_that_cannot_be_made_is_an_error);
     tcase_add_test(records, no_write_begins_while_another_one_hangs);

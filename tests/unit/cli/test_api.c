@@ -85,7 +85,7 @@ START_TEST(no_server_at_all_is_exit_code_8)
 }
 END_TEST
 
-START_TEST(a_living_server_s_refusal_is_told_rather_than_a_dead_one)
+START_TEST(an_error_response_is_preferred_to_a_connection_error)
 {
     int exit_code = EXIT_DONE;
     struct api_response response = {0};
@@ -114,7 +114,7 @@ START_TEST(an_error_that_is_no_problem_document_has_its_status)
 }
 END_TEST
 
-START_TEST(what_a_lost_answer_has_removed_is_removed)
+START_TEST(a_retried_delete_treats_not_found_as_success)
 {
     struct api *api = open_api(true);
     struct api_response response = {0};
@@ -128,7 +128,7 @@ START_TEST(what_a_lost_answer_has_removed_is_removed)
 }
 END_TEST
 
-START_TEST(what_a_lost_answer_may_have_done_is_said)
+START_TEST(an_error_after_a_lost_response_mentions_the_unknown_outcome)
 {
     struct api *api = open_api(true);
     struct api_response response = {0};
@@ -198,7 +198,7 @@ START_TEST(a_read_leaves_a_server_that_hangs)
 }
 END_TEST
 
-START_TEST(an_answer_has_begun_though_it_was_cut_before_its_first_byte)
+START_TEST(a_stream_cut_before_its_first_byte_counts_as_begun)
 {
     struct api *api = open_api(true);
     struct api_response response = {0};
@@ -277,14 +277,14 @@ Suite *api_suite(void)
     tcase_add_test(all, the_next_server_is_asked_when_one_is_away);
     tcase_add_test(all, a_write_reaches_the_next_server_with_its_body);
     tcase_add_test(all, no_server_at_all_is_exit_code_8);
-    tcase_add_test(all, a_living_server_s_refusal_is_told_rather_than_a_dead_one);
+    tcase_add_test(all, an_error_response_is_preferred_to_a_connection_error);
     tcase_add_test(all, an_error_that_is_no_problem_document_has_its_status);
-    tcase_add_test(all, what_a_lost_answer_has_removed_is_removed);
-    tcase_add_test(all, what_a_lost_answer_may_have_done_is_said);
+    tcase_add_test(all, a_retried_delete_treats_not_found_as_success);
+    tcase_add_test(all, an_error_after_a_lost_response_mentions_the_unknown_outcome);
     tcase_add_test(all, a_stream_is_passed_on_as_it_comes);
     tcase_add_loop_test(all, a_foreign_response_is_an_error, 0, 3);
     tcase_add_test(all, a_read_leaves_a_server_that_hangs);
-    tcase_add_test(all, an_answer_has_begun_though_it_was_cut_before_its_first_byte);
+    tcase_add_test(all, a_stream_cut_before_its_first_byte_counts_as_begun);
     tcase_add_test(all, a_log_that_cannot_be_read_is_not_followed_in_silence);
     tcase_add_test(all, a_job_s_output_is_shown_whole);
     tcase_add_test(all, fields_of_another_type_count_as_absent);

@@ -16,7 +16,7 @@ static void expect_merged(const char *text, const char *expected)
     ck_assert_str_eq(merged, expected);
 }
 
-START_TEST(the_files_lines_stand_before_the_flags_which_win)
+START_TEST(command_line_flags_override_the_config_file)
 {
     expect_merged("", "server --id 2 --http=a:1");
     expect_merged("id = 1\nraft=127.0.0.1:4701\n",
@@ -52,7 +52,7 @@ Suite *config_file_suite(void)
 {
     Suite *suite = suite_create("config file");
     TCase *file = tcase_create("file");
-    tcase_add_test(file, the_files_lines_stand_before_the_flags_which_win);
+    tcase_add_test(file, command_line_flags_override_the_config_file);
     tcase_add_test(file, blanks_comments_and_foreign_line_ends_are_skipped);
     tcase_add_test(file, a_value_may_hold_an_equals_sign_and_spaces_or_be_empty);
     tcase_add_test(file, a_line_that_cannot_be_read_is_named);

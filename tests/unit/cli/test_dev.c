@@ -80,7 +80,7 @@ static pid_t start_shell(const char *script, const char *log)
     return pid;
 }
 
-START_TEST(the_output_of_a_process_goes_to_the_end_of_its_log)
+START_TEST(process_output_is_appended_to_its_log)
 {
     g_autofree char *log = g_build_filename(folder, "log", NULL);
     g_autofree char *text = NULL;
@@ -95,7 +95,7 @@ START_TEST(the_output_of_a_process_goes_to_the_end_of_its_log)
 }
 END_TEST
 
-START_TEST(a_program_that_is_missing_is_told_in_the_log)
+START_TEST(a_missing_program_is_reported_in_the_log)
 {
     g_autofree char *log = g_build_filename(folder, "log", NULL);
     g_autofree char *text = NULL;
@@ -155,7 +155,7 @@ START_TEST(a_process_of_an_earlier_run_is_known_by_its_command_line)
 }
 END_TEST
 
-START_TEST(a_guarded_process_ends_with_the_one_who_guards_it)
+START_TEST(a_guarded_process_is_terminated_when_its_keeper_dies)
 {
     g_autofree char *log = g_build_filename(folder, "log", NULL);
     ck_assert_int_eq(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
@@ -180,7 +180,7 @@ START_TEST(a_guarded_process_ends_with_the_one_who_guards_it)
 }
 END_TEST
 
-START_TEST(what_is_left_is_killed_with_all_below_it)
+START_TEST(cleanup_kills_all_remaining_descendants)
 {
     g_autofree char *log = g_build_filename(folder, "log", NULL);
     ck_assert_int_eq(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
@@ -200,12 +200,12 @@ Suite *dev_suite(void)
     tcase_set_timeout(all, 20);
     tcase_add_test(all, servers_and_agents_get_their_own_ports_and_files);
     tcase_add_test(all, no_two_processes_share_a_port);
-    tcase_add_test(all, the_output_of_a_process_goes_to_the_end_of_its_log);
-    tcase_add_test(all, a_program_that_is_missing_is_told_in_the_log);
+    tcase_add_test(all, process_output_is_appended_to_its_log);
+    tcase_add_test(all, a_missing_program_is_reported_in_the_log);
     tcase_add_test(all, only_a_live_child_of_ours_is_adopted);
     tcase_add_test(all, a_process_of_an_earlier_run_is_known_by_its_command_line);
-    tcase_add_test(all, a_guarded_process_ends_with_the_one_who_guards_it);
-    tcase_add_test(all, what_is_left_is_killed_with_all_below_it);
+    tcase_add_test(all, a_guarded_process_is_terminated_when_its_keeper_dies);
+    tcase_add_test(all, cleanup_kills_all_remaining_descendants);
     suite_add_tcase(suite, all);
     return suite;
 }

@@ -40,7 +40,7 @@ static void expect_manifests(const char *name, const char *json)
     cJSON_Delete(manifests);
 }
 
-START_TEST(a_child_a_list_and_a_manifest_are_taken)
+START_TEST(a_file_may_contain_a_child_a_list_or_a_manifest)
 {
     write_file("one.json", "{\"name\":\"a\",\"command\":[\"x\"]}");
     expect_manifests("one.json", "[{\"children\":[{\"name\":\"a\",\"command\":[\"x\"]}]}]");
@@ -77,7 +77,7 @@ START_TEST(a_child_joins_the_manifest_of_its_supervisor)
 }
 END_TEST
 
-START_TEST(manifests_of_one_supervisor_are_one)
+START_TEST(manifests_of_the_same_supervisor_are_merged)
 {
     write_file("a.json",
                "{\"supervisor\":\"shop\",\"max_children\":2,\"children\":[{\"name\":\"a\"}]}");
@@ -104,7 +104,7 @@ static void expect_place(const cJSON *manifest, GHashTable *files, const char *f
     ck_assert_str_eq(field, rest);
 }
 
-START_TEST(what_is_refused_is_found_in_its_file)
+START_TEST(a_rejected_field_is_traced_to_its_source_file)
 {
     g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
     cJSON *manifests = cJSON_CreateArray();
@@ -162,11 +162,11 @@ Suite *manifest_file_suite(void)
     Suite *suite = suite_create("manifest_file");
     TCase *all = tcase_create("all");
     tcase_add_checked_fixture(all, make_folder, remove_folder);
-    tcase_add_test(all, a_child_a_list_and_a_manifest_are_taken);
+    tcase_add_test(all, a_file_may_contain_a_child_a_list_or_a_manifest);
     tcase_add_test(all, a_folder_is_read_in_the_order_of_its_names);
     tcase_add_test(all, a_child_joins_the_manifest_of_its_supervisor);
-    tcase_add_test(all, manifests_of_one_supervisor_are_one);
-    tcase_add_test(all, what_is_refused_is_found_in_its_file);
+    tcase_add_test(all, manifests_of_the_same_supervisor_are_merged);
+    tcase_add_test(all, a_rejected_field_is_traced_to_its_source_file);
     tcase_add_test(all, unreadable_manifests_are_refused_with_their_file);
     tcase_add_test(all, a_file_that_holds_nothing_is_refused_in_every_format);
     suite_add_tcase(suite, all);

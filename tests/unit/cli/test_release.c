@@ -57,7 +57,7 @@ START_TEST(a_variable_is_filled_in_or_named_in_an_error)
 END_TEST
 
 /* Every text of up to six of these parts. */
-START_TEST(what_was_escaped_comes_back_unchanged)
+START_TEST(escaped_text_survives_variable_expansion)
 {
     static const char *const parts[] = {"$", "{", "}", "v", "${BROOD_NAME}", ""};
     g_autoptr(cJSON) vars = parse("{'v':'filled'}");
@@ -130,7 +130,7 @@ Suite *release_suite(void)
     tcase_set_timeout(all, 60);
     tcase_add_loop_test(all, a_variable_is_filled_in_or_named_in_an_error, 0,
                         G_N_ELEMENTS(fillings));
-    tcase_add_test(all, what_was_escaped_comes_back_unchanged);
+    tcase_add_test(all, escaped_text_survives_variable_expansion);
     tcase_add_test(all, replicas_are_shown_together_and_no_value_leaves_its_line);
     tcase_add_loop_test(all, only_a_rollout_that_succeeded_exits_with_0, 0, G_N_ELEMENTS(ends));
     tcase_add_test(all, a_child_s_output_cannot_drive_the_terminal);

@@ -130,7 +130,7 @@ START_TEST(a_service_as_the_api_shows_it_is_read_as_a_service)
 }
 END_TEST
 
-START_TEST(a_plan_shows_what_changes_besides_the_template)
+START_TEST(a_plan_shows_count_and_policy_changes)
 {
     g_autoptr(cJSON) report =
         parse("{'plan':[{'name':'a','action':'update','service':true,'count':5,'previous_count':3,"
@@ -172,7 +172,7 @@ Suite *services_suite(void)
     tcase_add_test(all, an_export_keeps_counts_and_policies_even_when_it_is_read_again);
     tcase_add_test(all, an_export_keeps_the_order_of_siblings);
     tcase_add_test(all, a_service_as_the_api_shows_it_is_read_as_a_service);
-    tcase_add_test(all, a_plan_shows_what_changes_besides_the_template);
+    tcase_add_test(all, a_plan_shows_count_and_policy_changes);
     tcase_add_test(all, canaries_that_await_promotion_are_neither_success_nor_failure);
     tcase_add_test(all, a_finished_rollback_does_not_look_unfinished);
     suite_add_tcase(suite, all);

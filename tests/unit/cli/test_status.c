@@ -45,7 +45,7 @@ static char *report_of(const char *problems, const char *nodes, const char *fail
     return g_string_free(text, FALSE);
 }
 
-START_TEST(the_problems_are_those_of_the_leader)
+START_TEST(status_lists_the_problems_reported_by_the_leader)
 {
     g_autofree char *text = report_of(
         "{'omitted':7,'items':["
@@ -58,7 +58,7 @@ START_TEST(the_problems_are_those_of_the_leader)
 }
 END_TEST
 
-START_TEST(what_was_ordered_is_a_note)
+START_TEST(drained_and_departed_nodes_are_notes)
 {
     g_autofree char *text =
         report_of("{}", "[{'name':'n1','state':'drained'},{'name':'n2','state':'left'}]", "[]");
@@ -92,7 +92,7 @@ START_TEST(the_answers_of_other_releases_are_understood)
 }
 END_TEST
 
-START_TEST(what_another_server_says_of_itself_counts)
+START_TEST(status_includes_the_alarms_of_other_servers)
 {
     message_autofree Brood__Cluster *cluster =
         parse_cluster("{'alarms':[{'code':'nodes_set_aside','detail':'n1'}]}");
@@ -180,11 +180,11 @@ Suite *status_suite(void)
 {
     Suite *suite = suite_create("status");
     TCase *tests = tcase_create("status");
-    tcase_add_test(tests, the_problems_are_those_of_the_leader);
-    tcase_add_test(tests, what_was_ordered_is_a_note);
+    tcase_add_test(tests, status_lists_the_problems_reported_by_the_leader);
+    tcase_add_test(tests, drained_and_departed_nodes_are_notes);
     tcase_add_test(tests, a_failed_job_without_a_schedule_is_a_note);
     tcase_add_test(tests, the_answers_of_other_releases_are_understood);
-    tcase_add_test(tests, what_another_server_says_of_itself_counts);
+    tcase_add_test(tests, status_includes_the_alarms_of_other_servers);
     tcase_add_test(tests, an_alarm_of_a_follower_is_listed_once);
     tcase_add_test(tests,
                    an_alarm_of_the_leader_about_a_follower_counts_although_that_reports_none);

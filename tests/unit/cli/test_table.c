@@ -102,7 +102,7 @@ START_TEST(an_event_is_a_line)
 }
 END_TEST
 
-START_TEST(problems_stand_first)
+START_TEST(problem_states_sort_first)
 {
     ck_assert_uint_lt(state_rank("failed"), state_rank("pending"));
     ck_assert_uint_lt(state_rank("pending"), state_rank("running"));
@@ -122,7 +122,7 @@ START_TEST(ages_count_from_the_time_given)
 }
 END_TEST
 
-START_TEST(only_what_runs_has_run_since_its_start)
+START_TEST(uptime_is_shown_only_for_running_children)
 {
     static const char *const others[] = {"stopped", "pending", "failed"};
     cJSON *child = cJSON_Parse("{\"started_at\":\"1970-01-01T00:00:10.000Z\"}");
@@ -150,9 +150,9 @@ Suite *table_suite(void)
     tcase_add_test(all, nothing_in_a_cell_can_drive_the_terminal);
     tcase_add_test(all, maps_and_words_are_written_on_one_line);
     tcase_add_test(all, an_event_is_a_line);
-    tcase_add_test(all, problems_stand_first);
+    tcase_add_test(all, problem_states_sort_first);
     tcase_add_test(all, ages_count_from_the_time_given);
-    tcase_add_test(all, only_what_runs_has_run_since_its_start);
+    tcase_add_test(all, uptime_is_shown_only_for_running_children);
     suite_add_tcase(suite, all);
     return suite;
 }

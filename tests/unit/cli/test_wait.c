@@ -12,7 +12,7 @@ static enum wait_verdict judge(const char *state, const char *desired, enum wait
     return verdict;
 }
 
-START_TEST(running_is_waited_for_until_it_is_out_of_reach)
+START_TEST(a_wait_for_running_ends_when_reached_or_impossible)
 {
     ck_assert_int_eq(judge("pending", "running", WAIT_RUNNING), WAIT_ON);
     ck_assert_int_eq(judge("starting", "running", WAIT_RUNNING), WAIT_ON);
@@ -40,7 +40,7 @@ START_TEST(a_move_of_a_stopped_bound_child_is_complete)
 }
 END_TEST
 
-START_TEST(one_that_is_asked_for_its_state_is_not_yet_where_it_will_be)
+START_TEST(a_wait_continues_during_a_handoff)
 {
     cJSON *child = cJSON_Parse("{\"state\":\"running\",\"desired\":\"running\",\"node\":\"n1\"}");
     cJSON *handoff = cJSON_AddStringToObject(child, "handoff", "asked");
@@ -54,7 +54,7 @@ START_TEST(one_that_is_asked_for_its_state_is_not_yet_where_it_will_be)
 }
 END_TEST
 
-START_TEST(stopped_is_waited_for_while_it_is_wanted)
+START_TEST(a_wait_for_stopped_fails_if_the_stop_is_no_longer_desired)
 {
     ck_assert_int_eq(judge("stopping", "stopped", WAIT_STOPPED), WAIT_ON);
     ck_assert_int_eq(judge("unknown", "stopped", WAIT_STOPPED), WAIT_ON);
@@ -65,7 +65,7 @@ START_TEST(stopped_is_waited_for_while_it_is_wanted)
 }
 END_TEST
 
-START_TEST(removed_is_when_there_is_none)
+START_TEST(a_wait_for_removal_ends_when_the_child_is_gone)
 {
     ck_assert_int_eq(judge("stopping", "stopped", WAIT_REMOVED), WAIT_ON);
     ck_assert_int_eq(wait_judge(NULL, WAIT_REMOVED), WAIT_REACHED);
@@ -100,12 +100,12 @@ Suite *wait_suite(void)
 {
     Suite *suite = suite_create("wait");
     TCase *all = tcase_create("all");
-    tcase_add_test(all, running_is_waited_for_until_it_is_out_of_reach);
+    tcase_add_test(all, a_wait_for_running_ends_when_reached_or_impossible);
     tcase_add_test(all, a_move_of_a_stopped_bound_child_is_complete);
-    tcase_add_test(all, one_that_is_asked_for_its_state_is_not_yet_where_it_will_be);
-    tcase_add_test(all, stopped_is_waited_for_while_it_is_wanted);
+    tcase_add_test(all, a_wait_continues_during_a_handoff);
+    tcase_add_test(all, a_wait_for_stopped_fails_if_the_stop_is_no_longer_desired);
     tcase_add_test(all, a_stop_and_the_first_start_after_it_are_on_the_child_s_own_time);
-    tcase_add_test(all, removed_is_when_there_is_none);
+    tcase_add_test(all, a_wait_for_removal_ends_when_the_child_is_gone);
     suite_add_tcase(suite, all);
     return suite;
 }

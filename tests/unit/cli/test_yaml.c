@@ -36,7 +36,7 @@ START_TEST(plain_scalars_are_read_as_yaml_1_2_does)
 }
 END_TEST
 
-START_TEST(what_is_written_as_yaml_reads_as_the_same)
+START_TEST(yaml_output_round_trips)
 {
     static const char text[] = "{\"name\":\"web\",\"command\":[\"/bin/sh\",\"-c\",\"a: b # "
                                "c\\nd\",\"5\",\"yes\",\"\",\" x\"],"
@@ -71,7 +71,7 @@ START_TEST(documents_are_kept_apart_and_empty_ones_left_out)
 }
 END_TEST
 
-START_TEST(what_is_not_understood_is_refused_with_its_line)
+START_TEST(unsupported_yaml_is_rejected_with_its_line_number)
 {
     expect_refused("a: 1\na: 2\n", "line 2: duplicate key");
     expect_refused("a: !!int \"5\"", "line 1: tags");
@@ -114,9 +114,9 @@ Suite *yaml_suite(void)
     TCase *all = tcase_create("all");
     tcase_add_test(all, plain_scalars_are_read_as_yaml_1_2_does);
     tcase_add_test(all, quoted_scalars_are_texts);
-    tcase_add_test(all, what_is_written_as_yaml_reads_as_the_same);
+    tcase_add_test(all, yaml_output_round_trips);
     tcase_add_test(all, documents_are_kept_apart_and_empty_ones_left_out);
-    tcase_add_test(all, what_is_not_understood_is_refused_with_its_line);
+    tcase_add_test(all, unsupported_yaml_is_rejected_with_its_line_number);
     tcase_add_test(all, deep_nesting_and_aliases_of_aliases_are_bounded);
     suite_add_tcase(suite, all);
     return suite;

@@ -32,7 +32,7 @@ static void await_end(aio_context_t context)
     ck_assert(!context_lives(context));
 }
 
-START_TEST(before_it_begins_contexts_are_ended_by_whoever_asks)
+START_TEST(io_destroy_is_synchronous_before_the_release_thread_starts)
 {
     aio_context_t context = context_new();
     ck_assert(context_lives(context));
@@ -44,7 +44,7 @@ START_TEST(before_it_begins_contexts_are_ended_by_whoever_asks)
 }
 END_TEST
 
-START_TEST(contexts_are_ended_by_the_thread)
+START_TEST(the_release_thread_destroys_aio_contexts)
 {
     aio_context_t contexts[8];
     aio_release_begin();
@@ -64,8 +64,8 @@ int main(void)
     Suite *suite = suite_create("aio_release");
     TCase *tests = tcase_create("aio_release");
     tcase_set_timeout(tests, 30);
-    tcase_add_test(tests, before_it_begins_contexts_are_ended_by_whoever_asks);
-    tcase_add_test(tests, contexts_are_ended_by_the_thread);
+    tcase_add_test(tests, io_destroy_is_synchronous_before_the_release_thread_starts);
+    tcase_add_test(tests, the_release_thread_destroys_aio_contexts);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

@@ -35,7 +35,7 @@ static bool had(const char *time)
     return unlink(path) == 0;
 }
 
-START_TEST(the_oldest_go)
+START_TEST(pruning_removes_the_oldest_backups)
 {
     add("20261221T060000Z");
     add("20261221T070000Z");
@@ -48,7 +48,7 @@ START_TEST(the_oldest_go)
 END_TEST
 
 /* The clock was ahead for a while. */
-START_TEST(those_of_the_future_go_first_and_the_new_one_stays)
+START_TEST(pruning_removes_future_dated_backups_first_and_keeps_the_new_one)
 {
     add("20261221T070000Z");
     add("20261221T080000Z");
@@ -83,8 +83,8 @@ int main(void)
     Suite *suite = suite_create("backup_files");
     TCase *tests = tcase_create("backup_files");
     tcase_add_checked_fixture(tests, make_folder, NULL);
-    tcase_add_test(tests, the_oldest_go);
-    tcase_add_test(tests, those_of_the_future_go_first_and_the_new_one_stays);
+    tcase_add_test(tests, pruning_removes_the_oldest_backups);
+    tcase_add_test(tests, pruning_removes_future_dated_backups_first_and_keeps_the_new_one);
     tcase_add_test(tests, a_folder_that_is_missing_is_not_made);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);

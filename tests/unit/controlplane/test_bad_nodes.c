@@ -30,7 +30,7 @@ static guint judge(uint64_t at_ms)
     return commands->len;
 }
 
-START_TEST(a_node_where_three_fail_that_run_elsewhere_is_set_aside_and_taken_back)
+START_TEST(a_node_on_which_three_children_fail_is_set_aside_temporarily)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     fail_on("a", "n1"), fail_on("b", "n1"), fail_on("c", "n1");
@@ -77,7 +77,7 @@ START_TEST(children_that_fail_everywhere_are_no_fault_of_a_node)
 }
 END_TEST
 
-START_TEST(what_fails_on_most_nodes_is_no_fault_of_theirs)
+START_TEST(failures_on_most_nodes_set_no_node_aside)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     for (int i = 0; i < 3; i++) {
@@ -91,7 +91,7 @@ START_TEST(what_fails_on_most_nodes_is_no_fault_of_theirs)
 }
 END_TEST
 
-START_TEST(a_child_that_failed_on_several_nodes_speaks_against_itself)
+START_TEST(a_child_that_fails_on_several_nodes_counts_against_none)
 {
     static const char *const names[] = {"a", "b", "c"};
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a"), add_node("n4", "a");
@@ -107,7 +107,7 @@ START_TEST(a_child_that_failed_on_several_nodes_speaks_against_itself)
 }
 END_TEST
 
-START_TEST(a_node_is_taken_back_when_what_failed_there_is_replaced)
+START_TEST(a_node_is_reinstated_when_its_failed_children_get_new_specs)
 {
     static const char *const names[] = {"a", "b", "c"};
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
@@ -145,12 +145,12 @@ TCase *bad_node_tests(void)
 {
     TCase *tests = tcase_create("bad nodes");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_node_where_three_fail_that_run_elsewhere_is_set_aside_and_taken_back);
+    tcase_add_test(tests, a_node_on_which_three_children_fail_is_set_aside_temporarily);
     tcase_add_test(tests, one_supervisor_does_not_set_a_node_aside_for_the_others);
     tcase_add_test(tests, children_that_fail_everywhere_are_no_fault_of_a_node);
-    tcase_add_test(tests, what_fails_on_most_nodes_is_no_fault_of_theirs);
-    tcase_add_test(tests, a_child_that_failed_on_several_nodes_speaks_against_itself);
-    tcase_add_test(tests, a_node_is_taken_back_when_what_failed_there_is_replaced);
+    tcase_add_test(tests, failures_on_most_nodes_set_no_node_aside);
+    tcase_add_test(tests, a_child_that_fails_on_several_nodes_counts_against_none);
+    tcase_add_test(tests, a_node_is_reinstated_when_its_failed_children_get_new_specs);
     tcase_add_test(tests, a_child_is_not_placed_first_where_it_failed_lately);
     return tests;
 }

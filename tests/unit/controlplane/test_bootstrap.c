@@ -59,7 +59,7 @@ START_TEST(a_server_waits_while_one_is_missing)
 END_TEST
 
 /* Nobody may count on what a crash could still undo. */
-START_TEST(a_server_that_has_written_nothing_counts_for_nothing)
+START_TEST(a_server_without_a_stored_identity_is_not_counted)
 {
     three_servers();
     boot(server_at(2));
@@ -108,7 +108,7 @@ START_TEST(all_servers_crash_at_once_and_remember)
 END_TEST
 
 /* One that runs has seen that all agreed; nobody needs to hear it from each of them once more. */
-START_TEST(one_that_has_started_is_enough_for_the_others)
+START_TEST(one_started_server_lets_the_others_start)
 {
     three_servers();
     for (int i = 0; i < 6; i++)
@@ -139,7 +139,7 @@ START_TEST(a_lost_disk_is_refused)
 }
 END_TEST
 
-START_TEST(a_lost_disk_is_refused_also_when_nobody_answers_at_first)
+START_TEST(a_lost_disk_is_detected_when_peers_respond_late)
 {
     three_servers();
     settle();
@@ -153,7 +153,7 @@ START_TEST(a_lost_disk_is_refused_also_when_nobody_answers_at_first)
 END_TEST
 
 /* The first may have started with it, and not answer now. */
-START_TEST(a_lost_disk_is_refused_by_those_who_only_agreed)
+START_TEST(a_lost_disk_is_detected_by_peers_that_have_not_started)
 {
     three_servers();
     for (int i = 0; i < 6; i++)
@@ -209,7 +209,7 @@ START_TEST(more_servers_than_expected_are_refused)
 }
 END_TEST
 
-START_TEST(a_server_too_many_is_refused_by_a_cluster_that_runs)
+START_TEST(a_running_cluster_rejects_an_extra_bootstrap_server)
 {
     three_servers();
     settle();
@@ -221,7 +221,7 @@ START_TEST(a_server_too_many_is_refused_by_a_cluster_that_runs)
 END_TEST
 
 /* It would have agreed on itself and two others, which have agreed on a third. */
-START_TEST(nothing_is_written_that_contradicts_what_another_has_written)
+START_TEST(a_server_never_stores_a_conflicting_member_list)
 {
     three_servers();
     for (int i = 0; i < 6; i++)
@@ -369,14 +369,14 @@ static void run_wrong(uint32_t seed)
     g_rand_free(dice);
 }
 
-START_TEST(wrong_flags_never_split_those_who_know_each_other)
+START_TEST(wrong_flags_never_split_connected_servers_into_two_clusters)
 {
     for (uint32_t seed = 0; seed < 25; seed++)
         run_wrong((uint32_t)_i * 25 + seed);
 }
 END_TEST
 
-START_TEST(a_server_that_is_guarded_otherwise_is_told_which_flags_it_needs)
+START_TEST(mismatched_security_settings_name_the_required_flags)
 {
     add_server(1, 1);
     struct server *joins = add_server(2, 0);
@@ -411,25 +411,25 @@ int main(void)
     tcase_add_test(scenarios, one_server_starts_alone);
     tcase_add_loop_test(scenarios, three_servers_find_each_other_in_any_order, 0, 6);
     tcase_add_test(scenarios, a_server_waits_while_one_is_missing);
-    tcase_add_test(scenarios, a_server_that_has_written_nothing_counts_for_nothing);
+    tcase_add_test(scenarios, a_server_without_a_stored_identity_is_not_counted);
     tcase_add_test(scenarios, a_crash_between_any_two_steps_ends_with_the_same_members);
     tcase_add_test(scenarios, all_servers_crash_at_once_and_remember);
-    tcase_add_test(scenarios, one_that_has_started_is_enough_for_the_others);
+    tcase_add_test(scenarios, one_started_server_lets_the_others_start);
     tcase_add_test(scenarios, a_lost_disk_is_refused);
-    tcase_add_test(scenarios, a_lost_disk_is_refused_also_when_nobody_answers_at_first);
-    tcase_add_test(scenarios, a_lost_disk_is_refused_by_those_who_only_agreed);
+    tcase_add_test(scenarios, a_lost_disk_is_detected_when_peers_respond_late);
+    tcase_add_test(scenarios, a_lost_disk_is_detected_by_peers_that_have_not_started);
     tcase_add_test(scenarios, two_servers_with_one_id_are_refused);
     tcase_add_test(scenarios, two_servers_with_one_address_are_refused);
     tcase_add_test(scenarios, more_servers_than_expected_are_refused);
-    tcase_add_test(scenarios, a_server_too_many_is_refused_by_a_cluster_that_runs);
-    tcase_add_test(scenarios, nothing_is_written_that_contradicts_what_another_has_written);
+    tcase_add_test(scenarios, a_running_cluster_rejects_an_extra_bootstrap_server);
+    tcase_add_test(scenarios, a_server_never_stores_a_conflicting_member_list);
     tcase_add_test(scenarios, different_expectations_never_start_two_clusters);
     tcase_add_test(scenarios, a_server_that_runs_alone_is_not_joined_by_others);
-    tcase_add_loop_test(scenarios, a_server_that_is_guarded_otherwise_is_told_which_flags_it_needs,
+    tcase_add_loop_test(scenarios, mismatched_security_settings_name_the_required_flags,
                         0, 2);
     tcase_add_test(scenarios, an_address_that_changed_after_others_agreed_on_it_is_noticed);
     tcase_add_loop_test(random, random_runs_start_all_with_the_same_members, 0, 8);
-    tcase_add_loop_test(random, wrong_flags_never_split_those_who_know_each_other, 0, 8);
+    tcase_add_loop_test(random, wrong_flags_never_split_connected_servers_into_two_clusters, 0, 8);
     tcase_set_timeout(random, 60);
     suite_add_tcase(suite, scenarios);
     suite_add_tcase(suite, random);

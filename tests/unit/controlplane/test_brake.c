@@ -43,7 +43,7 @@ static const char *place_of(const char *child)
     return state_child(state, child)->node;
 }
 
-START_TEST(when_most_nodes_are_lost_at_once_nothing_moves_for_a_minute)
+START_TEST(losing_most_nodes_at_once_delays_the_failover)
 {
     struct leases *leases = add_nodes(5);
     watch(leases, 2, 1000, 8000); /* n3, n4 and n5 end 200 ms apart */
@@ -66,7 +66,7 @@ START_TEST(when_most_nodes_are_lost_at_once_nothing_moves_for_a_minute)
 }
 END_TEST
 
-START_TEST(half_of_the_nodes_or_two_of_three_are_moved_at_once)
+START_TEST(losing_half_of_the_nodes_or_two_of_three_does_not_brake)
 {
     struct leases *leases = add_nodes(6);
     watch(leases, 3, 1000, 8000);
@@ -82,7 +82,7 @@ START_TEST(half_of_the_nodes_or_two_of_three_are_moved_at_once)
 }
 END_TEST
 
-START_TEST(the_brake_lets_go_when_all_have_come_back)
+START_TEST(the_brake_is_released_when_all_nodes_return)
 {
     struct leases *leases = add_nodes(4);
     watch(leases, 0, 1000, 10000);
@@ -97,7 +97,7 @@ END_TEST
 
 /* Two go first and are moved; when more follow within the lease, the rest is held, and what had no
  * place yet too. */
-START_TEST(those_that_went_just_before_count)
+START_TEST(recently_lost_nodes_count_towards_the_brake)
 {
     struct leases *leases = add_nodes(6);
     const char *const late[] = {"n5", "n6"};
@@ -235,10 +235,10 @@ TCase *brake_tests(void)
     TCase *tests = tcase_create("brake");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, when_most_nodes_are_lost_at_once_nothing_moves_for_a_minute);
-    tcase_add_test(tests, half_of_the_nodes_or_two_of_three_are_moved_at_once);
-    tcase_add_test(tests, the_brake_lets_go_when_all_have_come_back);
-    tcase_add_test(tests, those_that_went_just_before_count);
+    tcase_add_test(tests, losing_most_nodes_at_once_delays_the_failover);
+    tcase_add_test(tests, losing_half_of_the_nodes_or_two_of_three_does_not_brake);
+    tcase_add_test(tests, the_brake_is_released_when_all_nodes_return);
+    tcase_add_test(tests, recently_lost_nodes_count_towards_the_brake);
     tcase_add_test(tests, a_loss_counts_against_a_node_unless_most_nodes_are_missing);
     tcase_add_test(tests, neither_a_pause_nor_an_election_makes_a_silent_node_ready);
     tcase_add_test(tests, the_children_of_a_hanging_agent_are_unknown_and_stay_on_its_node);

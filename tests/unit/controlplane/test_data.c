@@ -124,7 +124,7 @@ START_TEST(a_crash_loop_moves_only_a_child_that_is_not_bound)
 }
 END_TEST
 
-START_TEST(it_waits_for_its_lost_node_and_the_state_refuses_any_other)
+START_TEST(a_bound_child_waits_for_its_lost_node)
 {
     start_on_n1(_i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY ",'partition':'overlap'");
     must(node_change("n1", NODE(LOST)));
@@ -160,7 +160,7 @@ START_TEST(a_reinstalled_node_counts_only_once_an_operator_accepts_it)
 }
 END_TEST
 
-START_TEST(a_drain_stops_it_until_the_node_is_undrained)
+START_TEST(a_drain_stops_a_bound_child_until_the_undrain)
 {
     start_on_n1(STATE_DIRECTORY);
     must(node_change("n1", NODE(DRAIN)));
@@ -171,7 +171,7 @@ START_TEST(a_drain_stops_it_until_the_node_is_undrained)
 }
 END_TEST
 
-START_TEST(its_node_takes_it_while_set_aside_and_a_rebalance_leaves_it)
+START_TEST(a_bound_child_ignores_a_set_aside_and_a_rebalance)
 {
     start_on_n1(STATE_DIRECTORY);
     ck_assert(!rebalance_may_move(db()));
@@ -183,7 +183,7 @@ START_TEST(its_node_takes_it_while_set_aside_and_a_rebalance_leaves_it)
 }
 END_TEST
 
-START_TEST(a_move_needs_rebind_and_then_goes_to_its_target_alone)
+START_TEST(moving_a_bound_child_needs_rebind_and_uses_only_the_target)
 {
     start_on_n1(STATE_DIRECTORY);
     add_node("n3", "c");
@@ -249,7 +249,7 @@ START_TEST(a_rebind_needs_the_right_to_deploy)
 }
 END_TEST
 
-START_TEST(the_field_changes_without_a_restart_and_binds_it_where_it_runs)
+START_TEST(binding_a_running_child_needs_no_restart)
 {
     start_on_n1(BOUND(true));
     put(BOUND(false));
@@ -264,7 +264,7 @@ START_TEST(the_field_changes_without_a_restart_and_binds_it_where_it_runs)
 }
 END_TEST
 
-START_TEST(it_does_not_return_to_data_that_it_has_left_on_purpose)
+START_TEST(a_child_does_not_return_to_deliberately_abandoned_data)
 {
     start_on_n1(BOUND(true));
     put(BOUND(false));
@@ -288,7 +288,7 @@ START_TEST(a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last)
 }
 END_TEST
 
-START_TEST(a_new_constraint_does_not_move_it)
+START_TEST(a_new_constraint_does_not_move_a_bound_child)
 {
     start_on_n1(STATE_DIRECTORY);
     put(STATE_DIRECTORY ",'placement':{'require':['zone == b']}");
@@ -300,7 +300,7 @@ START_TEST(a_new_constraint_does_not_move_it)
 }
 END_TEST
 
-START_TEST(it_follows_another_child_only_when_it_is_rebound)
+START_TEST(a_bound_follower_moves_only_with_rebind)
 {
     add_node("n1", "a"), add_node("n2", "b");
     run_child(state, "web", "n1");
@@ -323,7 +323,7 @@ START_TEST(it_follows_another_child_only_when_it_is_rebound)
 }
 END_TEST
 
-START_TEST(it_returns_to_its_data_after_a_release_that_had_no_state_directory)
+START_TEST(a_binding_survives_a_release_without_a_state_directory)
 {
     start_on_n1(STATE_DIRECTORY);
     put("'description':'a mistake'");
@@ -456,7 +456,7 @@ START_TEST(marks_reach_the_next_epoch_until_it_is_rebound)
 }
 END_TEST
 
-START_TEST(an_event_says_what_an_unbound_child_leaves_behind)
+START_TEST(an_event_reports_data_left_behind_by_an_unbound_child)
 {
     start_on_n1(_i == 2 ? STATE_DIRECTORY "," BOUND(false) : BOUND(false));
     Brood__Command *command = report(state, "db", CHILD(RUNNING), false);
@@ -533,7 +533,7 @@ static void ck_refused(Brood__Command *command, const char *words)
 
 static const char *const counts[] = {"", "'count':1,", "'count':'per_node',"};
 
-START_TEST(a_count_that_would_rename_it_is_refused)
+START_TEST(a_count_that_would_rename_a_bound_child_is_rejected)
 {
     const char *from = counts[_i / 3], *to = counts[_i % 3];
     add_node("n1", "a");
@@ -544,7 +544,7 @@ START_TEST(a_count_that_would_rename_it_is_refused)
 }
 END_TEST
 
-START_TEST(a_rollback_that_would_rename_it_is_refused)
+START_TEST(a_rollback_that_would_rename_a_bound_child_is_rejected)
 {
     add_node("n1", "a");
     must(manifest("db", "", STATE_DIRECTORY));
@@ -592,23 +592,23 @@ TCase *data_tests(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, a_crash_loop_moves_only_a_child_that_is_not_bound, 0,
                         G_N_ELEMENTS(specs));
-    tcase_add_loop_test(tests, it_waits_for_its_lost_node_and_the_state_refuses_any_other, 0, 2);
+    tcase_add_loop_test(tests, a_bound_child_waits_for_its_lost_node, 0, 2);
     tcase_add_loop_test(tests, a_reinstalled_node_counts_only_once_an_operator_accepts_it, 0, 2);
-    tcase_add_test(tests, a_drain_stops_it_until_the_node_is_undrained);
-    tcase_add_test(tests, its_node_takes_it_while_set_aside_and_a_rebalance_leaves_it);
-    tcase_add_test(tests, a_move_needs_rebind_and_then_goes_to_its_target_alone);
+    tcase_add_test(tests, a_drain_stops_a_bound_child_until_the_undrain);
+    tcase_add_test(tests, a_bound_child_ignores_a_set_aside_and_a_rebalance);
+    tcase_add_test(tests, moving_a_bound_child_needs_rebind_and_uses_only_the_target);
     tcase_add_loop_test(tests, a_rebind_without_a_target_takes_another_node_and_can_be_cancelled, 0,
                         2);
     tcase_add_loop_test(tests, a_rebind_can_be_cancelled_while_the_node_of_the_data_is_unavailable,
                         0, 2);
     tcase_add_test(tests, a_rebind_can_be_cancelled_during_its_hand_off);
     tcase_add_test(tests, a_rebind_needs_the_right_to_deploy);
-    tcase_add_test(tests, the_field_changes_without_a_restart_and_binds_it_where_it_runs);
-    tcase_add_test(tests, it_does_not_return_to_data_that_it_has_left_on_purpose);
+    tcase_add_test(tests, binding_a_running_child_needs_no_restart);
+    tcase_add_test(tests, a_child_does_not_return_to_deliberately_abandoned_data);
     tcase_add_test(tests, a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last);
-    tcase_add_test(tests, a_new_constraint_does_not_move_it);
-    tcase_add_loop_test(tests, it_follows_another_child_only_when_it_is_rebound, 0, 2);
-    tcase_add_test(tests, it_returns_to_its_data_after_a_release_that_had_no_state_directory);
+    tcase_add_test(tests, a_new_constraint_does_not_move_a_bound_child);
+    tcase_add_loop_test(tests, a_bound_follower_moves_only_with_rebind, 0, 2);
+    tcase_add_test(tests, a_binding_survives_a_release_without_a_state_directory);
     tcase_add_test(tests, a_first_start_that_fails_binds_nothing_but_a_later_one_stays);
     tcase_add_test(tests, a_node_that_is_lost_before_its_first_report_may_have_data);
     tcase_add_loop_test(tests, a_new_child_of_the_same_name_finds_the_data_of_the_removed_one, 0,
@@ -616,11 +616,11 @@ TCase *data_tests(void)
     tcase_add_test(tests, only_the_newest_locations_of_removed_children_are_kept);
     tcase_add_test(tests, a_replica_of_a_per_node_service_waits_on_a_reinstalled_node);
     tcase_add_test(tests, marks_reach_the_next_epoch_until_it_is_rebound);
-    tcase_add_loop_test(tests, an_event_says_what_an_unbound_child_leaves_behind, 0, 3);
+    tcase_add_loop_test(tests, an_event_reports_data_left_behind_by_an_unbound_child, 0, 3);
     tcase_add_test(tests, a_recovery_learns_of_a_rebind_that_the_copy_has_missed);
     tcase_add_loop_test(tests, a_recovery_learns_where_a_child_ran_that_the_copy_lacks, 0, 3);
-    tcase_add_loop_test(tests, a_count_that_would_rename_it_is_refused, 0, 9);
-    tcase_add_test(tests, a_rollback_that_would_rename_it_is_refused);
+    tcase_add_loop_test(tests, a_count_that_would_rename_a_bound_child_is_rejected, 0, 9);
+    tcase_add_test(tests, a_rollback_that_would_rename_a_bound_child_is_rejected);
     tcase_add_loop_test(tests, the_plan_warns_of_a_new_name_for_its_state_directory, 0, 2);
     tcase_add_test(tests, a_follower_is_not_bound_before_its_target_has_a_node);
     return tests;

@@ -17,7 +17,7 @@ START_TEST(the_reserve_fits_the_disk)
 }
 END_TEST
 
-START_TEST(a_level_is_left_again_with_a_little_more)
+START_TEST(disk_levels_have_hysteresis)
 {
     static const struct {
         uint64_t free_mib;
@@ -34,7 +34,7 @@ START_TEST(a_level_is_left_again_with_a_little_more)
 }
 END_TEST
 
-START_TEST(users_are_refused_but_what_happens_to_nodes_and_children_is_recorded)
+START_TEST(low_disk_space_rejects_user_writes_but_not_internal_commands)
 {
     ck_assert(disk_level_admits(DISK_ENOUGH, BROOD__COMMAND__KIND_PUT_CHILD));
     ck_assert(!disk_level_admits(DISK_LOW, BROOD__COMMAND__KIND_PUT_CHILD));
@@ -116,7 +116,7 @@ START_TEST(a_whole_segment_is_read)
 END_TEST
 
 /* Any flipped byte of any batch but the last is damage; in the last it is an unfinished write. */
-START_TEST(what_is_flipped_before_the_last_batch_is_damage)
+START_TEST(corruption_before_the_last_batch_is_reported_as_damage)
 {
     unsigned count;
     begin();
@@ -154,7 +154,7 @@ START_TEST(an_unfinished_write_is_the_end_and_a_cut_file_is_damage)
 }
 END_TEST
 
-START_TEST(the_term_and_the_vote_are_of_the_two_last_writes)
+START_TEST(term_and_vote_are_read_from_two_consecutive_metadata_versions)
 {
     const struct raft_metadata none = {0}, first = {1, 1, 0}, second = {2, 1, 3}, third = {3, 2, 0};
     const struct raft_metadata old = {2, 9, 0};
@@ -176,12 +176,12 @@ int main(void)
     Suite *suite = suite_create("disk");
     TCase *tests = tcase_create("disk");
     tcase_add_test(tests, the_reserve_fits_the_disk);
-    tcase_add_test(tests, a_level_is_left_again_with_a_little_more);
-    tcase_add_test(tests, users_are_refused_but_what_happens_to_nodes_and_children_is_recorded);
+    tcase_add_test(tests, disk_levels_have_hysteresis);
+    tcase_add_test(tests, low_disk_space_rejects_user_writes_but_not_internal_commands);
     tcase_add_test(tests, a_whole_segment_is_read);
-    tcase_add_test(tests, what_is_flipped_before_the_last_batch_is_damage);
+    tcase_add_test(tests, corruption_before_the_last_batch_is_reported_as_damage);
     tcase_add_test(tests, an_unfinished_write_is_the_end_and_a_cut_file_is_damage);
-    tcase_add_test(tests, the_term_and_the_vote_are_of_the_two_last_writes);
+    tcase_add_test(tests, term_and_vote_are_read_from_two_consecutive_metadata_versions);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -134,7 +134,7 @@ static void place_children(void)
     round_at(now_ms);
 }
 
-START_TEST(it_receives_only_children_that_fit_nowhere_else)
+START_TEST(a_flapping_node_gets_only_children_that_fit_nowhere_else)
 {
     flap(3);
     place_children();
@@ -153,7 +153,7 @@ static guint count_moves(void)
     return count;
 }
 
-START_TEST(it_gets_its_share_only_when_the_period_has_ended)
+START_TEST(a_rebalance_onto_a_flapping_node_waits_for_its_period)
 {
     run_child(state, "a", "n2"), run_child(state, "b", "n2");
     flap(2), lose();
@@ -180,7 +180,7 @@ TCase *flapping_tests(void)
     tcase_add_test(tests, a_reboot_neither_counts_nor_ends_the_period);
     tcase_add_test(tests, a_clock_that_was_far_ahead_does_not_prolong_the_period);
     tcase_add_test(tests, an_operator_ends_the_period_and_resets_the_count);
-    tcase_add_test(tests, it_receives_only_children_that_fit_nowhere_else);
-    tcase_add_test(tests, it_gets_its_share_only_when_the_period_has_ended);
+    tcase_add_test(tests, a_flapping_node_gets_only_children_that_fit_nowhere_else);
+    tcase_add_test(tests, a_rebalance_onto_a_flapping_node_waits_for_its_period);
     return tests;
 }

@@ -113,7 +113,7 @@ START_TEST(a_lease_is_over_only_after_the_agents_own_end)
 }
 END_TEST
 
-START_TEST(after_an_election_an_agent_may_have_been_heard_until_its_lease_is_silent)
+START_TEST(a_new_leader_assumes_contact_until_the_lease_turns_silent)
 {
     leases_assume(leases, "x", SESSION, 100000);
     ck_assert(leases_may_have_heard(leases, "x", SESSION, 50, 104900));
@@ -142,7 +142,7 @@ START_TEST(a_delayed_renewal_is_no_sign_of_a_clone)
 }
 END_TEST
 
-START_TEST(a_lease_that_was_called_over_does_not_come_back_to_life)
+START_TEST(an_expired_lease_cannot_be_renewed)
 {
     leases_grant(leases, "x", SESSION, now_ms);
     ck_assert_uint_eq(over_after_ms("", 0), OVER_MS);
@@ -156,7 +156,7 @@ START_TEST(a_lease_that_was_called_over_does_not_come_back_to_life)
 }
 END_TEST
 
-START_TEST(a_clock_that_jumped_takes_nobodys_lease)
+START_TEST(a_stall_of_the_leader_expires_no_lease)
 {
     leases_grant(leases, "x", SESSION, now_ms);
     ck_assert_int_eq(look(), LEASE_RUNS);
@@ -165,7 +165,7 @@ START_TEST(a_clock_that_jumped_takes_nobodys_lease)
 }
 END_TEST
 
-START_TEST(a_loop_that_waits_for_a_commit_lengthens_nobodys_lease)
+START_TEST(waiting_for_a_commit_extends_no_lease)
 {
     leases_grant(leases, "x", SESSION, now_ms);
     ck_assert_int_eq(look(), LEASE_RUNS);
@@ -175,7 +175,7 @@ START_TEST(a_loop_that_waits_for_a_commit_lengthens_nobodys_lease)
 }
 END_TEST
 
-START_TEST(no_look_is_needed_before_the_first_lease_can_be_silent)
+START_TEST(lease_scans_are_skipped_until_a_lease_can_be_silent)
 {
     leases_grant(leases, "x", SESSION, now_ms);
     ck_assert(!leases_all_run(leases, now_ms));
@@ -460,7 +460,7 @@ START_TEST(an_era_settles_a_lease_after_a_witness_is_confirmed_dead)
 }
 END_TEST
 
-START_TEST(terms_of_the_lost_history_lengthen_what_the_leader_assumes)
+START_TEST(longer_terms_from_before_a_recovery_extend_assumed_leases)
 {
     begin_era(NULL, NULL);
     leases_assume(leases, "x", SESSION, now_ms);
@@ -507,12 +507,12 @@ int main(void)
     TCase *tests = tcase_create("leases");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_lease_is_over_only_after_the_agents_own_end);
-    tcase_add_test(tests, after_an_election_an_agent_may_have_been_heard_until_its_lease_is_silent);
+    tcase_add_test(tests, a_new_leader_assumes_contact_until_the_lease_turns_silent);
     tcase_add_test(tests, a_delayed_renewal_is_no_sign_of_a_clone);
-    tcase_add_test(tests, a_lease_that_was_called_over_does_not_come_back_to_life);
-    tcase_add_test(tests, a_clock_that_jumped_takes_nobodys_lease);
-    tcase_add_test(tests, a_loop_that_waits_for_a_commit_lengthens_nobodys_lease);
-    tcase_add_test(tests, no_look_is_needed_before_the_first_lease_can_be_silent);
+    tcase_add_test(tests, an_expired_lease_cannot_be_renewed);
+    tcase_add_test(tests, a_stall_of_the_leader_expires_no_lease);
+    tcase_add_test(tests, waiting_for_a_commit_extends_no_lease);
+    tcase_add_test(tests, lease_scans_are_skipped_until_a_lease_can_be_silent);
     tcase_add_loop_test(tests, a_grant_carries_the_terms_unless_the_node_has_them, 0, 2);
     tcase_add_test(tests, the_first_grants_of_a_cluster_follow_its_settings);
     tcase_add_test(tests, a_lease_is_shortened_only_when_the_node_has_applied_the_new_terms);
@@ -531,7 +531,7 @@ int main(void)
     tcase_add_loop_test(tests, an_era_settles_when_each_set_of_witnesses_has_reported, 0,
                         G_N_ELEMENTS(eras));
     tcase_add_test(tests, an_era_settles_a_lease_after_a_witness_is_confirmed_dead);
-    tcase_add_test(tests, terms_of_the_lost_history_lengthen_what_the_leader_assumes);
+    tcase_add_test(tests, longer_terms_from_before_a_recovery_extend_assumed_leases);
     tcase_add_test(tests, a_node_counts_as_isolated_only_after_a_whole_lease);
     tcase_add_test(tests, an_unconfirmed_lease_counts_as_stuck_only_after_a_whole_lease);
     suite_add_tcase(suite, tests);

@@ -61,7 +61,7 @@ static void run_turns(uint64_t wait_ms, unsigned work_ms, unsigned limit_ms, uin
     ck_assert_int_eq(uv_loop_close(&loop), 0);
 }
 
-START_TEST(a_long_turn_is_logged_with_what_it_did)
+START_TEST(a_slow_loop_iteration_is_logged_with_its_activities)
 {
     uint64_t longest_us = 0;
     g_log_set_writer_func(note_warning, NULL, NULL);
@@ -84,7 +84,7 @@ START_TEST(a_wait_for_events_is_no_long_turn)
 }
 END_TEST
 
-START_TEST(the_sentence_names_the_most_first_and_no_trifles)
+START_TEST(the_warning_sorts_activities_by_time_and_omits_short_ones)
 {
     uint64_t spent_us[LOOP_WORKS] = {
         [LOOP_OTHER] = 30000, [LOOP_APPLYING] = 200000, [LOOP_PROPOSING] = 300};
@@ -99,9 +99,9 @@ int main(void)
     Suite *suite = suite_create("loop_watch");
     TCase *tests = tcase_create("loop_watch");
     tcase_set_timeout(tests, 30);
-    tcase_add_test(tests, a_long_turn_is_logged_with_what_it_did);
+    tcase_add_test(tests, a_slow_loop_iteration_is_logged_with_its_activities);
     tcase_add_test(tests, a_wait_for_events_is_no_long_turn);
-    tcase_add_test(tests, the_sentence_names_the_most_first_and_no_trifles);
+    tcase_add_test(tests, the_warning_sorts_activities_by_time_and_omits_short_ones);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);

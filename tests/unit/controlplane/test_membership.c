@@ -47,7 +47,7 @@ static void refuse_remove(uint64_t id, bool retryable, const char *word)
     ck_assert_ptr_nonnull(strstr(fault.detail, word));
 }
 
-START_TEST(nothing_is_done_when_all_is_as_it_should_be)
+START_TEST(a_settled_membership_needs_no_step)
 {
     expect_step(MEMBERSHIP_NOTHING, 0);
 }
@@ -71,7 +71,7 @@ START_TEST(a_new_server_is_added_caught_up_and_made_a_voter)
 }
 END_TEST
 
-START_TEST(one_that_is_only_announced_is_not_added)
+START_TEST(an_announced_server_is_not_added_before_it_joins)
 {
     view.server_count = 4;
     servers[3].awaited = true;
@@ -79,7 +79,7 @@ START_TEST(one_that_is_only_announced_is_not_added)
 }
 END_TEST
 
-START_TEST(one_that_does_not_answer_is_not_promoted)
+START_TEST(an_unreachable_standby_is_not_promoted)
 {
     view.server_count = view.peer_count = 4;
     peers[3].role = MEMBERSHIP_STANDBY;
@@ -88,7 +88,7 @@ START_TEST(one_that_does_not_answer_is_not_promoted)
 }
 END_TEST
 
-START_TEST(none_is_promoted_while_a_voter_does_not_answer)
+START_TEST(no_standby_is_promoted_while_a_voter_is_unreachable)
 {
     view.server_count = view.peer_count = 4;
     peers[3].role = MEMBERSHIP_STANDBY;
@@ -130,7 +130,7 @@ START_TEST(a_removal_waits_while_it_would_cost_the_quorum)
 }
 END_TEST
 
-START_TEST(a_dead_one_is_removed)
+START_TEST(an_unreachable_server_can_be_removed)
 {
     peers[2].reachable = false;
     ck_assert(membership_may_remove(&view, 3, &fault));
@@ -139,7 +139,7 @@ START_TEST(a_dead_one_is_removed)
 }
 END_TEST
 
-START_TEST(a_live_one_stays_when_too_few_would_answer)
+START_TEST(a_removal_that_would_lose_the_quorum_is_rejected)
 {
     peers[2].reachable = false;
     refuse_remove(2, false, "only 1 of 2 remaining voters would be reachable");
@@ -163,14 +163,14 @@ START_TEST(a_removal_waits_until_a_majority_of_the_others_has_stored_the_entry)
 }
 END_TEST
 
-START_TEST(the_last_one_stays)
+START_TEST(the_last_voter_cannot_be_removed)
 {
     view.server_count = view.peer_count = 1;
     refuse_remove(1, false, "is the only voter");
 }
 END_TEST
 
-START_TEST(one_change_at_a_time)
+START_TEST(only_one_membership_change_runs_at_a_time)
 {
     view.server_count = 4; /* 4 has been taken in, and is not known to Raft yet */
     refuse_add(5, true, "server 4 is being added");
@@ -190,7 +190,7 @@ START_TEST(one_change_at_a_time)
 }
 END_TEST
 
-START_TEST(an_announced_one_is_in_nobodys_way)
+START_TEST(an_announced_server_blocks_no_membership_change)
 {
     view.server_count = 4;
     servers[3].awaited = true;
@@ -200,7 +200,7 @@ START_TEST(an_announced_one_is_in_nobodys_way)
 }
 END_TEST
 
-START_TEST(none_is_added_while_a_voter_does_not_answer)
+START_TEST(no_server_is_added_while_a_voter_is_unreachable)
 {
     peers[1].reachable = false;
     refuse_add(4, true, "server 2 does not respond");
@@ -208,7 +208,7 @@ START_TEST(none_is_added_while_a_voter_does_not_answer)
 END_TEST
 
 /* It was to go, and before it had, another one died for good. */
-START_TEST(one_that_cannot_leave_is_in_nobodys_way)
+START_TEST(a_stuck_removal_blocks_no_other_removal)
 {
     servers[2].leaving = true;
     peers[1].reachable = false;
@@ -220,7 +220,7 @@ START_TEST(one_that_cannot_leave_is_in_nobodys_way)
 }
 END_TEST
 
-START_TEST(the_last_one_takes_others_in_although_it_was_to_go)
+START_TEST(a_leaving_last_voter_still_accepts_new_servers)
 {
     view.server_count = view.peer_count = 1;
     servers[0].leaving = true;
@@ -232,7 +232,7 @@ START_TEST(the_last_one_takes_others_in_although_it_was_to_go)
 END_TEST
 
 /* Server 3 has lost its files, and asks to come back as 4. */
-START_TEST(a_replacement_comes_once_the_old_one_has_gone)
+START_TEST(a_replacement_is_added_after_the_old_server_is_removed)
 {
     peers[2].reachable = false;
     refuse_add(4, true, "does not respond"); /* any other has to wait */
@@ -284,31 +284,31 @@ int main(void)
     Suite *suite = suite_create("membership");
     TCase *damaged = tcase_create("lost files");
     tcase_add_checked_fixture(damaged, set_up, NULL);
-    tcase_add_test(damaged, one_that_cannot_leave_is_in_nobodys_way);
-    tcase_add_test(damaged, the_last_one_takes_others_in_although_it_was_to_go);
-    tcase_add_test(damaged, a_replacement_comes_once_the_old_one_has_gone);
+    tcase_add_test(damaged, a_stuck_removal_blocks_no_other_removal);
+    tcase_add_test(damaged, a_leaving_last_voter_still_accepts_new_servers);
+    tcase_add_test(damaged, a_replacement_is_added_after_the_old_server_is_removed);
     tcase_add_test(damaged, a_replacement_needs_a_quorum_without_the_old_one);
     tcase_add_test(damaged, two_of_five_are_replaced_one_after_the_other);
     suite_add_tcase(suite, damaged);
     TCase *steps = tcase_create("steps"), *asked = tcase_create("what is asked for");
     tcase_add_checked_fixture(steps, set_up, NULL);
-    tcase_add_test(steps, nothing_is_done_when_all_is_as_it_should_be);
+    tcase_add_test(steps, a_settled_membership_needs_no_step);
     tcase_add_test(steps, a_new_server_is_added_caught_up_and_made_a_voter);
-    tcase_add_test(steps, one_that_is_only_announced_is_not_added);
-    tcase_add_test(steps, one_that_does_not_answer_is_not_promoted);
-    tcase_add_test(steps, none_is_promoted_while_a_voter_does_not_answer);
+    tcase_add_test(steps, an_announced_server_is_not_added_before_it_joins);
+    tcase_add_test(steps, an_unreachable_standby_is_not_promoted);
+    tcase_add_test(steps, no_standby_is_promoted_while_a_voter_is_unreachable);
     tcase_add_test(steps, a_server_that_leaves_is_removed_and_then_forgotten);
     tcase_add_test(steps, a_leader_that_leaves_hands_over_to_the_voter_that_lacks_least);
     tcase_add_test(steps, a_removal_waits_while_it_would_cost_the_quorum);
-    tcase_add_test(steps, a_dead_one_is_removed);
+    tcase_add_test(steps, an_unreachable_server_can_be_removed);
     suite_add_tcase(suite, steps);
     tcase_add_checked_fixture(asked, set_up, NULL);
-    tcase_add_test(asked, a_live_one_stays_when_too_few_would_answer);
+    tcase_add_test(asked, a_removal_that_would_lose_the_quorum_is_rejected);
     tcase_add_test(asked, a_removal_waits_until_a_majority_of_the_others_has_stored_the_entry);
-    tcase_add_test(asked, the_last_one_stays);
-    tcase_add_test(asked, one_change_at_a_time);
-    tcase_add_test(asked, an_announced_one_is_in_nobodys_way);
-    tcase_add_test(asked, none_is_added_while_a_voter_does_not_answer);
+    tcase_add_test(asked, the_last_voter_cannot_be_removed);
+    tcase_add_test(asked, only_one_membership_change_runs_at_a_time);
+    tcase_add_test(asked, an_announced_server_blocks_no_membership_change);
+    tcase_add_test(asked, no_server_is_added_while_a_voter_is_unreachable);
     suite_add_tcase(suite, asked);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

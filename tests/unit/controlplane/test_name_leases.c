@@ -36,7 +36,7 @@ static bool is_there(const char *name)
     return state_name(state, name) != NULL;
 }
 
-START_TEST(a_name_goes_when_it_is_not_refreshed_within_its_ttl)
+START_TEST(a_name_expires_unless_refreshed_within_its_ttl)
 {
     look(1000);
     apply_code(state, put_name("db", "10.0.0.9", 5000));
@@ -51,7 +51,7 @@ START_TEST(a_name_goes_when_it_is_not_refreshed_within_its_ttl)
 }
 END_TEST
 
-START_TEST(a_refresh_gives_it_another_ttl)
+START_TEST(a_refresh_restarts_the_ttl)
 {
     apply_code(state, put_name("db", "10.0.0.9", 5000));
     look_from_to(100, 4000);
@@ -75,7 +75,7 @@ START_TEST(a_new_leader_gives_every_name_its_whole_ttl)
 }
 END_TEST
 
-START_TEST(a_leader_that_stood_still_takes_the_silence_for_its_own)
+START_TEST(a_stall_of_the_leader_does_not_count_against_a_ttl)
 {
     apply_code(state, put_name("db", "10.0.0.9", 5000));
     look_from_to(100, 4000);
@@ -88,7 +88,7 @@ START_TEST(a_leader_that_stood_still_takes_the_silence_for_its_own)
 }
 END_TEST
 
-START_TEST(an_expiry_that_was_lost_is_said_again)
+START_TEST(an_uncommitted_expiry_is_proposed_again)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     apply_code(state, put_name("db", "10.0.0.9", 1000));
@@ -106,10 +106,10 @@ TCase *names_tests(void)
 {
     TCase *tests = tcase_create("registered names");
     tcase_add_checked_fixture(tests, set_up_leases, tear_down_leases);
-    tcase_add_test(tests, a_name_goes_when_it_is_not_refreshed_within_its_ttl);
-    tcase_add_test(tests, a_refresh_gives_it_another_ttl);
+    tcase_add_test(tests, a_name_expires_unless_refreshed_within_its_ttl);
+    tcase_add_test(tests, a_refresh_restarts_the_ttl);
     tcase_add_test(tests, a_new_leader_gives_every_name_its_whole_ttl);
-    tcase_add_test(tests, a_leader_that_stood_still_takes_the_silence_for_its_own);
-    tcase_add_test(tests, an_expiry_that_was_lost_is_said_again);
+    tcase_add_test(tests, a_stall_of_the_leader_does_not_count_against_a_ttl);
+    tcase_add_test(tests, an_uncommitted_expiry_is_proposed_again);
     return tests;
 }

@@ -96,7 +96,7 @@ START_TEST(every_wrong_byte_of_a_hello_is_refused)
 }
 END_TEST
 
-START_TEST(what_means_nothing_must_be_zero)
+START_TEST(a_hello_with_bad_padding_or_version_is_rejected)
 {
     struct peer_hello hello = a_hello(), read;
     uint8_t bytes[PEER_HELLO_SIZE];
@@ -113,7 +113,7 @@ START_TEST(what_means_nothing_must_be_zero)
 }
 END_TEST
 
-START_TEST(a_hello_is_refused_for_what_is_wrong_with_it)
+START_TEST(each_invalid_hello_gets_its_own_refusal_code)
 {
     struct peer_self self = a_self();
     struct peer_hello hello = a_hello();
@@ -138,7 +138,7 @@ START_TEST(a_hello_is_refused_for_what_is_wrong_with_it)
 }
 END_TEST
 
-START_TEST(a_challenge_must_come_from_whom_was_dialled)
+START_TEST(a_challenge_must_come_from_the_dialled_server)
 {
     struct peer_self self = a_self();
     struct peer_challenge challenge = {.from = 3, .to = 1};
@@ -225,7 +225,7 @@ static void begin_entries(uint64_t count, uint64_t header)
     number(count);
 }
 
-START_TEST(messages_of_fixed_size_have_that_size)
+START_TEST(fixed_size_messages_of_the_wrong_size_are_rejected)
 {
     static const struct {
         uint64_t type, sizes[2];
@@ -253,7 +253,7 @@ START_TEST(messages_of_fixed_size_have_that_size)
 }
 END_TEST
 
-START_TEST(entries_fit_what_their_message_says)
+START_TEST(entry_sizes_must_match_the_message_header)
 {
     message = g_byte_array_new();
     begin_entries(0, 48); /* a heartbeat */
@@ -311,7 +311,7 @@ static void snapshot(uint64_t members, guint address, uint8_t role, uint64_t pay
     if (payload < 100) zeros((guint)payload);
 }
 
-START_TEST(a_snapshot_names_members_that_fit)
+START_TEST(snapshot_members_must_fit_the_message_header)
 {
     message = g_byte_array_new();
     snapshot(32, 13, 1, 16); /* 9 + 8 + 13 + 2 */
@@ -343,7 +343,7 @@ START_TEST(a_snapshot_names_members_that_fit)
 }
 END_TEST
 
-START_TEST(a_stream_that_was_broken_stays_so)
+START_TEST(a_framing_error_is_permanent)
 {
     struct peer_frame *frame = g_new0(struct peer_frame, 1);
     message = g_byte_array_new();
@@ -368,14 +368,14 @@ int main(void)
     tcase_add_test(hello, a_hello_is_read_as_it_was_written);
     tcase_add_test(hello, a_challenge_and_a_verdict_are_read_as_they_were_written);
     tcase_add_test(hello, every_wrong_byte_of_a_hello_is_refused);
-    tcase_add_test(hello, what_means_nothing_must_be_zero);
-    tcase_add_test(hello, a_hello_is_refused_for_what_is_wrong_with_it);
-    tcase_add_test(hello, a_challenge_must_come_from_whom_was_dialled);
+    tcase_add_test(hello, a_hello_with_bad_padding_or_version_is_rejected);
+    tcase_add_test(hello, each_invalid_hello_gets_its_own_refusal_code);
+    tcase_add_test(hello, a_challenge_must_come_from_the_dialled_server);
     tcase_add_test(hello, a_proof_serves_one_role_one_connection_and_one_secret);
-    tcase_add_test(frames, messages_of_fixed_size_have_that_size);
-    tcase_add_test(frames, entries_fit_what_their_message_says);
-    tcase_add_test(frames, a_snapshot_names_members_that_fit);
-    tcase_add_test(frames, a_stream_that_was_broken_stays_so);
+    tcase_add_test(frames, fixed_size_messages_of_the_wrong_size_are_rejected);
+    tcase_add_test(frames, entry_sizes_must_match_the_message_header);
+    tcase_add_test(frames, snapshot_members_must_fit_the_message_header);
+    tcase_add_test(frames, a_framing_error_is_permanent);
     suite_add_tcase(suite, hello);
     suite_add_tcase(suite, frames);
     SRunner *runner = srunner_create(suite);

@@ -28,7 +28,7 @@ static void expect_secret(const char *path, const char *text, mode_t mode, const
     }
 }
 
-START_TEST(a_secret_is_long_enough_and_nobody_elses)
+START_TEST(a_secret_file_must_be_private_and_of_valid_length)
 {
     g_autofree char *directory = g_dir_make_tmp("brood-peer-XXXXXX", NULL);
     g_autofree char *path = g_build_filename(directory, "secret", NULL);
@@ -112,7 +112,7 @@ START_TEST(a_secret_that_stays_needs_no_newline)
 }
 END_TEST
 
-START_TEST(a_certificate_that_ends_within_30_days_is_told)
+START_TEST(a_certificate_that_expires_within_30_days_is_reported)
 {
     enum { DAY_S = 24 * 60 * 60 };
     struct server_status status = {.id = 2};
@@ -131,9 +131,9 @@ int main(void)
 {
     Suite *suite = suite_create("peer_credentials");
     TCase *files = tcase_create("files");
-    tcase_add_test(files, a_secret_is_long_enough_and_nobody_elses);
+    tcase_add_test(files, a_secret_file_must_be_private_and_of_valid_length);
     tcase_add_test(files, a_file_may_hold_several_secrets);
-    tcase_add_test(files, a_certificate_that_ends_within_30_days_is_told);
+    tcase_add_test(files, a_certificate_that_expires_within_30_days_is_reported);
     tcase_add_test(files, a_secret_that_is_half_written_replaces_none);
     tcase_add_test(files, a_secret_that_stays_needs_no_newline);
     suite_add_tcase(suite, files);

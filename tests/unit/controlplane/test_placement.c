@@ -545,7 +545,7 @@ END_TEST
 
 /* ---------------------------------------------------------------- warnings */
 
-START_TEST(what_no_node_has_is_a_warning_and_a_part_of_the_reason)
+START_TEST(an_unsatisfiable_placement_gives_a_warning_and_a_reason)
 {
     boot("n1", 4, "boot");
     add_node("n2", "a");
@@ -601,7 +601,7 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_follower_may_come_before_its_target_in_a_supervisors_order);
     tcase_add_test(tests, a_follower_that_cannot_be_started_fails_without_trying_other_nodes);
     tcase_add_test(tests, cycles_and_services_are_refused_as_targets);
-    tcase_add_test(tests, what_no_node_has_is_a_warning_and_a_part_of_the_reason);
+    tcase_add_test(tests, an_unsatisfiable_placement_gives_a_warning_and_a_reason);
     tcase_add_test(tests,
                    a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_stopped);
     tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);

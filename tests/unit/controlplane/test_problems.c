@@ -111,7 +111,7 @@ static const char *summary(Brood__ClusterProblems *problems)
 
 #define ck_problems(wanted) ck_assert_str_eq(summary(find()), wanted)
 
-START_TEST(what_has_just_begun_is_no_problem)
+START_TEST(a_recent_transition_is_not_a_problem)
 {
     put("pending", "");
     place("starting", "");
@@ -124,7 +124,7 @@ START_TEST(what_has_just_begun_is_no_problem)
 }
 END_TEST
 
-START_TEST(what_is_stuck_is_a_problem_though_it_never_ran)
+START_TEST(a_stuck_child_is_a_problem_even_if_it_never_ran)
 {
     put("a", ",'placement':{'require':['planet == mars']}");
     round_at(now_ms);
@@ -399,8 +399,8 @@ TCase *problem_tests(void)
 {
     TCase *tests = tcase_create("problems");
     tcase_add_checked_fixture(tests, set_up_problems, tear_down);
-    tcase_add_test(tests, what_has_just_begun_is_no_problem);
-    tcase_add_test(tests, what_is_stuck_is_a_problem_though_it_never_ran);
+    tcase_add_test(tests, a_recent_transition_is_not_a_problem);
+    tcase_add_test(tests, a_stuck_child_is_a_problem_even_if_it_never_ran);
     tcase_add_loop_test(tests, a_pause_after_a_success_is_no_problem, 0, 2);
     tcase_add_test(tests, a_crash_loop_is_one_problem_until_the_child_has_run_long_enough);
     tcase_add_test(tests, repeated_failures_are_one_problem_until_the_child_is_stable);

@@ -52,7 +52,7 @@ START_TEST(a_server_whose_libraft_has_stopped_itself_is_frozen)
 }
 END_TEST
 
-START_TEST(a_healthy_cluster_needs_no_intervention_but_early_commits)
+START_TEST(a_healthy_cluster_triggers_only_the_early_commit_guard)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -79,7 +79,7 @@ int main(void)
     tcase_add_test(tests, a_leader_is_ready_once_an_entry_of_its_term_is_applied);
     tcase_add_test(tests, a_server_that_cannot_apply_an_entry_is_frozen);
     tcase_add_test(tests, a_server_whose_libraft_has_stopped_itself_is_frozen);
-    tcase_add_test(tests, a_healthy_cluster_needs_no_intervention_but_early_commits);
+    tcase_add_test(tests, a_healthy_cluster_triggers_only_the_early_commit_guard);
     suite_add_tcase(suite, tests);
     add_term_tests(suite);
     add_disk_tests(suite);

@@ -6,7 +6,7 @@
 
 /* ---- H2: after a failed write the leader uses the same index again */
 
-START_TEST(a_leader_whose_write_fails_says_nothing_more)
+START_TEST(a_leader_is_frozen_after_a_failed_log_write)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -100,7 +100,7 @@ START_TEST(a_failed_installation_is_not_acknowledged_later)
 END_TEST
 
 /* LeakSanitizer looks on. */
-START_TEST(an_installation_that_ends_after_its_server_has_leaves_nothing)
+START_TEST(a_snapshot_installed_after_close_is_not_restored)
 {
     make_late();
     begin_install(2);
@@ -127,7 +127,7 @@ END_TEST
 
 /* ---- H16 */
 
-START_TEST(a_leader_whose_disk_hangs_lets_another_lead)
+START_TEST(a_leader_with_a_hung_disk_is_replaced)
 {
     int noted = 0;
     open_cluster(3);
@@ -174,7 +174,7 @@ START_TEST(a_follower_whose_writes_never_end_is_frozen)
 }
 END_TEST
 
-START_TEST(a_leader_whose_disk_is_slow_leads_on)
+START_TEST(a_leader_with_a_slow_disk_stays_leader)
 {
     int noted = 0;
     open_cluster(3);
@@ -235,7 +235,7 @@ END_TEST
 
 /* ---- H22 */
 
-START_TEST(a_server_that_makes_a_snapshot_takes_the_leaders_right_after)
+START_TEST(a_follower_installs_a_snapshot_right_after_taking_its_own)
 {
     open_cluster(3);
     for (unsigned i = 0; i < 3; i++) {
@@ -271,20 +271,20 @@ void add_disk_tests(Suite *suite)
     TCase *h2 = tcase_create("H2"), *h5 = tcase_create("H5");
     TCase *h16 = tcase_create("H16"), *slow = tcase_create("slow disk");
     TCase *h11 = tcase_create("H11"), *h22 = tcase_create("H22");
-    tcase_add_test(h22, a_server_that_makes_a_snapshot_takes_the_leaders_right_after);
+    tcase_add_test(h22, a_follower_installs_a_snapshot_right_after_taking_its_own);
     suite_add_tcase(suite, h22);
     tcase_add_test(h11, nothing_is_deleted_while_a_snapshot_is_written);
     suite_add_tcase(suite, h11);
-    tcase_add_test(h2, a_leader_whose_write_fails_says_nothing_more);
+    tcase_add_test(h2, a_leader_is_frozen_after_a_failed_log_write);
     tcase_add_test(h2, a_follower_whose_write_fails_acknowledges_nothing_more);
     tcase_add_test(h2, a_server_that_cannot_store_a_term_is_frozen);
     tcase_add_test(h5, a_failed_installation_is_not_acknowledged_later);
     tcase_add_test(h5, a_snapshot_that_cannot_be_restored_is_not_acknowledged_later);
     suite_add_tcase(suite, h2);
-    tcase_add_test(h16, a_leader_whose_disk_hangs_lets_another_lead);
+    tcase_add_test(h16, a_leader_with_a_hung_disk_is_replaced);
     tcase_add_test(h16, a_follower_whose_writes_never_end_is_frozen);
-    tcase_add_test(slow, an_installation_that_ends_after_its_server_has_leaves_nothing);
-    tcase_add_test(slow, a_leader_whose_disk_is_slow_leads_on);
+    tcase_add_test(slow, a_snapshot_installed_after_close_is_not_restored);
+    tcase_add_test(slow, a_leader_with_a_slow_disk_stays_leader);
     suite_add_tcase(suite, h5);
     suite_add_tcase(suite, h16);
     suite_add_tcase(suite, slow);

@@ -9,7 +9,7 @@
 
 /* ---- H7: a follower's write ends after it has voted for another leader */
 
-START_TEST(a_write_that_ends_after_an_election_is_told_to_nobody)
+START_TEST(a_write_that_completes_after_an_election_is_not_acknowledged)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -34,7 +34,7 @@ END_TEST
 /* ---- H14: a follower with left-over entries tells a new leader that it has entries which it has
  * not */
 
-START_TEST(a_follower_acknowledges_only_what_was_compared)
+START_TEST(a_follower_acknowledges_only_entries_that_match_the_leader)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -186,7 +186,7 @@ END_TEST
 
 /* ---- H18: a leader without a snapshot begins again with a follower that has one */
 
-START_TEST(a_follower_with_a_snapshot_takes_no_whole_log_behind_it)
+START_TEST(a_follower_does_not_append_entries_from_before_its_snapshot)
 {
     open_cluster(3);
     raft_set_snapshot_threshold(raft_of(2), 4);
@@ -243,11 +243,11 @@ void add_follower_tests(Suite *suite)
     TCase *h17 = tcase_create("H17"), *h18 = tcase_create("H18"), *h8 = tcase_create("H8");
     tcase_add_test(h8, messages_to_a_dead_server_keep_no_entries);
     suite_add_tcase(suite, h8);
-    tcase_add_test(h7, a_write_that_ends_after_an_election_is_told_to_nobody);
-    tcase_add_test(h14, a_follower_acknowledges_only_what_was_compared);
+    tcase_add_test(h7, a_write_that_completes_after_an_election_is_not_acknowledged);
+    tcase_add_test(h14, a_follower_acknowledges_only_entries_that_match_the_leader);
     tcase_add_test(h15, a_follower_with_a_short_log_is_brought_up_to_date);
     tcase_add_test(h17, an_entry_that_comes_back_while_it_is_written_is_counted_once);
-    tcase_add_test(h18, a_follower_with_a_snapshot_takes_no_whole_log_behind_it);
+    tcase_add_test(h18, a_follower_does_not_append_entries_from_before_its_snapshot);
     suite_add_tcase(suite, h7);
     suite_add_tcase(suite, h14);
     suite_add_tcase(suite, h15);

@@ -68,7 +68,7 @@ static void lose_an_addition(bool restarts)
     ck_assert(raft_of(0)->configuration.n == 3 || raft_guard_is_frozen(guards[0]));
 }
 
-START_TEST(members_that_are_taken_back_are_forgotten)
+START_TEST(a_rolled_back_membership_change_is_forgotten)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -79,7 +79,7 @@ START_TEST(members_that_are_taken_back_are_forgotten)
 }
 END_TEST
 
-START_TEST(members_that_are_taken_back_are_forgotten_after_a_restart)
+START_TEST(a_membership_rollback_after_a_restart_freezes_the_server)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -90,7 +90,7 @@ START_TEST(members_that_are_taken_back_are_forgotten_after_a_restart)
 }
 END_TEST
 
-START_TEST(members_that_are_taken_back_after_a_snapshot_crash_nobody)
+START_TEST(a_membership_rollback_after_a_snapshot_does_not_crash)
 {
     open_cluster(3);
     for (unsigned i = 0; i < 3; i++) {
@@ -112,7 +112,7 @@ END_TEST
 
 /* Server 4 hears at once of two changes, of which the others have committed the first; the second
  * one is taken back. */
-START_TEST(members_are_not_taken_back_with_those_that_came_after_them)
+START_TEST(a_membership_rollback_keeps_earlier_committed_changes)
 {
     open_cluster(5);
     raft_fixture_elect(&fixture, 0);
@@ -247,11 +247,11 @@ void add_member_tests(Suite *suite)
     TCase *h19 = tcase_create("H19"), *h20 = tcase_create("H20");
     tcase_add_test(h20, a_server_that_installs_a_snapshot_is_not_elected_by_the_members_before_it);
     tcase_add_test(h19, members_that_are_stored_during_an_election_are_adopted);
-    tcase_add_test(h10, members_are_not_taken_back_with_those_that_came_after_them);
+    tcase_add_test(h10, a_membership_rollback_keeps_earlier_committed_changes);
     tcase_add_test(h10, a_snapshot_names_committed_members_only);
-    tcase_add_test(h10, members_that_are_taken_back_are_forgotten_after_a_restart);
-    tcase_add_test(h10, members_that_are_taken_back_after_a_snapshot_crash_nobody);
-    tcase_add_test(members, members_that_are_taken_back_are_forgotten);
+    tcase_add_test(h10, a_membership_rollback_after_a_restart_freezes_the_server);
+    tcase_add_test(h10, a_membership_rollback_after_a_snapshot_does_not_crash);
+    tcase_add_test(members, a_rolled_back_membership_change_is_forgotten);
     tcase_add_test(members, a_server_that_installs_a_snapshot_votes);
     suite_add_tcase(suite, h10);
     suite_add_tcase(suite, members);

@@ -5,7 +5,7 @@
 
 /* ---- H3: copies of an older term's entry are counted (figure 8 of the Raft paper) */
 
-START_TEST(entries_of_older_terms_are_committed_with_one_of_the_own)
+START_TEST(old_term_entries_commit_only_with_a_current_term_entry)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -28,7 +28,7 @@ START_TEST(entries_of_older_terms_are_committed_with_one_of_the_own)
 END_TEST
 
 /* What the new leader's first words find on the others is a quorum's, and of an older term. */
-START_TEST(what_all_have_of_an_older_term_waits_for_one_of_the_own)
+START_TEST(a_fully_replicated_old_term_entry_waits_for_the_current_term)
 {
     open_cluster(3);
     raft_fixture_elect(&fixture, 0);
@@ -81,7 +81,7 @@ static void set_alive(unsigned i, bool alive)
 }
 
 /* The same to its end: an entry that was applied is replaced by a leader that never had it. */
-START_TEST(what_was_applied_is_never_replaced)
+START_TEST(an_applied_entry_is_never_overwritten)
 {
     open_cluster(5);
     raft_fixture_elect(&fixture, 0);
@@ -211,9 +211,9 @@ void add_term_tests(Suite *suite)
     TCase *h23 = tcase_create("H23");
     tcase_add_test(h23, a_leader_that_hands_over_votes_once);
     suite_add_tcase(suite, h23);
-    tcase_add_test(h3, entries_of_older_terms_are_committed_with_one_of_the_own);
-    tcase_add_test(h3, what_all_have_of_an_older_term_waits_for_one_of_the_own);
-    tcase_add_test(h3, what_was_applied_is_never_replaced);
+    tcase_add_test(h3, old_term_entries_commit_only_with_a_current_term_entry);
+    tcase_add_test(h3, a_fully_replicated_old_term_entry_waits_for_the_current_term);
+    tcase_add_test(h3, an_applied_entry_is_never_overwritten);
     tcase_add_test(h4, writes_are_committed_while_others_keep_coming);
     tcase_add_test(h13, a_write_of_an_earlier_leadership_commits_nothing_by_itself);
     suite_add_tcase(suite, h3);

@@ -59,7 +59,7 @@ static void ck_moves(const char *expected)
     ck_assert_str_eq(text, expected);
 }
 
-START_TEST(a_node_that_came_gets_its_share_and_no_more_is_moved)
+START_TEST(a_rebalance_moves_only_the_share_of_a_new_node)
 {
     run_many("a", 3, "n1"), run_many("b", 3, "n2");
     add_node("n3", "c");
@@ -76,7 +76,7 @@ START_TEST(even_nodes_are_left_alone)
 }
 END_TEST
 
-START_TEST(weights_count)
+START_TEST(a_rebalance_respects_node_weights)
 {
     weigh("n1", 1), weigh("n2", 3);
     run_many("a", 4, "n1");
@@ -84,7 +84,7 @@ START_TEST(weights_count)
 }
 END_TEST
 
-START_TEST(what_must_stay_stays)
+START_TEST(a_rebalance_skips_immovable_children)
 {
     add_node("n1", "a"), add_node("n2", "b");
     for (int i = 0; i < 3; i++) {
@@ -111,7 +111,7 @@ START_TEST(what_must_stay_stays)
 }
 END_TEST
 
-START_TEST(those_that_keep_apart_are_not_brought_together)
+START_TEST(a_rebalance_respects_apart_from)
 {
     add_node("n1", "a"), add_node("n2", "b");
     for (int i = 0; i < 4; i++) {
@@ -130,7 +130,7 @@ START_TEST(those_that_keep_apart_are_not_brought_together)
 }
 END_TEST
 
-START_TEST(a_child_whose_constraint_is_broken_or_preference_better_elsewhere_goes_there)
+START_TEST(a_rebalance_satisfies_constraints_and_preferences)
 {
     add_node("n1", "a"), add_node("n2", "b");
     Brood__Command *command = put_child("must", "/bin/true");
@@ -158,7 +158,7 @@ static Brood__Command *put_with(const char *name, Brood__Placement__Strategy str
     return command;
 }
 
-START_TEST(on_a_ring_each_goes_to_the_node_of_its_hash)
+START_TEST(a_rebalance_moves_ring_children_to_their_hash_node)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     size_t elsewhere = 0;
@@ -245,7 +245,7 @@ static void arrive(const char *name)
     apply_code(state, report(state, name, BROOD__CHILD_STATE__RUNNING, false));
 }
 
-START_TEST(no_two_are_moved_off_one_node_at_once)
+START_TEST(a_rebalance_moves_one_child_per_node_at_a_time)
 {
     struct rebalance *rebalance = rebalance_new();
     run_many("a", 6, "n1"), run_many("b", 6, "n2");
@@ -268,7 +268,7 @@ START_TEST(no_two_are_moved_off_one_node_at_once)
 }
 END_TEST
 
-START_TEST(a_new_leader_goes_on_with_it)
+START_TEST(a_new_leader_resumes_a_rebalance)
 {
     struct rebalance *former = rebalance_new(), *rebalance = rebalance_new();
     run_many("a", 6, "n1");
@@ -286,7 +286,7 @@ START_TEST(a_new_leader_goes_on_with_it)
 }
 END_TEST
 
-START_TEST(a_child_that_will_not_go_is_asked_once)
+START_TEST(a_refused_move_is_not_repeated)
 {
     struct rebalance *rebalance = rebalance_new();
     g_autoptr(GPtrArray) refused = g_ptr_array_new();
@@ -310,7 +310,7 @@ static void answer(const char *name, Brood__HandoffResponse__Kind kind)
     ck_assert_int_eq(apply_code(state, report_handoff(state, name, kind, text)), FAULT_NONE);
 }
 
-START_TEST(one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_stay)
+START_TEST(a_handoff_counts_as_a_move_until_the_child_declines)
 {
     struct rebalance *rebalance = rebalance_new();
     add_node("n1", "a"), add_node("n2", "b");
@@ -335,7 +335,7 @@ START_TEST(one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_sta
 }
 END_TEST
 
-START_TEST(one_that_is_asked_for_its_state_already_gets_no_second_move)
+START_TEST(a_child_in_a_handoff_gets_no_second_move)
 {
     static const char *const names[] = {"a-0", "a-1"};
     add_node("n1", "a"), add_node("n2", "b");
@@ -350,7 +350,7 @@ START_TEST(one_that_is_asked_for_its_state_already_gets_no_second_move)
 }
 END_TEST
 
-START_TEST(a_move_that_never_ends_does_not_hold_it_up_for_ever)
+START_TEST(a_stuck_move_does_not_block_a_rebalance_forever)
 {
     struct rebalance *rebalance = rebalance_new();
     run_many("a", 4, "n1");
@@ -367,21 +367,21 @@ TCase *rebalance_tests(void)
 {
     TCase *tests = tcase_create("rebalance");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_node_that_came_gets_its_share_and_no_more_is_moved);
+    tcase_add_test(tests, a_rebalance_moves_only_the_share_of_a_new_node);
     tcase_add_test(tests, even_nodes_are_left_alone);
-    tcase_add_test(tests, weights_count);
-    tcase_add_test(tests, what_must_stay_stays);
-    tcase_add_test(tests, those_that_keep_apart_are_not_brought_together);
+    tcase_add_test(tests, a_rebalance_respects_node_weights);
+    tcase_add_test(tests, a_rebalance_skips_immovable_children);
+    tcase_add_test(tests, a_rebalance_respects_apart_from);
     tcase_add_test(tests,
-                   a_child_whose_constraint_is_broken_or_preference_better_elsewhere_goes_there);
-    tcase_add_test(tests, on_a_ring_each_goes_to_the_node_of_its_hash);
+                   a_rebalance_satisfies_constraints_and_preferences);
+    tcase_add_test(tests, a_rebalance_moves_ring_children_to_their_hash_node);
     tcase_add_test(tests, binpack_empties_the_emptier_node);
     tcase_add_test(tests, a_search_that_was_cut_short_resumes);
-    tcase_add_test(tests, no_two_are_moved_off_one_node_at_once);
-    tcase_add_test(tests, a_new_leader_goes_on_with_it);
-    tcase_add_test(tests, a_child_that_will_not_go_is_asked_once);
-    tcase_add_test(tests, one_that_is_asked_for_its_state_is_on_its_way_until_it_chooses_to_stay);
-    tcase_add_test(tests, one_that_is_asked_for_its_state_already_gets_no_second_move);
-    tcase_add_test(tests, a_move_that_never_ends_does_not_hold_it_up_for_ever);
+    tcase_add_test(tests, a_rebalance_moves_one_child_per_node_at_a_time);
+    tcase_add_test(tests, a_new_leader_resumes_a_rebalance);
+    tcase_add_test(tests, a_refused_move_is_not_repeated);
+    tcase_add_test(tests, a_handoff_counts_as_a_move_until_the_child_declines);
+    tcase_add_test(tests, a_child_in_a_handoff_gets_no_second_move);
+    tcase_add_test(tests, a_stuck_move_does_not_block_a_rebalance_forever);
     return tests;
 }

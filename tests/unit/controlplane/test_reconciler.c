@@ -3,7 +3,7 @@
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
-START_TEST(what_is_put_is_placed_and_then_left_alone)
+START_TEST(a_new_child_is_placed_once)
 {
     add_node("n1", "a");
     add_child("web", NULL, NULL);
@@ -18,7 +18,7 @@ START_TEST(what_is_put_is_placed_and_then_left_alone)
 }
 END_TEST
 
-START_TEST(what_fits_nowhere_is_placed_when_a_node_comes)
+START_TEST(an_unplaceable_child_is_placed_when_a_node_joins)
 {
     add_child("web", NULL, NULL);
     ck_assert_uint_eq(round_at(1000), 1);
@@ -30,7 +30,7 @@ START_TEST(what_fits_nowhere_is_placed_when_a_node_comes)
 }
 END_TEST
 
-START_TEST(the_reasons_of_many_children_are_told_one_command_at_a_time)
+START_TEST(pending_reasons_are_proposed_one_batch_per_round)
 {
     for (int i = 0; i < 1001; i++) {
         g_autofree char *name = g_strdup_printf("web-%d", i);
@@ -45,7 +45,7 @@ START_TEST(the_reasons_of_many_children_are_told_one_command_at_a_time)
 }
 END_TEST
 
-START_TEST(a_spent_budget_waits_and_goes_elsewhere)
+START_TEST(a_child_over_its_restart_limit_moves_after_a_delay)
 {
     add_node("n1", "a"), add_node("n2", "a");
     run_child(state, "web", "n1");
@@ -63,7 +63,7 @@ START_TEST(a_spent_budget_waits_and_goes_elsewhere)
 END_TEST
 
 /* Written by a leader whose clock was ahead, or before ours was set back. */
-START_TEST(a_time_that_no_wait_can_reach_is_not_waited_for)
+START_TEST(an_implausibly_distant_backoff_deadline_is_ignored)
 {
     add_node("n1", "a"), add_node("n2", "a");
     run_child(state, "web", "n1");
@@ -77,7 +77,7 @@ START_TEST(a_time_that_no_wait_can_reach_is_not_waited_for)
 }
 END_TEST
 
-START_TEST(a_wait_that_was_over_does_not_begin_again)
+START_TEST(an_elapsed_backoff_is_not_repeated_when_the_clock_goes_back)
 {
     add_node("n1", "a"), add_node("n2", "a");
     run_child(state, "web", "n1");
@@ -158,7 +158,7 @@ static void ck_same_work(const struct reconciler *kept)
     reconciler_free(rebuilt);
 }
 
-START_TEST(the_kept_work_list_is_what_a_rebuilt_one_would_be)
+START_TEST(the_incremental_work_list_equals_a_rebuilt_one)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
     for (int step = 0; step < 150; step++) {
@@ -192,14 +192,14 @@ TCase *reconciler_tests(void)
     TCase *tests = tcase_create("reconciler");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, what_is_put_is_placed_and_then_left_alone);
-    tcase_add_test(tests, what_fits_nowhere_is_placed_when_a_node_comes);
-    tcase_add_test(tests, the_reasons_of_many_children_are_told_one_command_at_a_time);
-    tcase_add_test(tests, a_spent_budget_waits_and_goes_elsewhere);
-    tcase_add_test(tests, a_time_that_no_wait_can_reach_is_not_waited_for);
-    tcase_add_test(tests, a_wait_that_was_over_does_not_begin_again);
+    tcase_add_test(tests, a_new_child_is_placed_once);
+    tcase_add_test(tests, an_unplaceable_child_is_placed_when_a_node_joins);
+    tcase_add_test(tests, pending_reasons_are_proposed_one_batch_per_round);
+    tcase_add_test(tests, a_child_over_its_restart_limit_moves_after_a_delay);
+    tcase_add_test(tests, an_implausibly_distant_backoff_deadline_is_ignored);
+    tcase_add_test(tests, an_elapsed_backoff_is_not_repeated_when_the_clock_goes_back);
     tcase_add_test(tests, an_ended_child_is_forgotten_after_its_time);
     tcase_add_test(tests, a_node_without_renewals_is_silent_then_lost_then_its_children_move);
-    tcase_add_loop_test(tests, the_kept_work_list_is_what_a_rebuilt_one_would_be, 0, 20);
+    tcase_add_loop_test(tests, the_incremental_work_list_equals_a_rebuilt_one, 0, 20);
     return tests;
 }

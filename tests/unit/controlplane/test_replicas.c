@@ -153,7 +153,7 @@ START_TEST(a_surge_replica_is_no_peer)
 }
 END_TEST
 
-START_TEST(a_long_round_spreads_as_a_look_at_every_node_would)
+START_TEST(a_long_round_spreads_replicas_like_a_full_scan)
 {
     static const char *const names[] = {"web-0", "web-0", "api-0", "plain",
                                         "web-0", "db-0",  "db-0"};
@@ -397,7 +397,7 @@ START_TEST(a_waiting_move_is_ended_by_a_stop_a_restart_or_a_move_to_its_own_node
 }
 END_TEST
 
-START_TEST(force_overrides_the_budget_and_says_so)
+START_TEST(a_forced_drain_overrides_the_budget_and_reports_it)
 {
     add_three_nodes();
     run_web("n1 n1 n1", "");
@@ -514,7 +514,7 @@ TCase *replica_tests(void)
     tcase_add_loop_test(tests, a_preference_and_binpack_count_more_than_the_spread, 0, 2);
     tcase_add_test(tests, a_restarted_replica_stays_beside_its_peer);
     tcase_add_test(tests, a_surge_replica_is_no_peer);
-    tcase_add_test(tests, a_long_round_spreads_as_a_look_at_every_node_would);
+    tcase_add_test(tests, a_long_round_spreads_replicas_like_a_full_scan);
     tcase_add_test(tests, a_rebalance_repairs_the_spread_of_even_nodes);
     tcase_add_test(tests, a_rebalance_leaves_a_node_fuller_rather_than_worsen_the_spread);
     tcase_add_test(tests, a_rebalance_ends_after_its_waiting_moves);
@@ -530,7 +530,7 @@ TCase *replica_tests(void)
     tcase_add_test(tests, undrain_cancels_the_waits_of_the_drain_but_not_a_requested_move);
     tcase_add_loop_test(
         tests, a_waiting_move_is_ended_by_a_stop_a_restart_or_a_move_to_its_own_node, 0, 3);
-    tcase_add_loop_test(tests, force_overrides_the_budget_and_says_so, 0, 2);
+    tcase_add_loop_test(tests, a_forced_drain_overrides_the_budget_and_reports_it, 0, 2);
     tcase_add_test(tests,
                    a_deadline_overrides_the_budget_while_each_replica_still_has_its_time_to_stop);
     tcase_add_test(tests, the_deadline_also_bounds_a_restart_of_a_waiting_replica);

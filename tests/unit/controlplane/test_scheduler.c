@@ -30,7 +30,7 @@ START_TEST(children_spread_over_the_nodes)
 }
 END_TEST
 
-START_TEST(a_long_round_chooses_as_a_look_at_every_node_would)
+START_TEST(a_long_round_chooses_the_same_nodes_as_a_full_scan)
 {
     static const char *const children[] = {"web", "web", "here", "web", "web", "here", "here"};
     char reason[256];
@@ -48,7 +48,7 @@ START_TEST(a_long_round_chooses_as_a_look_at_every_node_would)
 }
 END_TEST
 
-START_TEST(constraints_decide_and_say_why_not)
+START_TEST(constraints_filter_nodes_and_explain_a_failed_placement)
 {
     char reason[256];
     add_child("none", NULL, NULL);
@@ -165,7 +165,7 @@ START_TEST(binpack_leaves_nodes_free)
 }
 END_TEST
 
-START_TEST(those_that_keep_apart_are_on_different_nodes_and_say_why_they_wait)
+START_TEST(apart_from_separates_children_and_explains_a_conflict)
 {
     char reason[256];
     unsigned counts[4];
@@ -194,7 +194,7 @@ START_TEST(those_that_keep_apart_are_on_different_nodes_and_say_why_they_wait)
 }
 END_TEST
 
-START_TEST(it_is_explained_per_node)
+START_TEST(a_placement_is_explained_for_each_node)
 {
     add_node("n1", "a"), add_node("n2", "b"), add_node("n3", "b");
     add_child("here", "zone == b", NULL);
@@ -221,7 +221,7 @@ static void fail_on(const char *node)
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
 
-START_TEST(each_node_tries_once)
+START_TEST(a_node_on_which_the_start_failed_is_not_chosen_again)
 {
     for (unsigned i = 1; i <= 3; i++) {
         g_autofree char *name = g_strdup_printf("n%u", i);
@@ -250,14 +250,14 @@ TCase *scheduler_tests(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, children_spread_over_the_nodes);
-    tcase_add_test(tests, constraints_decide_and_say_why_not);
+    tcase_add_test(tests, constraints_filter_nodes_and_explain_a_failed_placement);
     tcase_add_test(tests, a_child_returns_to_where_it_ran_but_not_to_where_it_is_moved_away_from);
     tcase_add_test(tests, a_ring_moves_few_names_when_a_node_comes);
     tcase_add_test(tests, weights_share_out_by_spread_and_by_ring);
-    tcase_add_test(tests, a_long_round_chooses_as_a_look_at_every_node_would);
+    tcase_add_test(tests, a_long_round_chooses_the_same_nodes_as_a_full_scan);
     tcase_add_test(tests, binpack_leaves_nodes_free);
-    tcase_add_test(tests, those_that_keep_apart_are_on_different_nodes_and_say_why_they_wait);
-    tcase_add_test(tests, it_is_explained_per_node);
-    tcase_add_test(tests, each_node_tries_once);
+    tcase_add_test(tests, apart_from_separates_children_and_explains_a_conflict);
+    tcase_add_test(tests, a_placement_is_explained_for_each_node);
+    tcase_add_test(tests, a_node_on_which_the_start_failed_is_not_chosen_again);
     return tests;
 }

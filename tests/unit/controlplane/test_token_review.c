@@ -63,7 +63,7 @@ START_TEST(only_a_later_token_with_the_same_name_and_scope_is_a_successor)
 }
 END_TEST
 
-START_TEST(a_token_is_named_only_to_those_who_may_list_it)
+START_TEST(a_token_is_named_only_to_callers_that_may_list_it)
 {
     const Brood__Token *shop = add_token("shop", "supervisor:shop", 0);
     const Brood__Token *reader = add_token("reader", "all", 0);
@@ -114,7 +114,7 @@ TCase *token_review_tests(void)
     tcase_add_loop_test(tests, the_warning_period_follows_the_lifetime, 0, G_N_ELEMENTS(lifetimes));
     tcase_add_test(tests, short_lived_and_permanent_tokens_need_no_replacement);
     tcase_add_test(tests, only_a_later_token_with_the_same_name_and_scope_is_a_successor);
-    tcase_add_test(tests, a_token_is_named_only_to_those_who_may_list_it);
+    tcase_add_test(tests, a_token_is_named_only_to_callers_that_may_list_it);
     tcase_add_test(tests,
                    tokens_from_before_each_recovery_are_unconfirmed_until_revoked_or_confirmed);
     return tests;

@@ -35,14 +35,14 @@ static void expect_all_placed(unsigned count)
     ck_assert_ptr_null(state_child(state, "picky")->node);
 }
 
-START_TEST(a_few_are_placed_at_once)
+START_TEST(a_few_waiting_children_are_placed_at_once)
 {
     make_room_for(3);
     expect_all_placed(3);
 }
 END_TEST
 
-START_TEST(many_are_placed_within_a_second)
+START_TEST(many_waiting_children_are_placed_within_a_second)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     struct leases *leases = leases_new();
@@ -70,7 +70,7 @@ static clock_t time_of_choices(const char *name)
 }
 
 /* A thousand such children once held the leader until its nodes' leases had run out. */
-START_TEST(what_fits_on_none_of_a_thousand_nodes_costs_no_more_than_what_fits)
+START_TEST(an_unplaceable_child_is_as_cheap_to_schedule_as_a_placeable_one)
 {
     for (unsigned i = 0; i < 1000; i++) {
         g_autofree char *name = g_strdup_printf("n%u", i);
@@ -179,11 +179,11 @@ TCase *waiting_tests(void)
 {
     TCase *tests = tcase_create("waiting");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_few_are_placed_at_once);
-    tcase_add_test(tests, many_are_placed_within_a_second);
+    tcase_add_test(tests, a_few_waiting_children_are_placed_at_once);
+    tcase_add_test(tests, many_waiting_children_are_placed_within_a_second);
     tcase_add_test(tests, a_round_ends_when_its_time_is_up_and_the_next_one_goes_on);
     tcase_add_test(tests,
                    the_death_of_a_process_from_before_a_recovery_concerns_its_own_child_alone);
-    tcase_add_test(tests, what_fits_on_none_of_a_thousand_nodes_costs_no_more_than_what_fits);
+    tcase_add_test(tests, an_unplaceable_child_is_as_cheap_to_schedule_as_a_placeable_one);
     return tests;
 }

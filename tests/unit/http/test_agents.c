@@ -101,7 +101,7 @@ START_TEST(a_node_joins_and_keeps_its_lease)
 }
 END_TEST
 
-START_TEST(an_agent_hears_what_to_run_and_says_how_it_goes)
+START_TEST(an_agent_fetches_assignments_and_reports_statuses)
 {
     double epoch = 0;
     struct response *response = NULL;
@@ -138,7 +138,7 @@ START_TEST(an_agent_hears_what_to_run_and_says_how_it_goes)
 }
 END_TEST
 
-START_TEST(waiting_ends_with_the_reason_when_it_cannot_be)
+START_TEST(a_wait_that_cannot_succeed_fails_with_the_reason)
 {
     double epoch = 0;
     struct response *response = NULL;
@@ -171,7 +171,7 @@ START_TEST(waiting_ends_with_the_reason_when_it_cannot_be)
 }
 END_TEST
 
-START_TEST(one_that_runs_too_short_a_time_is_said_to)
+START_TEST(a_wait_that_times_out_before_stability_names_stable_ms)
 {
     join_node();
     g_autoptr(GDateTime) now = g_date_time_new_now_utc();
@@ -186,7 +186,7 @@ START_TEST(one_that_runs_too_short_a_time_is_said_to)
 }
 END_TEST
 
-START_TEST(who_only_reads_waits_for_what_comes_back_and_not_for_what_is_over)
+START_TEST(a_reading_wait_outlasts_a_backoff_but_not_a_completion)
 {
     join_node();
     report("job", start_child("job"), "\"state\":\"completed\",\"ended\":true");
@@ -198,7 +198,7 @@ START_TEST(who_only_reads_waits_for_what_comes_back_and_not_for_what_is_over)
 }
 END_TEST
 
-START_TEST(logs_come_from_the_agent_or_say_why_not)
+START_TEST(a_log_request_fails_without_the_child_or_its_agent)
 {
     join_node();
     expect_problem("not_found", NULL, "GET", "/v1/children/web/logs", NULL);
@@ -270,7 +270,7 @@ START_TEST(an_agent_of_another_cluster_is_refused_on_every_route)
 }
 END_TEST
 
-START_TEST(a_refusal_is_reported_for_a_while_and_apart_from_those_of_strangers)
+START_TEST(foreign_agents_are_reported_temporarily_and_by_authentication)
 {
     struct foreign_agents *agents = foreign_agents_new();
     const struct agent_claim claim = {"n1", "other", "10.0.0.1", .authenticated = false};
@@ -293,13 +293,13 @@ TCase *agents_tests(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, api_open, api_close);
     tcase_add_test(tests, a_node_joins_and_keeps_its_lease);
-    tcase_add_test(tests, an_agent_hears_what_to_run_and_says_how_it_goes);
-    tcase_add_test(tests, waiting_ends_with_the_reason_when_it_cannot_be);
-    tcase_add_test(tests, one_that_runs_too_short_a_time_is_said_to);
-    tcase_add_test(tests, who_only_reads_waits_for_what_comes_back_and_not_for_what_is_over);
+    tcase_add_test(tests, an_agent_fetches_assignments_and_reports_statuses);
+    tcase_add_test(tests, a_wait_that_cannot_succeed_fails_with_the_reason);
+    tcase_add_test(tests, a_wait_that_times_out_before_stability_names_stable_ms);
+    tcase_add_test(tests, a_reading_wait_outlasts_a_backoff_but_not_a_completion);
     tcase_add_test(tests, a_mass_placement_holds_back_only_new_children);
     tcase_add_test(tests, an_agent_of_another_cluster_is_refused_on_every_route);
-    tcase_add_test(tests, a_refusal_is_reported_for_a_while_and_apart_from_those_of_strangers);
-    tcase_add_test(tests, logs_come_from_the_agent_or_say_why_not);
+    tcase_add_test(tests, foreign_agents_are_reported_temporarily_and_by_authentication);
+    tcase_add_test(tests, a_log_request_fails_without_the_child_or_its_agent);
     return tests;
 }

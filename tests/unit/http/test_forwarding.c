@@ -104,7 +104,7 @@ START_TEST(nothing_is_forwarded_twice)
 }
 END_TEST
 
-START_TEST(what_was_sent_to_the_leader_of_another_term_comes_too_late)
+START_TEST(a_request_forwarded_in_another_term_is_rejected)
 {
     double term = number_of(expect(200, "GET", "/v1/cluster", NULL)->json, "term");
     g_autofree char *now = g_strdup_printf("X-Brood-Forwarded: 9\r\nX-Brood-Term: %.0f\r\n", term);
@@ -162,7 +162,7 @@ TCase *forwarding_tests(void)
     tcase_add_test(tests, a_follower_redirects_on_request);
     tcase_add_test(tests, leadership_can_be_handed_over_where_others_vote);
     tcase_add_test(tests, nothing_is_forwarded_twice);
-    tcase_add_test(tests, what_was_sent_to_the_leader_of_another_term_comes_too_late);
+    tcase_add_test(tests, a_request_forwarded_in_another_term_is_rejected);
     tcase_add_test(tests, agents_may_use_any_server);
     tcase_add_test(tests, only_the_leader_says_that_an_index_is_ahead);
     return tests;

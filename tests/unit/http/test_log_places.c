@@ -50,7 +50,7 @@ static enum log_next next_after(uint64_t after)
     return log_place_next(state, "web", created, after, &next);
 }
 
-START_TEST(each_epoch_is_found_where_it_ran)
+START_TEST(each_epoch_maps_to_the_node_on_which_it_ran)
 {
     uint64_t first = epoch();
     run_on("n2");
@@ -67,7 +67,7 @@ START_TEST(each_epoch_is_found_where_it_ran)
 }
 END_TEST
 
-START_TEST(an_epoch_has_its_turn_once_it_has_been_started)
+START_TEST(logs_advance_to_the_next_epoch_only_after_it_has_started)
 {
     uint64_t first = epoch();
     apply_command(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
@@ -99,8 +99,8 @@ TCase *log_places_tests(void)
 {
     TCase *tests = tcase_create("log_places");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, each_epoch_is_found_where_it_ran);
-    tcase_add_test(tests, an_epoch_has_its_turn_once_it_has_been_started);
+    tcase_add_test(tests, each_epoch_maps_to_the_node_on_which_it_ran);
+    tcase_add_test(tests, logs_advance_to_the_next_epoch_only_after_it_has_started);
     tcase_add_test(tests, a_removed_child_is_not_followed_by_another_of_its_name);
     return tests;
 }

@@ -191,7 +191,7 @@ START_TEST(the_agents_result_for_a_child_is_the_response)
 }
 END_TEST
 
-START_TEST(an_agent_that_makes_no_sense_is_not_believed)
+START_TEST(a_malformed_agent_response_is_an_error)
 {
     static const struct {
         unsigned status;
@@ -221,7 +221,7 @@ START_TEST(an_agent_that_makes_no_sense_is_not_believed)
 }
 END_TEST
 
-START_TEST(an_agent_that_is_away_has_not_delivered_it)
+START_TEST(a_message_to_an_unreachable_agent_fails_as_unavailable)
 {
     start_talker("a");
     g_atomic_int_set(&agent.ends, 1);
@@ -262,8 +262,8 @@ TCase *messages_tests(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, an_agent_gets_one_request_for_all_of_its_children_with_their_epochs);
     tcase_add_test(tests, the_agents_result_for_a_child_is_the_response);
-    tcase_add_test(tests, an_agent_that_makes_no_sense_is_not_believed);
-    tcase_add_test(tests, an_agent_that_is_away_has_not_delivered_it);
+    tcase_add_test(tests, a_malformed_agent_response_is_an_error);
+    tcase_add_test(tests, a_message_to_an_unreachable_agent_fails_as_unavailable);
     tcase_add_test(tests, a_registered_name_has_no_channel);
     tcase_add_test(tests, a_group_with_too_many_members_is_refused);
     return tests;

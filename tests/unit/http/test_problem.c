@@ -12,7 +12,7 @@ static const char *string_of(const cJSON *object, const char *name)
     return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(object, name));
 }
 
-START_TEST(every_code_has_a_whole_document)
+START_TEST(every_fault_code_gives_a_complete_problem_document)
 {
     struct fault fault = {.code = (enum fault_code)_i};
     size_t size = 0;
@@ -39,7 +39,7 @@ START_TEST(every_code_has_a_whole_document)
 }
 END_TEST
 
-START_TEST(a_member_may_be_added)
+START_TEST(a_problem_document_can_include_the_child)
 {
     struct fault fault = {.code = FAULT_EXISTS};
     size_t size = 0;
@@ -79,8 +79,8 @@ END_TEST
 TCase *problem_tests(void)
 {
     TCase *tests = tcase_create("problem");
-    tcase_add_loop_test(tests, every_code_has_a_whole_document, FAULT_NONE + 1, FAULT_CODES);
-    tcase_add_test(tests, a_member_may_be_added);
+    tcase_add_loop_test(tests, every_fault_code_gives_a_complete_problem_document, FAULT_NONE + 1, FAULT_CODES);
+    tcase_add_test(tests, a_problem_document_can_include_the_child);
     tcase_add_test(tests, a_text_cut_within_a_character_is_still_utf8);
     tcase_add_test(tests, indented_json_means_the_same);
     return tests;

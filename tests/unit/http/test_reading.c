@@ -115,7 +115,7 @@ START_TEST(a_revision_can_be_waited_for)
 }
 END_TEST
 
-START_TEST(events_stream_to_those_who_follow)
+START_TEST(events_are_streamed_as_server_sent_events)
 {
     touch("web");
     uint64_t index = settled_index();
@@ -181,7 +181,7 @@ END_TEST
 
 /* Without a node the wait fails after a second. But now nothing is started anywhere, and that
  * passes. */
-START_TEST(who_waits_for_a_start_waits_over_the_time_after_a_recovery)
+START_TEST(a_wait_for_running_continues_while_a_recovery_settles)
 {
     static const char path[] = "/v1/children/web?wait=running&timeout_ms=2500";
     expect_problem("conflict", NULL, "PUT", path, SPEC);
@@ -229,7 +229,7 @@ START_TEST(a_write_is_served_while_libmicrohttpd_has_more_to_do)
 }
 END_TEST
 
-START_TEST(closing_ends_what_waits)
+START_TEST(the_server_closes_with_blocked_requests_open)
 {
     touch("web");
     uint64_t index = settled_index();
@@ -255,13 +255,13 @@ TCase *reading_tests(void)
                    a_blocking_query_responds_at_once_when_it_is_behind_and_at_its_time_limit);
     tcase_add_test(tests, a_blocking_query_learns_that_its_child_has_gone);
     tcase_add_test(tests, a_revision_can_be_waited_for);
-    tcase_add_test(tests, events_stream_to_those_who_follow);
+    tcase_add_test(tests, events_are_streamed_as_server_sent_events);
     tcase_add_test(tests, events_come_as_lines_and_can_be_resumed);
     tcase_add_test(tests, an_index_that_was_lost_in_a_recovery_is_refused);
-    tcase_add_test(tests, who_waits_for_a_start_waits_over_the_time_after_a_recovery);
+    tcase_add_test(tests, a_wait_for_running_continues_while_a_recovery_settles);
     tcase_add_test(tests, an_index_above_the_present_one_is_served_at_once);
     tcase_add_test(tests, many_connections_are_all_served);
     tcase_add_test(tests, a_write_is_served_while_libmicrohttpd_has_more_to_do);
-    tcase_add_test(tests, closing_ends_what_waits);
+    tcase_add_test(tests, the_server_closes_with_blocked_requests_open);
     return tests;
 }

@@ -9,7 +9,7 @@
 
 #define MIB (1024u * 1024)
 
-START_TEST(routes_and_methods)
+START_TEST(unknown_routes_and_methods_are_rejected)
 {
     struct response *response = expect_problem("not_found", "", "GET", "/v1/nothing", NULL);
     ck_assert_uint_eq(response->status, 404);
@@ -42,14 +42,14 @@ static const struct {
     {"/v1/names/web?wait=stopped", "invalid", "/wait"},
 };
 
-START_TEST(queries)
+START_TEST(invalid_query_parameters_are_rejected)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(bad_queries); i++)
         expect_problem(bad_queries[i].code, bad_queries[i].field, "GET", bad_queries[i].path, NULL);
 }
 END_TEST
 
-START_TEST(bodies)
+START_TEST(invalid_request_bodies_are_rejected)
 {
     g_autofree char *deep = g_strnfill(50000, '[');
 
@@ -75,7 +75,7 @@ START_TEST(bodies)
 }
 END_TEST
 
-START_TEST(sizes)
+START_TEST(oversized_request_bodies_are_rejected)
 {
     g_autofree char *large = g_strnfill(2 * MIB, ' ');
     struct response *response = expect_problem("too_large", "", "PUT", "/v1/children/web", large);
@@ -99,7 +99,7 @@ START_TEST(sizes)
 }
 END_TEST
 
-START_TEST(pages_of_other_sites)
+START_TEST(cross_origin_requests_are_forbidden)
 {
     struct response *response =
         send_request("PUT", "/v1/children/web", "Origin: http://elsewhere.example\r\n", SPEC);
@@ -113,7 +113,7 @@ START_TEST(pages_of_other_sites)
 }
 END_TEST
 
-START_TEST(broken_requests_harm_nobody)
+START_TEST(malformed_http_requests_have_no_effect)
 {
     static const char *const broken[] = {
         "\x01\x02\r\n\r\n",
@@ -184,12 +184,12 @@ TCase *refusals_tests(void)
     TCase *tests = tcase_create("refusals");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, api_open, api_close);
-    tcase_add_test(tests, routes_and_methods);
-    tcase_add_test(tests, queries);
-    tcase_add_test(tests, bodies);
-    tcase_add_test(tests, sizes);
-    tcase_add_test(tests, pages_of_other_sites);
-    tcase_add_test(tests, broken_requests_harm_nobody);
+    tcase_add_test(tests, unknown_routes_and_methods_are_rejected);
+    tcase_add_test(tests, invalid_query_parameters_are_rejected);
+    tcase_add_test(tests, invalid_request_bodies_are_rejected);
+    tcase_add_test(tests, oversized_request_bodies_are_rejected);
+    tcase_add_test(tests, cross_origin_requests_are_forbidden);
+    tcase_add_test(tests, malformed_http_requests_have_no_effect);
     tcase_add_test(tests, a_client_that_closes_with_its_last_bytes_is_let_go);
     tcase_add_test(tests, a_write_whose_client_has_gone_is_not_begun);
     return tests;

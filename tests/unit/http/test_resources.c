@@ -42,7 +42,7 @@ static unsigned put_if(const char *condition)
     return send_request("PUT", "/v1/children/web", headers, SPEC)->status;
 }
 
-START_TEST(conditions_hold_or_nothing_happens)
+START_TEST(conditional_requests_check_their_preconditions)
 {
     struct response *response = NULL;
 
@@ -202,7 +202,7 @@ START_TEST(children_join_groups_and_leave_them)
 }
 END_TEST
 
-START_TEST(one_who_waits_for_a_group_hears_of_those_who_leave)
+START_TEST(a_blocking_query_on_a_group_returns_when_a_member_leaves)
 {
     expect(201, "PUT", "/v1/children/a", SPEC);
     settle("a");
@@ -394,13 +394,13 @@ TCase *resources_tests(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, api_open, api_close);
     tcase_add_test(tests, a_child_is_created_changed_and_removed);
-    tcase_add_test(tests, conditions_hold_or_nothing_happens);
+    tcase_add_test(tests, conditional_requests_check_their_preconditions);
     tcase_add_test(tests, a_dry_run_changes_nothing);
     tcase_add_test(tests, a_supervisor_starts_children_within_its_limit);
     tcase_add_test(tests, a_supervisor_shows_its_limits_its_plan_and_its_counts);
     tcase_add_test(tests, a_placement_is_explained);
     tcase_add_test(tests, children_join_groups_and_leave_them);
-    tcase_add_test(tests, one_who_waits_for_a_group_hears_of_those_who_leave);
+    tcase_add_test(tests, a_blocking_query_on_a_group_returns_when_a_member_leaves);
     tcase_add_test(tests, an_idempotency_key_makes_a_post_happen_once);
     tcase_add_test(tests, a_list_comes_in_pages_and_by_filters);
     tcase_add_test(tests, a_manifest_is_applied_whole_or_not_at_all);

@@ -25,7 +25,7 @@ START_TEST(every_route_is_found_by_its_own_pattern)
 }
 END_TEST
 
-START_TEST(a_read_that_blocks_says_for_what)
+START_TEST(every_blocking_route_declares_its_interest)
 {
     for (size_t i = 0; i < route_count; i++) {
         bool reads =
@@ -42,7 +42,7 @@ START_TEST(a_read_that_blocks_says_for_what)
 }
 END_TEST
 
-START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
+START_TEST(every_route_declares_its_location_and_required_right)
 {
     for (const struct route *route = routes; route < routes + route_count; route++) {
         const char *path = route->pattern;
@@ -71,7 +71,7 @@ START_TEST(every_route_says_where_it_runs_and_whom_it_is_for)
 }
 END_TEST
 
-START_TEST(what_is_not_there_is_told_apart)
+START_TEST(an_unknown_path_is_distinguished_from_a_wrong_method)
 {
     const struct route *route = NULL;
     char allow[64];
@@ -101,9 +101,9 @@ TCase *routes_tests(void)
 {
     TCase *tests = tcase_create("routes");
     tcase_add_loop_test(tests, every_route_is_found_by_its_own_pattern, 0, (int)route_count);
-    tcase_add_test(tests, a_read_that_blocks_says_for_what);
-    tcase_add_test(tests, every_route_says_where_it_runs_and_whom_it_is_for);
-    tcase_add_test(tests, what_is_not_there_is_told_apart);
+    tcase_add_test(tests, every_blocking_route_declares_its_interest);
+    tcase_add_test(tests, every_route_declares_its_location_and_required_right);
+    tcase_add_test(tests, an_unknown_path_is_distinguished_from_a_wrong_method);
     tcase_add_test(tests, methods_have_names);
     return tests;
 }

@@ -15,7 +15,7 @@ static bool parse(const char *text)
     return target_parse(buffer, &target, &fault);
 }
 
-START_TEST(a_target_falls_into_segments_and_parameters)
+START_TEST(a_target_is_split_into_segments_and_parameters)
 {
     ck_assert(parse("/v1/children/a%2eb?stale&wait_ms=5&prefix=a+b%26"));
     ck_assert_uint_eq(target.segment_count, 3);
@@ -119,7 +119,7 @@ START_TEST(patterns_match_whole_paths)
 }
 END_TEST
 
-START_TEST(a_cursor_brings_its_name_back)
+START_TEST(a_cursor_round_trips_its_name)
 {
     static const char *const names[] = {"a", "ab", "abc", "web-0", "x.y_z-9"};
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {
@@ -138,12 +138,12 @@ END_TEST
 TCase *target_tests(void)
 {
     TCase *tests = tcase_create("target");
-    tcase_add_test(tests, a_target_falls_into_segments_and_parameters);
+    tcase_add_test(tests, a_target_is_split_into_segments_and_parameters);
     tcase_add_test(tests, the_root_has_no_segment);
     tcase_add_loop_test(tests, a_bad_target_is_refused, 0, G_N_ELEMENTS(bad_targets));
     tcase_add_test(tests, flags_and_numbers_are_checked);
     tcase_add_test(tests, an_unknown_parameter_is_refused_with_the_nearest);
     tcase_add_test(tests, patterns_match_whole_paths);
-    tcase_add_test(tests, a_cursor_brings_its_name_back);
+    tcase_add_test(tests, a_cursor_round_trips_its_name);
     return tests;
 }

@@ -52,7 +52,7 @@ static void notify(const struct event *event)
     waiters_wake_event(waiters, event, NULL, woken);
 }
 
-START_TEST(a_name_wakes_those_who_wait_for_it_alone)
+START_TEST(a_child_event_wakes_only_the_waiters_for_that_child)
 {
     struct waiter *web = waits(WAITER_CHILD, "web", 5), *db = waits(WAITER_CHILD, "db", 5);
     struct waiter *web_too = waits(WAITER_CHILD, "web", 5);
@@ -71,7 +71,7 @@ START_TEST(a_name_wakes_those_who_wait_for_it_alone)
 }
 END_TEST
 
-START_TEST(an_event_that_is_known_already_wakes_nobody)
+START_TEST(an_event_that_a_waiter_has_seen_does_not_wake_it)
 {
     struct waiter *web = waits(WAITER_CHILD, "web", 6);
     struct event event = child_event(6, "web", 0, 1);
@@ -112,7 +112,7 @@ START_TEST(a_list_wakes_only_when_its_own_result_changed)
 }
 END_TEST
 
-START_TEST(groups_count_when_they_are_known)
+START_TEST(a_group_filter_applies_only_if_the_groups_are_known)
 {
     static const char *const names[] = {"front", "web"};
     struct waiter_groups groups = {true, names, 2};
@@ -131,7 +131,7 @@ START_TEST(groups_count_when_they_are_known)
 }
 END_TEST
 
-START_TEST(a_replica_wakes_those_who_wait_for_its_service)
+START_TEST(a_replica_event_wakes_the_waiters_for_its_service)
 {
     static const struct waiter_groups no_groups = {.known = true};
     const struct waiter_interest interests[] = {
@@ -145,7 +145,7 @@ START_TEST(a_replica_wakes_those_who_wait_for_its_service)
 }
 END_TEST
 
-START_TEST(a_surge_replica_wakes_those_who_resolve_the_name_of_its_child)
+START_TEST(a_surge_replica_event_wakes_the_waiters_for_its_name)
 {
     struct waiter *name = waits(WAITER_NAME, "web", 0);
     struct event event = child_event(6, "web.next", 1, 2);
@@ -157,7 +157,7 @@ START_TEST(a_surge_replica_wakes_those_who_resolve_the_name_of_its_child)
 }
 END_TEST
 
-START_TEST(assignments_wake_their_node)
+START_TEST(an_assignment_wakes_only_the_waiter_for_its_node)
 {
     struct waiter *agent = waits(WAITER_ASSIGNMENTS, "n1", 3);
     struct waiter *other = waits(WAITER_ASSIGNMENTS, "n2", 3);
@@ -174,7 +174,7 @@ START_TEST(assignments_wake_their_node)
 }
 END_TEST
 
-START_TEST(counts_wake_supervisors_and_nodes)
+START_TEST(a_state_change_wakes_supervisor_and_node_waiters)
 {
     struct waiter *supervisor = waits(WAITER_SUPERVISOR, "shop", 0),
                   *node = waits(WAITER_NODE, "n1", 0);
@@ -191,7 +191,7 @@ START_TEST(counts_wake_supervisors_and_nodes)
 }
 END_TEST
 
-START_TEST(a_revision_wakes_when_it_is_reached)
+START_TEST(a_revision_waiter_wakes_when_the_revision_is_reached)
 {
     struct waiter *ten = waits(WAITER_REVISION, NULL, 10),
                   *twelve = waits(WAITER_REVISION, NULL, 12);
@@ -205,7 +205,7 @@ START_TEST(a_revision_wakes_when_it_is_reached)
 }
 END_TEST
 
-START_TEST(time_wakes_in_its_order)
+START_TEST(waiters_time_out_in_deadline_order)
 {
     struct waiter *late = waits(WAITER_TIME, NULL, 0), *soon = waits(WAITER_CHILD, "web", 0);
     ck_assert_uint_eq(waiters_deadline_ms(waiters), UINT64_MAX);
@@ -222,7 +222,7 @@ START_TEST(time_wakes_in_its_order)
 }
 END_TEST
 
-START_TEST(removing_any_of_a_list_keeps_the_others)
+START_TEST(removing_a_waiter_keeps_the_others)
 {
     struct waiter *all[5];
     struct event event = child_event(6, "web", 0, 1);
@@ -254,17 +254,17 @@ TCase *waiters_tests(void)
 {
     TCase *tests = tcase_create("waiters");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_name_wakes_those_who_wait_for_it_alone);
-    tcase_add_test(tests, an_event_that_is_known_already_wakes_nobody);
+    tcase_add_test(tests, a_child_event_wakes_only_the_waiters_for_that_child);
+    tcase_add_test(tests, an_event_that_a_waiter_has_seen_does_not_wake_it);
     tcase_add_test(tests, a_list_wakes_only_when_its_own_result_changed);
-    tcase_add_test(tests, groups_count_when_they_are_known);
-    tcase_add_loop_test(tests, a_replica_wakes_those_who_wait_for_its_service, 0, 3);
-    tcase_add_test(tests, a_surge_replica_wakes_those_who_resolve_the_name_of_its_child);
-    tcase_add_test(tests, assignments_wake_their_node);
-    tcase_add_test(tests, counts_wake_supervisors_and_nodes);
-    tcase_add_test(tests, a_revision_wakes_when_it_is_reached);
-    tcase_add_test(tests, time_wakes_in_its_order);
-    tcase_add_loop_test(tests, removing_any_of_a_list_keeps_the_others, 0, 5);
+    tcase_add_test(tests, a_group_filter_applies_only_if_the_groups_are_known);
+    tcase_add_loop_test(tests, a_replica_event_wakes_the_waiters_for_its_service, 0, 3);
+    tcase_add_test(tests, a_surge_replica_event_wakes_the_waiters_for_its_name);
+    tcase_add_test(tests, an_assignment_wakes_only_the_waiter_for_its_node);
+    tcase_add_test(tests, a_state_change_wakes_supervisor_and_node_waiters);
+    tcase_add_test(tests, a_revision_waiter_wakes_when_the_revision_is_reached);
+    tcase_add_test(tests, waiters_time_out_in_deadline_order);
+    tcase_add_loop_test(tests, removing_a_waiter_keeps_the_others, 0, 5);
     tcase_add_test(tests, assignments_are_held_back_only_after_a_burst_and_not_for_long);
     return tests;
 }

@@ -24,7 +24,7 @@ static Brood__Command *put_with_key(const char *name, const char *key, uint64_t 
 }
 
 /* What was asked for before the jump and is asked for once more must not happen again. */
-START_TEST(a_clock_that_jumps_makes_no_key_forgotten)
+START_TEST(a_clock_jump_expires_no_idempotency_key)
 {
     const uint64_t hour_ms = 3600000;
     struct apply_result first = apply(state, put_with_key("web", "k1", 5 * hour_ms));
@@ -83,7 +83,7 @@ START_TEST(a_request_that_comes_after_its_key_was_forgotten_is_refused)
 }
 END_TEST
 
-START_TEST(an_idempotency_key_answers_the_second_time_alike)
+START_TEST(a_repeated_idempotency_key_returns_the_first_result)
 {
     for (int i = 0; i < 2; i++) {
         Brood__Command *command = put_child("web", "/bin/true");
@@ -129,9 +129,9 @@ Suite *suite_apply(void)
     Suite *suite = suite_create("apply");
     TCase *tests = tcase_create("apply");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_clock_that_jumps_makes_no_key_forgotten);
+    tcase_add_test(tests, a_clock_jump_expires_no_idempotency_key);
     tcase_add_test(tests, a_request_that_comes_after_its_key_was_forgotten_is_refused);
-    tcase_add_test(tests, an_idempotency_key_answers_the_second_time_alike);
+    tcase_add_test(tests, a_repeated_idempotency_key_returns_the_first_result);
     tcase_add_test(tests, an_entry_that_comes_twice_is_applied_once);
     suite_add_tcase(suite, tests);
     return suite;

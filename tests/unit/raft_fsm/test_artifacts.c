@@ -51,7 +51,7 @@ START_TEST(the_answer_to_an_earlier_prefetch_stops_nothing)
 }
 END_TEST
 
-START_TEST(a_return_to_what_runs_restarts_nothing_also_after_a_snapshot)
+START_TEST(reverting_to_the_running_spec_cancels_a_prefetch_without_restart)
 {
     DONE(with_blob(put_child("web", "/other"), B));
     DONE(report_fetched(state, "web", "HTTP status 404"));
@@ -116,7 +116,7 @@ Suite *suite_artifacts(void)
     TCase *tests = tcase_create("artifacts");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, the_answer_to_an_earlier_prefetch_stops_nothing);
-    tcase_add_test(tests, a_return_to_what_runs_restarts_nothing_also_after_a_snapshot);
+    tcase_add_test(tests, reverting_to_the_running_spec_cancels_a_prefetch_without_restart);
     tcase_add_test(tests, a_job_that_completes_during_a_prefetch_runs_its_new_spec);
     tcase_add_test(tests, a_push_that_began_before_a_removal_is_refused);
     tcase_add_test(tests, the_number_of_blobs_is_bounded);

@@ -50,7 +50,7 @@ static bool walk_child(const struct child_record *child, void *data)
 }
 
 /* In whatever order names come and go, the map holds what a plain table says. */
-START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
+START_TEST(the_map_stays_ordered_and_complete_under_random_changes)
 {
     struct state *state = state_of_many(NAMES);
     struct name_set *map = child_map_new();
@@ -85,7 +85,7 @@ START_TEST(the_index_is_ordered_and_complete_whatever_comes_and_goes)
 }
 END_TEST
 
-START_TEST(a_copy_keeps_what_the_original_gives_up)
+START_TEST(a_copy_of_the_map_is_independent_of_the_original)
 {
     struct state *state = state_of_many(300);
     struct name_set *map = child_map_new();
@@ -182,8 +182,8 @@ TCase *child_map_tests(void)
 {
     TCase *tests = tcase_create("written elsewhere");
     tcase_set_timeout(tests, 120);
-    tcase_add_test(tests, the_index_is_ordered_and_complete_whatever_comes_and_goes);
-    tcase_add_test(tests, a_copy_keeps_what_the_original_gives_up);
+    tcase_add_test(tests, the_map_stays_ordered_and_complete_under_random_changes);
+    tcase_add_test(tests, a_copy_of_the_map_is_independent_of_the_original);
     tcase_add_test(tests, a_snapshot_written_elsewhere_is_the_state_as_it_was);
     tcase_add_test(tests, a_snapshot_outlives_its_state);
     return tests;

@@ -29,7 +29,7 @@ START_TEST(a_new_child_waits_for_a_place)
 }
 END_TEST
 
-START_TEST(running_children_share_what_they_have_in_common_until_one_differs)
+START_TEST(running_children_share_common_data_until_one_differs)
 {
     run_child(state, "web", "n1");
     run_child(state, "db", "n1");
@@ -50,7 +50,7 @@ START_TEST(running_children_share_what_they_have_in_common_until_one_differs)
 END_TEST
 
 /* Its record has no reason by then. */
-START_TEST(the_event_of_a_child_that_runs_again_says_how_it_ended)
+START_TEST(a_restart_event_includes_the_previous_exit)
 {
     run_child(state, "web", "n1");
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
@@ -98,7 +98,7 @@ START_TEST(a_new_program_stops_the_old_one_first)
 }
 END_TEST
 
-START_TEST(create_only_refuses_a_taken_name_and_shows_who_has_it)
+START_TEST(create_only_rejects_a_taken_name_and_returns_the_existing_child)
 {
     run_child(state, "web", "n1");
     Brood__Command *command = put_child("web", "/bin/false");
@@ -125,7 +125,7 @@ START_TEST(a_stale_condition_changes_nothing)
 }
 END_TEST
 
-START_TEST(what_must_exist_is_looked_for_when_the_command_is_applied)
+START_TEST(an_existence_precondition_is_checked_at_apply_time)
 {
     for (int round = 0; round < 2; round++) {
         Brood__Command *command = put_child("web", "/bin/false");
@@ -158,7 +158,7 @@ START_TEST(stop_then_start_gives_a_higher_epoch_and_fencing_token)
 }
 END_TEST
 
-START_TEST(what_is_stopping_takes_signals_and_another_time_to_stop)
+START_TEST(a_stopping_child_accepts_signals_and_a_new_stop_timeout)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, child_request("web", KIND(STOP), NULL)), FAULT_NONE);
@@ -189,7 +189,7 @@ static Brood__Command *report_killed(uint64_t at_ms)
 }
 
 /* Also when the child is gone with it. */
-START_TEST(a_stop_that_had_to_kill_is_told_by_itself)
+START_TEST(a_stop_that_needed_sigkill_is_reported_separately)
 {
     static const Brood__ChildRequest__Kind kinds[] = {KIND(STOP), KIND(RESTART), KIND(REMOVE)};
     for (size_t i = 0; i < G_N_ELEMENTS(kinds); i++) {
@@ -214,7 +214,7 @@ START_TEST(a_stop_that_had_to_kill_is_told_by_itself)
 }
 END_TEST
 
-START_TEST(a_removed_child_stays_until_nothing_of_it_lives)
+START_TEST(a_removed_child_is_kept_until_its_processes_have_exited)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, child_request("web", KIND(REMOVE), NULL)), FAULT_NONE);
@@ -238,7 +238,7 @@ START_TEST(a_move_needs_another_node_that_fits)
 }
 END_TEST
 
-START_TEST(a_spent_budget_waits_longer_each_time)
+START_TEST(the_delay_grows_each_time_the_restart_limit_is_reached)
 {
     uint64_t waits[2];
     run_child(state, "web", "n1");
@@ -256,7 +256,7 @@ START_TEST(a_spent_budget_waits_longer_each_time)
 }
 END_TEST
 
-START_TEST(what_a_child_says_of_itself_is_kept_until_it_ends)
+START_TEST(the_status_text_is_kept_until_the_child_exits)
 {
     run_child(state, "web", "n1");
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__RUNNING, false);
@@ -287,18 +287,18 @@ Suite *suite_children(void)
     tcase_add_test(tests, a_new_child_waits_for_a_place);
     tcase_add_test(tests, the_same_spec_again_changes_nothing);
     tcase_add_test(tests, a_new_program_stops_the_old_one_first);
-    tcase_add_test(tests, create_only_refuses_a_taken_name_and_shows_who_has_it);
+    tcase_add_test(tests, create_only_rejects_a_taken_name_and_returns_the_existing_child);
     tcase_add_test(tests, a_stale_condition_changes_nothing);
-    tcase_add_test(tests, what_must_exist_is_looked_for_when_the_command_is_applied);
+    tcase_add_test(tests, an_existence_precondition_is_checked_at_apply_time);
     tcase_add_test(tests, stop_then_start_gives_a_higher_epoch_and_fencing_token);
-    tcase_add_test(tests, what_is_stopping_takes_signals_and_another_time_to_stop);
-    tcase_add_test(tests, a_stop_that_had_to_kill_is_told_by_itself);
-    tcase_add_test(tests, a_removed_child_stays_until_nothing_of_it_lives);
+    tcase_add_test(tests, a_stopping_child_accepts_signals_and_a_new_stop_timeout);
+    tcase_add_test(tests, a_stop_that_needed_sigkill_is_reported_separately);
+    tcase_add_test(tests, a_removed_child_is_kept_until_its_processes_have_exited);
     tcase_add_test(tests, a_move_needs_another_node_that_fits);
-    tcase_add_test(tests, a_spent_budget_waits_longer_each_time);
-    tcase_add_test(tests, the_event_of_a_child_that_runs_again_says_how_it_ended);
-    tcase_add_test(tests, what_a_child_says_of_itself_is_kept_until_it_ends);
-    tcase_add_test(tests, running_children_share_what_they_have_in_common_until_one_differs);
+    tcase_add_test(tests, the_delay_grows_each_time_the_restart_limit_is_reached);
+    tcase_add_test(tests, a_restart_event_includes_the_previous_exit);
+    tcase_add_test(tests, the_status_text_is_kept_until_the_child_exits);
+    tcase_add_test(tests, running_children_share_common_data_until_one_differs);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -63,7 +63,7 @@ static struct state *first_state(void)
     return state;
 }
 
-START_TEST(a_server_that_joins_is_known_and_may_say_it_again)
+START_TEST(adding_a_server_is_idempotent)
 {
     struct state *state = first_state();
     struct apply_result result = apply(state, add(4, TOKEN));
@@ -80,7 +80,7 @@ START_TEST(a_server_that_joins_is_known_and_may_say_it_again)
 }
 END_TEST
 
-START_TEST(one_that_lost_its_directory_is_not_taken_for_the_same)
+START_TEST(a_server_that_lost_its_directory_cannot_reuse_its_id)
 {
     struct state *state = first_state();
     apply_code(state, add(4, TOKEN));
@@ -91,7 +91,7 @@ START_TEST(one_that_lost_its_directory_is_not_taken_for_the_same)
 }
 END_TEST
 
-START_TEST(an_announced_one_is_awaited_until_it_comes)
+START_TEST(an_announced_server_is_awaited_until_it_joins)
 {
     struct state *state = first_state();
     apply_code(state, add(4, NULL));
@@ -153,7 +153,7 @@ static Brood__Command *replace(uint64_t old, uint64_t id, uint64_t place, const 
     return command;
 }
 
-START_TEST(one_that_lost_its_files_is_replaced_in_one_step_at_its_own_address_alone)
+START_TEST(a_server_is_replaced_atomically_and_only_at_its_own_address)
 {
     struct state *state = first_state();
     apply_code(state, add(2, TOKEN));
@@ -180,7 +180,7 @@ START_TEST(one_that_lost_its_files_is_replaced_in_one_step_at_its_own_address_al
 }
 END_TEST
 
-START_TEST(there_are_not_too_many)
+START_TEST(the_number_of_servers_is_limited)
 {
     struct state *state = first_state();
     for (uint64_t id = 2; id <= 9; id++)
@@ -263,13 +263,13 @@ Suite *suite_cluster(void)
 {
     Suite *suite = suite_create("cluster");
     TCase *tests = tcase_create("servers");
-    tcase_add_test(tests, a_server_that_joins_is_known_and_may_say_it_again);
-    tcase_add_test(tests, one_that_lost_its_directory_is_not_taken_for_the_same);
-    tcase_add_test(tests, an_announced_one_is_awaited_until_it_comes);
+    tcase_add_test(tests, adding_a_server_is_idempotent);
+    tcase_add_test(tests, a_server_that_lost_its_directory_cannot_reuse_its_id);
+    tcase_add_test(tests, an_announced_server_is_awaited_until_it_joins);
     tcase_add_test(tests, an_address_belongs_to_one_server);
     tcase_add_test(tests, a_removed_id_is_never_used_again_even_after_a_restore);
-    tcase_add_test(tests, one_that_lost_its_files_is_replaced_in_one_step_at_its_own_address_alone);
-    tcase_add_test(tests, there_are_not_too_many);
+    tcase_add_test(tests, a_server_is_replaced_atomically_and_only_at_its_own_address);
+    tcase_add_test(tests, the_number_of_servers_is_limited);
     tcase_add_test(tests, a_format_is_used_once_all_servers_understand_it_and_then_for_good);
     tcase_add_test(tests, a_snapshot_of_a_newer_format_is_refused);
     suite_add_tcase(suite, tests);

@@ -137,7 +137,7 @@ static void restore_from_snapshot(void)
 
 /* ---------------------------------------------------------------- the tests */
 
-START_TEST(revisions_rise_above_all_that_was_given_out)
+START_TEST(a_recovery_skips_all_revisions_that_may_have_been_used)
 {
     run_child(state, "web", "n1");
     uint64_t copied = state_revision(state);
@@ -166,7 +166,7 @@ START_TEST(a_clock_that_is_wrong_does_not_use_revisions_up)
 }
 END_TEST
 
-START_TEST(what_runs_where_the_state_has_it_is_kept)
+START_TEST(a_recovery_keeps_a_child_that_runs_on_its_recorded_node)
 {
     run_child(state, "web", "n1");
     uint64_t epoch = epoch_of("web"), wanted = state_child(state, "web")->wanted_index;
@@ -185,7 +185,7 @@ START_TEST(what_runs_where_the_state_has_it_is_kept)
 }
 END_TEST
 
-START_TEST(a_session_of_before_is_over)
+START_TEST(a_recovery_invalidates_earlier_sessions)
 {
     run_child(state, "web", "n1");
     Brood__Command *late = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
@@ -194,7 +194,7 @@ START_TEST(a_session_of_before_is_over)
 }
 END_TEST
 
-START_TEST(nothing_is_started_before_the_leases_of_before_are_over)
+START_TEST(no_child_is_placed_until_leases_from_before_a_recovery_expire)
 {
     run_child(state, "web", "n1");
     begin();
@@ -212,7 +212,7 @@ START_TEST(nothing_is_started_before_the_leases_of_before_are_over)
 }
 END_TEST
 
-START_TEST(what_runs_elsewhere_is_dead_before_its_name_starts_again)
+START_TEST(a_stray_process_must_die_before_its_name_is_placed)
 {
     run_child(state, "web", "n1");
     begin();
@@ -231,7 +231,7 @@ START_TEST(what_runs_elsewhere_is_dead_before_its_name_starts_again)
 END_TEST
 
 /* Also of a name that the copy does not know, and that is made again. */
-START_TEST(a_lost_node_has_killed_what_it_ran)
+START_TEST(a_stray_process_counts_as_dead_when_its_node_is_lost)
 {
     comes_back("n1", NULL, 0, NOTHING);
     begin();
@@ -280,7 +280,7 @@ START_TEST(a_held_child_waits_for_a_node_that_had_left)
 END_TEST
 
 /* After its end was told it may have been started elsewhere: the old epoch must not come back. */
-START_TEST(one_that_waits_to_be_started_again_gets_a_new_epoch)
+START_TEST(a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery)
 {
     run_child(state, "web", "n1");
     uint64_t epoch = epoch_of("web");
@@ -294,7 +294,7 @@ START_TEST(one_that_waits_to_be_started_again_gets_a_new_epoch)
 }
 END_TEST
 
-START_TEST(an_end_that_nobody_was_told_of_is_waited_for)
+START_TEST(an_unreported_exit_is_accepted_after_a_recovery)
 {
     run_child(state, "job", "n1");
     begin();
@@ -306,7 +306,7 @@ START_TEST(an_end_that_nobody_was_told_of_is_waited_for)
 }
 END_TEST
 
-START_TEST(an_agent_that_has_heard_of_more_lifts_the_revision)
+START_TEST(an_agent_with_a_newer_index_raises_the_revision)
 {
     run_child(state, "web", "n1");
     begin();
@@ -373,7 +373,7 @@ static void certified_comes_back(const char *name, uint64_t newest_index)
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
 
-START_TEST(a_node_with_credentials_is_believed_once_about_the_past)
+START_TEST(an_authenticated_node_can_report_its_past_only_once)
 {
     certified_comes_back(NULL, 0);
     put("db"), put("web");
@@ -393,7 +393,7 @@ START_TEST(a_node_with_credentials_is_believed_once_about_the_past)
 END_TEST
 
 /* The former n2 had left, has reported a stray, or was never heard again. */
-START_TEST(another_machine_takes_no_name_that_a_held_child_waits_for)
+START_TEST(a_node_name_that_a_held_child_waits_for_cannot_be_taken_over)
 {
     comes_back("n1", NULL, 0, NOTHING), comes_back("n2", NULL, 0, NOTHING);
     leave("n1");
@@ -432,7 +432,7 @@ START_TEST(an_unkillable_stray_is_an_event_and_its_name_waits)
 }
 END_TEST
 
-START_TEST(of_the_servers_only_the_recovered_one_is_left)
+START_TEST(a_recovery_removes_all_other_servers)
 {
     Brood__Command *put = g_new(Brood__Command, 1);
     brood__command__init(put);
@@ -470,24 +470,24 @@ Suite *suite_era(void)
     Suite *suite = suite_create("era");
     TCase *tests = tcase_create("recovered from an older copy");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, revisions_rise_above_all_that_was_given_out);
+    tcase_add_test(tests, a_recovery_skips_all_revisions_that_may_have_been_used);
     tcase_add_test(tests, a_clock_that_is_wrong_does_not_use_revisions_up);
-    tcase_add_test(tests, what_runs_where_the_state_has_it_is_kept);
-    tcase_add_test(tests, a_session_of_before_is_over);
-    tcase_add_test(tests, nothing_is_started_before_the_leases_of_before_are_over);
-    tcase_add_test(tests, what_runs_elsewhere_is_dead_before_its_name_starts_again);
-    tcase_add_test(tests, a_lost_node_has_killed_what_it_ran);
+    tcase_add_test(tests, a_recovery_keeps_a_child_that_runs_on_its_recorded_node);
+    tcase_add_test(tests, a_recovery_invalidates_earlier_sessions);
+    tcase_add_test(tests, no_child_is_placed_until_leases_from_before_a_recovery_expire);
+    tcase_add_test(tests, a_stray_process_must_die_before_its_name_is_placed);
+    tcase_add_test(tests, a_stray_process_counts_as_dead_when_its_node_is_lost);
     tcase_add_test(tests, a_held_child_that_is_made_again_waits_for_all_nodes);
     tcase_add_loop_test(tests, a_held_child_waits_for_a_node_that_had_left, 0, 2);
-    tcase_add_test(tests, one_that_waits_to_be_started_again_gets_a_new_epoch);
-    tcase_add_test(tests, an_end_that_nobody_was_told_of_is_waited_for);
-    tcase_add_test(tests, an_agent_that_has_heard_of_more_lifts_the_revision);
-    tcase_add_test(tests, a_node_with_credentials_is_believed_once_about_the_past);
+    tcase_add_test(tests, a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery);
+    tcase_add_test(tests, an_unreported_exit_is_accepted_after_a_recovery);
+    tcase_add_test(tests, an_agent_with_a_newer_index_raises_the_revision);
+    tcase_add_test(tests, an_authenticated_node_can_report_its_past_only_once);
     tcase_add_test(tests, a_second_recovery_from_one_copy_repeats_no_epoch);
     tcase_add_test(tests, a_held_stray_outlives_its_lease_though_the_state_lacks_its_name);
-    tcase_add_loop_test(tests, another_machine_takes_no_name_that_a_held_child_waits_for, 0, 3);
+    tcase_add_loop_test(tests, a_node_name_that_a_held_child_waits_for_cannot_be_taken_over, 0, 3);
     tcase_add_loop_test(tests, an_unkillable_stray_is_an_event_and_its_name_waits, 0, 2);
-    tcase_add_test(tests, of_the_servers_only_the_recovered_one_is_left);
+    tcase_add_test(tests, a_recovery_removes_all_other_servers);
     suite_add_tcase(suite, tests);
     return suite;
 }

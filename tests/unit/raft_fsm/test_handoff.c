@@ -61,7 +61,7 @@ static unsigned count_events(const char *type)
     return count;
 }
 
-START_TEST(a_moved_child_is_asked_first_and_its_state_goes_with_it)
+START_TEST(a_move_exports_and_delivers_the_handoff_state)
 {
     begin();
     ck_done(MOVE("n2"));
@@ -98,7 +98,7 @@ START_TEST(a_child_that_has_nothing_to_hand_over_is_moved_plainly)
 }
 END_TEST
 
-START_TEST(a_child_that_ignores_a_move_stays_and_says_so)
+START_TEST(a_child_that_declines_a_move_stays_and_an_event_is_recorded)
 {
     begin();
     uint64_t epoch = web()->epoch;
@@ -223,7 +223,7 @@ START_TEST(a_child_that_ends_after_its_answer_is_moved_with_its_state)
 }
 END_TEST
 
-START_TEST(one_that_is_moved_on_right_after_its_delivery_gives_the_state_to_the_next_too)
+START_TEST(a_move_during_delivery_keeps_the_state_for_the_next_process)
 {
     begin();
     move_with_state("3");
@@ -251,7 +251,7 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
 }
 END_TEST
 
-START_TEST(a_stop_while_it_is_asked_asks_no_more)
+START_TEST(a_stop_cancels_a_pending_handoff)
 {
     begin();
     ck_done(MOVE("n2"));
@@ -276,7 +276,7 @@ START_TEST(a_child_without_a_channel_any_more_drops_the_state)
 }
 END_TEST
 
-START_TEST(trouble_with_a_delivery_is_told_once_and_keeps_the_state)
+START_TEST(a_delivery_error_is_reported_once_and_keeps_the_state)
 {
     begin();
     move_with_state("8");
@@ -320,9 +320,9 @@ Suite *suite_handoff(void)
     Suite *suite = suite_create("handoff");
     TCase *tests = tcase_create("hand-off");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_moved_child_is_asked_first_and_its_state_goes_with_it);
+    tcase_add_test(tests, a_move_exports_and_delivers_the_handoff_state);
     tcase_add_test(tests, a_child_that_has_nothing_to_hand_over_is_moved_plainly);
-    tcase_add_test(tests, a_child_that_ignores_a_move_stays_and_says_so);
+    tcase_add_test(tests, a_child_that_declines_a_move_stays_and_an_event_is_recorded);
     tcase_add_test(tests, a_child_cannot_ignore_a_drain);
     tcase_add_test(tests, a_drain_hands_over_within_its_deadline);
     tcase_add_test(tests, a_child_that_does_not_answer_is_moved_without_its_state);
@@ -333,11 +333,11 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_node_lost_before_the_answer_loses_the_question_and_not_the_child);
     tcase_add_test(tests, a_child_that_ends_after_its_answer_is_moved_with_its_state);
     tcase_add_test(tests,
-                   one_that_is_moved_on_right_after_its_delivery_gives_the_state_to_the_next_too);
+                   a_move_during_delivery_keeps_the_state_for_the_next_process);
     tcase_add_test(tests, a_new_answer_replaces_a_state_that_waits);
-    tcase_add_test(tests, a_stop_while_it_is_asked_asks_no_more);
+    tcase_add_test(tests, a_stop_cancels_a_pending_handoff);
     tcase_add_test(tests, a_child_without_a_channel_any_more_drops_the_state);
-    tcase_add_test(tests, trouble_with_a_delivery_is_told_once_and_keeps_the_state);
+    tcase_add_test(tests, a_delivery_error_is_reported_once_and_keeps_the_state);
     tcase_add_test(tests, a_snapshot_keeps_the_question_and_the_state);
     suite_add_tcase(suite, tests);
     return suite;

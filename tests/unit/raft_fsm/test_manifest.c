@@ -35,7 +35,7 @@ static Brood__Command *manifest(const char *supervisor, const char *name)
     return command;
 }
 
-START_TEST(a_manifest_makes_no_supervisor_too_many)
+START_TEST(a_manifest_cannot_exceed_the_supervisor_limit)
 {
     for (int i = 1; i < LIMIT_SUPERVISORS; i++) { /* `default` is there */
         g_autofree char *name = g_strdup_printf("s%d", i);
@@ -48,7 +48,7 @@ START_TEST(a_manifest_makes_no_supervisor_too_many)
 }
 END_TEST
 
-START_TEST(a_manifest_takes_over_what_is_anothers_only_when_it_says_so)
+START_TEST(a_manifest_needs_adopt_to_take_a_child_of_another_supervisor)
 {
     ck_assert_int_eq(apply_code(state, manifest("theirs", "web")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("ours", "web")), FAULT_CONFLICT);
@@ -72,7 +72,7 @@ static Brood__Command *manifest_with_limit(const char *supervisor, uint32_t max_
     return command;
 }
 
-START_TEST(a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_has_made_it)
+START_TEST(an_omitted_setting_is_reset_only_if_a_manifest_set_it)
 {
     ck_assert_int_eq(apply_code(state, manifest_with_limit("shop", 3)), FAULT_NONE);
     ck_assert_uint_eq(state_supervisor(state, "shop")->spec->max_restarts, 3);
@@ -88,7 +88,7 @@ START_TEST(a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_h
 }
 END_TEST
 
-START_TEST(a_setting_stays_that_is_put_as_a_manifest_has_made_it)
+START_TEST(a_setting_confirmed_by_a_put_is_not_reset_by_a_manifest)
 {
     ck_assert_int_eq(apply_code(state, manifest_with_limit("shop", 3)), FAULT_NONE);
     Brood__Command *put = put_supervisor("shop", -1);
@@ -100,7 +100,7 @@ START_TEST(a_setting_stays_that_is_put_as_a_manifest_has_made_it)
 }
 END_TEST
 
-START_TEST(max_children_counts_what_a_manifest_prunes)
+START_TEST(pruned_children_do_not_count_against_max_children)
 {
     ck_assert_int_eq(apply_code(state, put_supervisor("shop", 1)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
@@ -127,12 +127,12 @@ Suite *suite_manifest(void)
     Suite *suite = suite_create("manifest");
     TCase *tests = tcase_create("manifest");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_manifest_makes_no_supervisor_too_many);
-    tcase_add_test(tests, a_manifest_takes_over_what_is_anothers_only_when_it_says_so);
+    tcase_add_test(tests, a_manifest_cannot_exceed_the_supervisor_limit);
+    tcase_add_test(tests, a_manifest_needs_adopt_to_take_a_child_of_another_supervisor);
     tcase_add_test(tests,
-                   a_setting_that_a_manifest_leaves_out_is_taken_back_where_a_manifest_has_made_it);
-    tcase_add_test(tests, a_setting_stays_that_is_put_as_a_manifest_has_made_it);
-    tcase_add_test(tests, max_children_counts_what_a_manifest_prunes);
+                   an_omitted_setting_is_reset_only_if_a_manifest_set_it);
+    tcase_add_test(tests, a_setting_confirmed_by_a_put_is_not_reset_by_a_manifest);
+    tcase_add_test(tests, pruned_children_do_not_count_against_max_children);
     tcase_add_test(tests, a_max_children_that_a_manifest_takes_back_does_not_limit_it);
     suite_add_tcase(suite, tests);
     return suite;

@@ -78,7 +78,7 @@ START_TEST(an_expiry_that_a_refresh_has_overtaken_is_refused)
 }
 END_TEST
 
-START_TEST(it_is_created_only_where_that_is_asked)
+START_TEST(registering_a_name_checks_its_condition_and_fields)
 {
     Brood__Command *command = NULL;
     for (int i = 0; i < 2; i++) {
@@ -105,7 +105,7 @@ static void spend(const char *name, const char *node, uint64_t at_ms)
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
 
-START_TEST(what_fails_on_a_node_counts_against_it_and_is_halved)
+START_TEST(a_failure_gives_its_node_a_penalty_that_decays)
 {
     spend("web", "n1", 10000);
     uint64_t then = state_at_ms(state);
@@ -121,7 +121,7 @@ START_TEST(what_fails_on_a_node_counts_against_it_and_is_halved)
 }
 END_TEST
 
-START_TEST(what_a_node_cannot_start_counts_against_it)
+START_TEST(a_failed_start_gives_its_node_a_penalty)
 {
     apply_code(state, register_node("n2", "n2", "boot"));
     run_child(state, "web", "n1");
@@ -197,9 +197,9 @@ Suite *suite_names(void)
     tcase_add_test(tests, a_name_is_a_childs_or_registered_but_never_both);
     tcase_add_test(tests, a_refresh_changes_nothing_that_anybody_sees);
     tcase_add_test(tests, an_expiry_that_a_refresh_has_overtaken_is_refused);
-    tcase_add_test(tests, it_is_created_only_where_that_is_asked);
-    tcase_add_test(tests, what_fails_on_a_node_counts_against_it_and_is_halved);
-    tcase_add_test(tests, what_a_node_cannot_start_counts_against_it);
+    tcase_add_test(tests, registering_a_name_checks_its_condition_and_fields);
+    tcase_add_test(tests, a_failure_gives_its_node_a_penalty_that_decays);
+    tcase_add_test(tests, a_failed_start_gives_its_node_a_penalty);
     tcase_add_test(tests,
                    a_node_that_is_set_aside_takes_nothing_until_it_is_taken_back_or_looked_at);
     tcase_add_test(tests, a_node_that_joins_asks_for_a_rebalance_where_that_is_set);

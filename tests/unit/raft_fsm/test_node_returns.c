@@ -60,7 +60,7 @@ START_TEST(after_an_outage_of_all_nodes_each_one_gets_its_share)
 }
 END_TEST
 
-START_TEST(a_child_that_moves_off_a_lost_node_is_not_said_to_be_held)
+START_TEST(a_child_that_leaves_a_lost_node_is_not_reported_as_held)
 {
     run_child(state, "web", "n1");
     apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
@@ -79,7 +79,7 @@ Suite *suite_node_returns(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_drain_outlives_a_clean_restart_of_the_agent);
     tcase_add_test(tests, after_an_outage_of_all_nodes_each_one_gets_its_share);
-    tcase_add_test(tests, a_child_that_moves_off_a_lost_node_is_not_said_to_be_held);
+    tcase_add_test(tests, a_child_that_leaves_a_lost_node_is_not_reported_as_held);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -18,7 +18,7 @@ static void tear_down(void)
 #define ck_state(name, expected)                                                                   \
     ck_assert_int_eq((int)state_child(state, name)->state, BROOD__CHILD_STATE__##expected)
 
-START_TEST(a_silent_node_makes_its_children_unknown_until_it_is_heard)
+START_TEST(children_are_unknown_while_their_node_is_silent)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, node_change("n1", KIND(SILENT))), FAULT_NONE);
@@ -29,7 +29,7 @@ START_TEST(a_silent_node_makes_its_children_unknown_until_it_is_heard)
 }
 END_TEST
 
-START_TEST(a_child_that_is_to_be_stopped_says_so_again_when_its_node_is_heard)
+START_TEST(a_pending_stop_is_shown_when_a_silent_node_returns)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, node_change("n1", KIND(SILENT))), FAULT_NONE);
@@ -62,7 +62,7 @@ static const char *zone_after(const char *said_by_agent)
     return state_node(state, "n1")->registration->labels[0]->value;
 }
 
-START_TEST(labels_that_were_set_stay_until_the_agent_says_others)
+START_TEST(patched_labels_persist_until_the_agent_changes_its_own)
 {
     ck_assert_str_eq(zone_after("a"), "a");
     Brood__Command *command = node_change("n1", KIND(PATCH));
@@ -80,7 +80,7 @@ START_TEST(labels_that_were_set_stay_until_the_agent_says_others)
 }
 END_TEST
 
-START_TEST(a_lost_node_gives_its_children_up_but_not_those_held)
+START_TEST(a_lost_node_releases_all_but_its_held_children)
 {
     run_child(state, "web", "n1");
     Brood__Command *command = put_child("db", "/bin/true");
@@ -130,7 +130,7 @@ START_TEST(a_new_partition_policy_counts_for_the_next_process_only)
 }
 END_TEST
 
-START_TEST(a_returning_node_is_told_what_to_adopt_and_what_to_kill)
+START_TEST(a_returning_node_gets_lists_of_children_to_adopt_and_kill)
 {
     run_child(state, "web", "n1");
     run_child(state, "db", "n1");
@@ -164,7 +164,7 @@ START_TEST(a_returning_node_is_told_what_to_adopt_and_what_to_kill)
 }
 END_TEST
 
-START_TEST(a_reboot_proves_that_nothing_lives)
+START_TEST(a_reboot_marks_the_children_of_the_node_as_lost)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, register_node("n1", "n1", "another boot")), FAULT_NONE);
@@ -261,7 +261,7 @@ START_TEST(a_clone_on_another_machine_is_no_reboot)
 }
 END_TEST
 
-START_TEST(a_reboot_that_is_taken_for_a_clone_is_told_the_remedy)
+START_TEST(a_reboot_mistaken_for_a_clone_is_rejected_with_advice)
 {
     run_start("web");
     apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__SILENT));
@@ -285,7 +285,7 @@ static bool has_event(const char *type, const char *name)
     return false;
 }
 
-START_TEST(what_cannot_be_killed_is_told)
+START_TEST(an_unkillable_process_is_reported_on_its_node)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(
@@ -321,7 +321,7 @@ START_TEST(what_cannot_be_killed_is_told)
 }
 END_TEST
 
-START_TEST(who_confirmed_a_death_stands_in_the_events)
+START_TEST(confirm_dead_records_its_author_in_an_event)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, node_change("n1", KIND(SILENT))), FAULT_NONE);
@@ -346,7 +346,7 @@ START_TEST(who_confirmed_a_death_stands_in_the_events)
 }
 END_TEST
 
-START_TEST(what_a_lost_agent_may_hold_keeps_its_name_from_a_clone)
+START_TEST(a_clone_cannot_register_while_a_lost_agent_may_hold_children)
 {
     run_start("web");
     Brood__Command *command = put_held("db", true);
@@ -369,7 +369,7 @@ START_TEST(an_old_sessions_report_is_refused)
 }
 END_TEST
 
-START_TEST(a_decision_for_an_old_session_is_late_not_wrong)
+START_TEST(an_assignment_for_an_old_session_is_ignored)
 {
     ck_assert_int_eq(apply_code(state, register_node("n1", "n1", "boot")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_NONE);
@@ -380,7 +380,7 @@ START_TEST(a_decision_for_an_old_session_is_late_not_wrong)
 }
 END_TEST
 
-START_TEST(the_end_of_an_older_epoch_ends_nothing_now)
+START_TEST(an_exit_report_for_an_old_epoch_is_ignored)
 {
     run_child(state, "web", "n1");
     Brood__Command *late = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
@@ -440,7 +440,7 @@ START_TEST(a_drain_stops_its_children_and_takes_no_new_ones)
 }
 END_TEST
 
-START_TEST(a_clean_leave_frees_all)
+START_TEST(a_clean_leave_releases_the_children_of_the_node)
 {
     run_child(state, "web", "n1");
     Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__STOPPED, true);
@@ -510,7 +510,7 @@ END_TEST
 
 /* Else the agent, which has been answered, forgets the child, and the state waits for it without
  * end. */
-START_TEST(an_end_counts_from_an_agent_that_has_lost_count)
+START_TEST(an_exit_report_with_a_lower_incarnation_is_accepted)
 {
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, report(state, "web", BROOD__CHILD_STATE__RUNNING, false)),
@@ -551,7 +551,7 @@ START_TEST(a_report_that_was_overtaken_is_not_taken)
 }
 END_TEST
 
-START_TEST(only_what_is_new_is_given_to_an_agent)
+START_TEST(an_assignment_advances_the_wanted_index_of_its_node)
 {
     run_child(state, "web", "n1");
     uint64_t seen = state_node_wanted_index(state, "n1");
@@ -566,35 +566,35 @@ Suite *suite_nodes(void)
     Suite *suite = suite_create("nodes");
     TCase *tests = tcase_create("nodes");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_child_that_is_to_be_stopped_says_so_again_when_its_node_is_heard);
-    tcase_add_test(tests, labels_that_were_set_stay_until_the_agent_says_others);
-    tcase_add_test(tests, a_silent_node_makes_its_children_unknown_until_it_is_heard);
-    tcase_add_test(tests, a_lost_node_gives_its_children_up_but_not_those_held);
+    tcase_add_test(tests, a_pending_stop_is_shown_when_a_silent_node_returns);
+    tcase_add_test(tests, patched_labels_persist_until_the_agent_changes_its_own);
+    tcase_add_test(tests, children_are_unknown_while_their_node_is_silent);
+    tcase_add_test(tests, a_lost_node_releases_all_but_its_held_children);
     tcase_add_test(tests, a_new_partition_policy_counts_for_the_next_process_only);
-    tcase_add_test(tests, a_returning_node_is_told_what_to_adopt_and_what_to_kill);
-    tcase_add_test(tests, a_reboot_proves_that_nothing_lives);
+    tcase_add_test(tests, a_returning_node_gets_lists_of_children_to_adopt_and_kill);
+    tcase_add_test(tests, a_reboot_marks_the_children_of_the_node_as_lost);
     tcase_add_test(tests, a_second_agent_of_one_name_is_refused_while_the_first_may_live);
     tcase_add_test(tests, an_agent_may_register_again_and_its_successor_too);
     tcase_add_test(tests, a_copy_of_an_agent_is_refused_while_the_first_may_live);
     tcase_add_test(tests, a_registration_from_before_a_reboot_displaces_nothing);
     tcase_add_test(tests, a_clone_on_another_machine_is_no_reboot);
-    tcase_add_test(tests, a_reboot_that_is_taken_for_a_clone_is_told_the_remedy);
-    tcase_add_test(tests, what_a_lost_agent_may_hold_keeps_its_name_from_a_clone);
-    tcase_add_test(tests, who_confirmed_a_death_stands_in_the_events);
-    tcase_add_test(tests, what_cannot_be_killed_is_told);
+    tcase_add_test(tests, a_reboot_mistaken_for_a_clone_is_rejected_with_advice);
+    tcase_add_test(tests, a_clone_cannot_register_while_a_lost_agent_may_hold_children);
+    tcase_add_test(tests, confirm_dead_records_its_author_in_an_event);
+    tcase_add_test(tests, an_unkillable_process_is_reported_on_its_node);
     tcase_add_test(tests, an_old_sessions_report_is_refused);
-    tcase_add_test(tests, a_decision_for_an_old_session_is_late_not_wrong);
-    tcase_add_test(tests, the_end_of_an_older_epoch_ends_nothing_now);
+    tcase_add_test(tests, an_assignment_for_an_old_session_is_ignored);
+    tcase_add_test(tests, an_exit_report_for_an_old_epoch_is_ignored);
     tcase_add_test(tests, a_placement_decided_before_a_move_was_asked_for_is_late);
     tcase_add_test(tests, a_node_that_has_registered_again_is_not_lost_for_its_old_session);
     tcase_add_test(tests, a_drain_stops_its_children_and_takes_no_new_ones);
-    tcase_add_test(tests, a_clean_leave_frees_all);
+    tcase_add_test(tests, a_clean_leave_releases_the_children_of_the_node);
     tcase_add_test(tests, a_leaving_node_gets_no_children_and_releases_each_as_it_ends);
     tcase_add_test(tests, a_node_that_returns_from_an_unfinished_leave_has_no_dead_child_running);
     tcase_add_test(tests, a_clean_leave_starts_nothing_temporary_again);
-    tcase_add_test(tests, an_end_counts_from_an_agent_that_has_lost_count);
+    tcase_add_test(tests, an_exit_report_with_a_lower_incarnation_is_accepted);
     tcase_add_test(tests, a_report_that_was_overtaken_is_not_taken);
-    tcase_add_test(tests, only_what_is_new_is_given_to_an_agent);
+    tcase_add_test(tests, an_assignment_advances_the_wanted_index_of_its_node);
     suite_add_tcase(suite, tests);
     return suite;
 }

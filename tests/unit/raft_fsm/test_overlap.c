@@ -85,7 +85,7 @@ static Brood__Command *conflict_answer(uint64_t epoch, const char *text, bool en
     return command;
 }
 
-START_TEST(the_older_one_is_told_and_its_state_goes_to_the_newer)
+START_TEST(the_older_instance_hands_its_state_to_the_newer_one)
 {
     uint64_t older = begin(), newer = web()->epoch;
     struct apply_result result = return_with(older);
@@ -110,7 +110,7 @@ START_TEST(the_older_one_is_told_and_its_state_goes_to_the_newer)
 }
 END_TEST
 
-START_TEST(an_older_one_that_is_dead_conflicts_with_nobody)
+START_TEST(a_dead_older_instance_causes_no_conflict)
 {
     begin();
     struct apply_result result = return_with(0);
@@ -121,7 +121,7 @@ START_TEST(an_older_one_that_is_dead_conflicts_with_nobody)
 }
 END_TEST
 
-START_TEST(an_older_one_that_ends_before_it_was_told_conflicts_no_more)
+START_TEST(the_exit_of_the_older_instance_ends_the_conflict)
 {
     uint64_t older = begin();
     struct apply_result result = return_with(older);
@@ -132,7 +132,7 @@ START_TEST(an_older_one_that_ends_before_it_was_told_conflicts_no_more)
 }
 END_TEST
 
-START_TEST(a_node_that_is_dead_for_sure_has_no_older_one)
+START_TEST(confirm_dead_clears_the_overlap)
 {
     begin();
     ck_done(node_change("n1", KIND(CONFIRM_DEAD)));
@@ -140,7 +140,7 @@ START_TEST(a_node_that_is_dead_for_sure_has_no_older_one)
 }
 END_TEST
 
-START_TEST(a_child_that_is_stopped_meanwhile_is_killed_where_it_lives)
+START_TEST(the_older_instance_of_a_stopped_child_is_killed)
 {
     uint64_t older = begin();
     ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
@@ -152,7 +152,7 @@ START_TEST(a_child_that_is_stopped_meanwhile_is_killed_where_it_lives)
 }
 END_TEST
 
-START_TEST(each_node_that_was_lost_with_it_may_have_one)
+START_TEST(an_overlap_is_tracked_for_each_lost_node)
 {
     uint64_t first = begin(), second = web()->epoch;
     ck_done(register_node("n3", "n3", "boot"));
@@ -178,7 +178,7 @@ START_TEST(each_node_that_was_lost_with_it_may_have_one)
 }
 END_TEST
 
-START_TEST(one_that_may_live_on_is_not_moved_when_its_spec_says_fence_by_now)
+START_TEST(a_child_changed_from_overlap_to_fence_waits_for_its_lost_node)
 {
     ck_done(register_node("n1", "n1", "boot"));
     ck_done(register_node("n2", "n2", "boot"));
@@ -205,13 +205,13 @@ Suite *suite_overlap(void)
     Suite *suite = suite_create("overlap");
     TCase *tests = tcase_create("overlap");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, one_that_may_live_on_is_not_moved_when_its_spec_says_fence_by_now);
-    tcase_add_test(tests, the_older_one_is_told_and_its_state_goes_to_the_newer);
-    tcase_add_test(tests, an_older_one_that_is_dead_conflicts_with_nobody);
-    tcase_add_test(tests, an_older_one_that_ends_before_it_was_told_conflicts_no_more);
-    tcase_add_test(tests, a_node_that_is_dead_for_sure_has_no_older_one);
-    tcase_add_test(tests, a_child_that_is_stopped_meanwhile_is_killed_where_it_lives);
-    tcase_add_test(tests, each_node_that_was_lost_with_it_may_have_one);
+    tcase_add_test(tests, a_child_changed_from_overlap_to_fence_waits_for_its_lost_node);
+    tcase_add_test(tests, the_older_instance_hands_its_state_to_the_newer_one);
+    tcase_add_test(tests, a_dead_older_instance_causes_no_conflict);
+    tcase_add_test(tests, the_exit_of_the_older_instance_ends_the_conflict);
+    tcase_add_test(tests, confirm_dead_clears_the_overlap);
+    tcase_add_test(tests, the_older_instance_of_a_stopped_child_is_killed);
+    tcase_add_test(tests, an_overlap_is_tracked_for_each_lost_node);
     suite_add_tcase(suite, tests);
     return suite;
 }

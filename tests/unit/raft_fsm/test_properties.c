@@ -387,7 +387,7 @@ static void ck_key_is_noted(const char *name, const Brood__SecretEntry *secret, 
                   "the state does not list the key that '%s' needs", name);
 }
 
-START_TEST(random_commands_keep_every_promise_of_the_state)
+START_TEST(random_commands_preserve_invariants_and_determinism)
 {
     unsigned seed = (unsigned)_i;
     g_autoptr(GRand) random = g_rand_new_with_seed(seed);
@@ -436,7 +436,7 @@ Suite *suite_properties(void)
     Suite *suite = suite_create("properties");
     TCase *tests = tcase_create("properties");
     tcase_set_timeout(tests, 120);
-    tcase_add_loop_test(tests, random_commands_keep_every_promise_of_the_state, 0, SEEDS);
+    tcase_add_loop_test(tests, random_commands_preserve_invariants_and_determinism, 0, SEEDS);
     suite_add_tcase(suite, tests);
     return suite;
 }

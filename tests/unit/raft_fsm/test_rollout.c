@@ -6,7 +6,7 @@
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 
-START_TEST(max_parallel_are_replaced_and_the_next_when_one_is_stable)
+START_TEST(a_rollout_replaces_at_most_max_parallel_children_at_once)
 {
     DO(release(2, "'max_parallel':2"));
     EXPECT("running: 2/starting 2/starting 1/waiting");
@@ -84,7 +84,7 @@ START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
 }
 END_TEST
 
-START_TEST(files_that_come_after_a_rollout_has_failed_wait_for_the_next)
+START_TEST(a_download_that_ends_after_a_failed_rollout_restarts_nothing)
 {
     static const char *const names[] = {"web-0", "web-1", "web-2"};
     DO(release_with_artifact("'update':{'on_failure':'continue'},"));
@@ -133,7 +133,7 @@ START_TEST(a_restart_begins_the_stable_time_again)
 }
 END_TEST
 
-START_TEST(a_rollback_that_fails_leaves_alone_what_runs)
+START_TEST(a_failed_rollback_does_not_stop_running_replicas)
 {
     DO(release(2, ""));
     pass("web-0"), bring_up("web-1"), crash("web-1"), bring_up("web-1"), crash("web-1");
@@ -143,7 +143,7 @@ START_TEST(a_rollback_that_fails_leaves_alone_what_runs)
 END_TEST
 
 /* Superseded while it is active, or aborted before. */
-START_TEST(the_way_back_leads_past_an_unfinished_release)
+START_TEST(a_rollback_skips_an_unfinished_release)
 {
     DO(release(2, ""));
     pass("web-0"), bring_up("web-1");
@@ -154,7 +154,7 @@ START_TEST(the_way_back_leads_past_an_unfinished_release)
 }
 END_TEST
 
-START_TEST(the_same_manifest_joins_and_a_write_to_a_child_supersedes)
+START_TEST(an_equal_manifest_joins_a_rollout_and_a_child_write_supersedes_it)
 {
     uint64_t first = current;
     DO(release(1, ""));
@@ -302,7 +302,7 @@ START_TEST(a_rollback_can_be_repeated_until_its_release_is_back)
 }
 END_TEST
 
-START_TEST(a_rollback_starts_what_the_supervisor_has_stopped_with_the_release)
+START_TEST(a_rollback_restarts_children_stopped_by_stop_all)
 {
     DO(apply_manifest("{'supervisor':'shop','max_restarts':0,'on_limit':'stop_all','update':{},"
                       "'children':[{'name':'web','count':3,'command':['2']}]}"));
@@ -460,7 +460,7 @@ static void random_move(GRand *random)
     else if (state_child(state, name) != NULL) bring_up(name);
 }
 
-START_TEST(whatever_happens_a_deployment_ends_by_its_deadlines)
+START_TEST(a_deployment_ends_by_its_deadlines_after_random_events)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
     for (int i = 0; i < 300; i++)
@@ -510,18 +510,18 @@ Suite *suite_rollout(void)
     const char *seeds = g_getenv("ROLLOUT_SEEDS");
     tcase_set_timeout(tests, 120);
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, max_parallel_are_replaced_and_the_next_when_one_is_stable);
+    tcase_add_test(tests, a_rollout_replaces_at_most_max_parallel_children_at_once);
     tcase_add_test(tests, a_crash_of_the_old_generation_does_not_count_and_that_child_is_next);
     tcase_add_test(tests, a_member_that_is_down_takes_one_place_of_max_parallel);
     tcase_add_test(tests, nothing_is_replaced_while_a_member_of_its_group_is_down);
     tcase_add_loop_test(tests, a_peer_that_goes_down_during_a_download_holds_the_stop_back, 0, 2);
-    tcase_add_test(tests, files_that_come_after_a_rollout_has_failed_wait_for_the_next);
+    tcase_add_test(tests, a_download_that_ends_after_a_failed_rollout_restarts_nothing);
     tcase_add_test(tests, a_child_that_has_passed_and_then_dies_turns_the_rollout_back);
     tcase_add_test(tests, the_child_that_crashed_returns_first_although_it_is_up_again);
     tcase_add_test(tests, a_restart_begins_the_stable_time_again);
-    tcase_add_test(tests, a_rollback_that_fails_leaves_alone_what_runs);
-    tcase_add_loop_test(tests, the_way_back_leads_past_an_unfinished_release, 0, 2);
-    tcase_add_test(tests, the_same_manifest_joins_and_a_write_to_a_child_supersedes);
+    tcase_add_test(tests, a_failed_rollback_does_not_stop_running_replicas);
+    tcase_add_loop_test(tests, a_rollback_skips_an_unfinished_release, 0, 2);
+    tcase_add_test(tests, an_equal_manifest_joins_a_rollout_and_a_child_write_supersedes_it);
     tcase_add_test(tests, the_former_manifest_ends_a_rollout_that_has_not_changed_a_child_yet);
     tcase_add_test(tests, a_broken_release_fails_each_time_that_it_is_applied);
     tcase_add_test(tests, a_broken_surge_replica_never_touches_its_child);
@@ -531,13 +531,13 @@ Suite *suite_rollout(void)
     tcase_add_test(tests, a_transient_service_that_exits_with_success_has_failed);
     tcase_add_test(tests, a_release_with_nothing_to_return_to_is_not_called_rolled_back);
     tcase_add_test(tests, a_rollback_can_be_repeated_until_its_release_is_back);
-    tcase_add_test(tests, a_rollback_starts_what_the_supervisor_has_stopped_with_the_release);
+    tcase_add_test(tests, a_rollback_restarts_children_stopped_by_stop_all);
     tcase_add_test(tests, a_peer_that_is_down_does_not_block_the_child_that_it_comes_after);
     tcase_add_test(tests, a_surge_replica_serves_on_when_its_rollout_is_superseded);
     tcase_add_test(tests, a_recovery_pauses_a_rollout);
     tcase_add_test(tests, generations_are_bounded_in_number_and_in_bytes);
     tcase_add_test(tests, deployments_are_bounded);
-    tcase_add_loop_test(tests, whatever_happens_a_deployment_ends_by_its_deadlines, 0,
+    tcase_add_loop_test(tests, a_deployment_ends_by_its_deadlines_after_random_events, 0,
                         seeds != NULL ? atoi(seeds) : 15);
     tcase_add_loop_test(tests, replacing_the_secrets_key_does_not_change_the_course_of_rollouts, 0,
                         seeds != NULL ? atoi(seeds) : 5);

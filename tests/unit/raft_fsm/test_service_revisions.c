@@ -33,7 +33,7 @@ START_TEST(a_rollback_covers_the_replicas_that_were_added_since)
 }
 END_TEST
 
-START_TEST(a_second_rollback_does_not_return_to_what_the_first_took_back)
+START_TEST(a_second_rollback_skips_the_rolled_back_revision)
 {
     deploy(release(2, "")), deploy(release(3, ""));
     deploy(WEB("'rollback'")), deploy(WEB("'rollback'"));
@@ -390,7 +390,7 @@ Suite *suite_service_revisions(void)
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, a_rollback_covers_the_replicas_that_were_added_since, 0, 2);
-    tcase_add_test(tests, a_second_rollback_does_not_return_to_what_the_first_took_back);
+    tcase_add_test(tests, a_second_rollback_skips_the_rolled_back_revision);
     tcase_add_loop_test(tests, a_rollback_keeps_the_secrets_that_were_changed_since, 0, 2);
     tcase_add_test(tests, a_secret_that_breaks_the_first_replica_is_taken_back);
     tcase_add_test(tests, a_rollout_goes_on_after_a_new_secret_or_count);

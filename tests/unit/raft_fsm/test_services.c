@@ -76,7 +76,7 @@ START_TEST(a_lower_count_keeps_a_replica_that_serves_in_the_place_of_a_broken_on
 }
 END_TEST
 
-START_TEST(scaling_does_not_roll_out_what_was_aborted)
+START_TEST(scaling_does_not_resume_an_aborted_rollout)
 {
     DO(release(2, ""));
     pass("web-0"), bring_up("web-1");
@@ -152,7 +152,7 @@ START_TEST(a_stopped_replica_is_no_canary_and_holds_nothing_up)
 }
 END_TEST
 
-START_TEST(what_comes_after_a_stopped_service_is_refused_at_once)
+START_TEST(a_dependency_on_a_stopped_service_is_rejected)
 {
     DO(WEB("'stop'"));
     REFUSED(
@@ -275,7 +275,7 @@ START_TEST(a_per_node_replica_is_not_created_for_a_node_that_was_lost_while_it_w
 }
 END_TEST
 
-START_TEST(what_was_skipped_is_deployed_once_the_failed_replica_is_scaled_away)
+START_TEST(a_skipped_child_is_deployed_once_the_failed_replica_is_removed)
 {
     DO(apply_manifest("{'update':{'on_failure':'continue'},'children':["
                       "{'name':'db','count':2,'command':['d']},"
@@ -322,7 +322,7 @@ START_TEST(a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_repli
 }
 END_TEST
 
-START_TEST(a_restart_does_not_serve_what_was_aborted_from_a_surge_replica)
+START_TEST(a_restart_does_not_use_an_aborted_revision_for_a_surge_replica)
 {
     DO(release(2, "'start_first':true"));
     DO(deployment_request(current, REQUEST(ABORT)));
@@ -402,13 +402,13 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_release_that_fits_no_node_takes_only_one_replica);
     tcase_add_test(tests, a_lower_count_removes_the_highest_replicas_without_prune);
     tcase_add_test(tests, a_lower_count_keeps_a_replica_that_serves_in_the_place_of_a_broken_one);
-    tcase_add_test(tests, scaling_does_not_roll_out_what_was_aborted);
+    tcase_add_test(tests, scaling_does_not_resume_an_aborted_rollout);
     tcase_add_test(tests, a_restart_goes_one_at_a_time_and_stops_at_a_failure);
     tcase_add_test(tests, a_restart_waits_for_a_replica_that_has_gone_down_since_its_turn);
     tcase_add_loop_test(tests, canaries_wait_for_promotion, 0, 3);
     tcase_add_test(tests, inherited_surge_replicas_allow_no_more_canaries);
     tcase_add_test(tests, a_stopped_replica_is_no_canary_and_holds_nothing_up);
-    tcase_add_test(tests, what_comes_after_a_stopped_service_is_refused_at_once);
+    tcase_add_test(tests, a_dependency_on_a_stopped_service_is_rejected);
     tcase_add_test(tests, the_time_to_stop_does_not_count_against_the_deadline);
     tcase_add_test(tests, children_with_the_names_of_replicas_are_adopted_only_by_a_manifest);
     tcase_add_test(tests, a_per_node_service_follows_its_nodes);
@@ -418,11 +418,11 @@ Suite *suite_services(void)
     tcase_add_test(tests, a_policy_whose_defaults_are_written_out_is_no_change);
     tcase_add_test(tests,
                    a_per_node_replica_is_not_created_for_a_node_that_was_lost_while_it_waited);
-    tcase_add_test(tests, what_was_skipped_is_deployed_once_the_failed_replica_is_scaled_away);
+    tcase_add_test(tests, a_skipped_child_is_deployed_once_the_failed_replica_is_removed);
     tcase_add_test(tests, a_forced_scale_does_not_lift_the_budget_of_a_rollout);
     tcase_add_test(tests, pruning_removes_both_a_service_and_the_child_of_its_name);
     tcase_add_test(tests, a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_replica);
-    tcase_add_test(tests, a_restart_does_not_serve_what_was_aborted_from_a_surge_replica);
+    tcase_add_test(tests, a_restart_does_not_use_an_aborted_revision_for_a_surge_replica);
     tcase_add_test(
         tests, a_replica_that_has_failed_does_not_let_a_surplus_one_go_when_it_is_up_for_a_moment);
     tcase_add_test(tests, only_a_count_of_zero_removes_every_replica_that_serves);

@@ -70,7 +70,7 @@ START_TEST(children_of_a_rebooted_node_wait_for_each_other)
 }
 END_TEST
 
-START_TEST(an_update_of_what_waits_for_its_turn_leaves_it_its_reason)
+START_TEST(updating_a_child_that_awaits_its_turn_keeps_its_reason)
 {
     done(register_node("n1", "id-1", "boot-1"));
     put_all();
@@ -89,7 +89,7 @@ END_TEST
 
 /* It ended because its program is gone, while its siblings stopped: it is started with them, and
  * only then does it count. */
-START_TEST(what_could_start_later_waits_for_its_turn_when_it_ends_within_a_restart)
+START_TEST(a_retryable_failure_during_a_sibling_restart_awaits_its_turn)
 {
     done(register_node("n1", "id-1", "boot-1"));
     Brood__Command *command = put_supervisor("all", -1);
@@ -127,8 +127,8 @@ Suite *suite_sibling_restart(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, children_lost_with_one_node_wait_for_each_other);
     tcase_add_test(tests, children_of_a_rebooted_node_wait_for_each_other);
-    tcase_add_test(tests, an_update_of_what_waits_for_its_turn_leaves_it_its_reason);
-    tcase_add_test(tests, what_could_start_later_waits_for_its_turn_when_it_ends_within_a_restart);
+    tcase_add_test(tests, updating_a_child_that_awaits_its_turn_keeps_its_reason);
+    tcase_add_test(tests, a_retryable_failure_during_a_sibling_restart_awaits_its_turn);
     suite_add_tcase(suite, tests);
     return suite;
 }

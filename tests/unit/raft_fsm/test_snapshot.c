@@ -25,7 +25,7 @@ START_TEST(a_restored_state_gives_the_same_bytes)
 }
 END_TEST
 
-START_TEST(a_damaged_snapshot_is_refused_and_says_where)
+START_TEST(a_damaged_snapshot_is_rejected_with_the_position)
 {
     struct state *state = state_new();
     run_child(state, "web", "n1");
@@ -49,7 +49,7 @@ START_TEST(a_damaged_snapshot_is_refused_and_says_where)
 }
 END_TEST
 
-START_TEST(a_key_of_the_end_of_time_is_remembered_as_any_other)
+START_TEST(an_idempotency_key_with_the_maximum_time_is_restored)
 {
     struct state *state = state_new();
     g_autoptr(GByteArray) bytes = bytes_of(state);
@@ -91,8 +91,8 @@ Suite *suite_snapshot(void)
     TCase *tests = tcase_create("snapshot");
     tcase_set_timeout(tests, 60);
     tcase_add_test(tests, a_restored_state_gives_the_same_bytes);
-    tcase_add_test(tests, a_damaged_snapshot_is_refused_and_says_where);
-    tcase_add_test(tests, a_key_of_the_end_of_time_is_remembered_as_any_other);
+    tcase_add_test(tests, a_damaged_snapshot_is_rejected_with_the_position);
+    tcase_add_test(tests, an_idempotency_key_with_the_maximum_time_is_restored);
     tcase_add_test(tests, a_snapshot_of_an_older_format_is_refused);
     suite_add_tcase(suite, tests);
     suite_add_tcase(suite, child_map_tests());

@@ -27,7 +27,7 @@ static struct state *some_state(void)
     return state;
 }
 
-START_TEST(a_file_gives_back_the_state_and_says_what_it_holds)
+START_TEST(a_snapshot_file_round_trips_its_state_and_description)
 {
     struct state *state = some_state();
     g_autoptr(GByteArray) bytes = file_of(state, 4096);
@@ -55,7 +55,7 @@ START_TEST(a_file_gives_back_the_state_and_says_what_it_holds)
 }
 END_TEST
 
-START_TEST(it_is_the_same_in_pieces_of_any_size)
+START_TEST(a_snapshot_file_does_not_depend_on_the_chunk_size)
 {
     struct state *state = some_state();
     g_autoptr(GByteArray) whole = file_of(state, SIZE_MAX / 2);
@@ -68,7 +68,7 @@ START_TEST(it_is_the_same_in_pieces_of_any_size)
 }
 END_TEST
 
-START_TEST(the_state_may_go_on_while_it_is_written)
+START_TEST(a_snapshot_file_is_unaffected_by_later_commands)
 {
     struct state *state = some_state();
     g_autoptr(GByteArray) before = file_of(state, 4096);
@@ -95,7 +95,7 @@ static void expect_refusal(const uint8_t *bytes, size_t size, const char *why)
     ck_assert_msg(strstr(error->message, why) != NULL, "'%s' is not in '%s'", why, error->message);
 }
 
-START_TEST(a_file_that_was_cut_or_changed_is_refused_and_says_so)
+START_TEST(a_truncated_or_corrupt_snapshot_file_is_rejected)
 {
     struct state *state = some_state();
     g_autoptr(GByteArray) bytes = file_of(state, 4096);
@@ -118,7 +118,7 @@ START_TEST(a_file_that_was_cut_or_changed_is_refused_and_says_so)
 }
 END_TEST
 
-START_TEST(another_file_and_other_formats_are_named)
+START_TEST(foreign_files_and_unsupported_formats_are_rejected)
 {
     static const char later[] = "brood snapshot 3\n and what nobody knows yet, in some bytes more";
     static const char older[] =
@@ -134,10 +134,10 @@ TCase *snapshot_file_tests(void)
 {
     TCase *tests = tcase_create("a snapshot as a file");
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, a_file_gives_back_the_state_and_says_what_it_holds);
-    tcase_add_test(tests, it_is_the_same_in_pieces_of_any_size);
-    tcase_add_test(tests, the_state_may_go_on_while_it_is_written);
-    tcase_add_test(tests, a_file_that_was_cut_or_changed_is_refused_and_says_so);
-    tcase_add_test(tests, another_file_and_other_formats_are_named);
+    tcase_add_test(tests, a_snapshot_file_round_trips_its_state_and_description);
+    tcase_add_test(tests, a_snapshot_file_does_not_depend_on_the_chunk_size);
+    tcase_add_test(tests, a_snapshot_file_is_unaffected_by_later_commands);
+    tcase_add_test(tests, a_truncated_or_corrupt_snapshot_file_is_rejected);
+    tcase_add_test(tests, foreign_files_and_unsupported_formats_are_rejected);
     return tests;
 }

@@ -114,7 +114,7 @@ static Brood__Command *change_by(enum change change)
     return command;
 }
 
-START_TEST(what_a_plan_says_of_a_process_is_what_happens)
+START_TEST(a_plan_predicts_whether_a_change_restarts_the_process)
 {
     static const bool expected[SITUATIONS][CHANGES] = {
         [RUNS] = {[COMMAND] = true, [PLACE] = true},
@@ -161,7 +161,7 @@ static Brood__Command *manifest_of(Brood__Command **puts, size_t count)
     return command;
 }
 
-START_TEST(those_that_keep_apart_from_now_on_go_apart_as_far_as_there_is_room)
+START_TEST(adding_apart_from_separates_children_as_far_as_nodes_allow)
 {
     Brood__Command *puts[3];
     static const char *const names[] = {"web-0", "web-1", "web-2"};
@@ -192,7 +192,7 @@ START_TEST(those_that_keep_apart_from_now_on_go_apart_as_far_as_there_is_room)
 }
 END_TEST
 
-START_TEST(a_node_that_gets_other_labels_stops_nobody_and_its_children_say_so)
+START_TEST(a_label_change_marks_children_as_misplaced_without_a_stop)
 {
     Brood__Command *command = put_child("web", "/bin/true");
     require(command->put_child->spec, "zone == a");
@@ -248,7 +248,7 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
 END_TEST
 
 /* What a child requires was looked at when its node was chosen. */
-START_TEST(who_comes_and_goes_concerns_only_those_that_keep_apart)
+START_TEST(a_new_neighbour_rechecks_only_children_with_apart_from)
 {
     Brood__Command *command = put_child("alone", "/bin/true");
     keep_apart(command->put_child->spec, "noisy");
@@ -266,7 +266,7 @@ START_TEST(who_comes_and_goes_concerns_only_those_that_keep_apart)
 }
 END_TEST
 
-START_TEST(siblings_stand_in_the_order_of_the_manifest_however_old_they_are)
+START_TEST(sibling_order_follows_the_manifest_and_not_creation_time)
 {
     static const char *const orders[][3] = {{"a", "b", NULL}, {"b", "c", "a"}};
     Brood__Command *command = put_supervisor("default", -1);
@@ -311,7 +311,7 @@ static uint32_t penalty(void)
     return state_node_penalty(state, "n1", "web", state_at_ms(state));
 }
 
-START_TEST(what_another_program_did_is_forgotten_and_another_word_forgets_nothing)
+START_TEST(a_new_command_resets_failure_history_but_a_description_does_not)
 {
     bring_into(WAITS);
     ck_assert_uint_gt(penalty(), 0);
@@ -329,7 +329,7 @@ START_TEST(what_another_program_did_is_forgotten_and_another_word_forgets_nothin
 END_TEST
 
 /* Failures had moved it there. */
-START_TEST(another_program_does_not_stay_where_the_former_one_had_fled_to)
+START_TEST(a_new_command_does_not_prefer_the_fallback_node_of_the_old_one)
 {
     bring_into(WAITS);
     run_on("web", "n2");
@@ -383,17 +383,17 @@ Suite *suite_spec_change(void)
     Suite *suite = suite_create("spec_change");
     TCase *tests = tcase_create("spec_change");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_loop_test(tests, what_a_plan_says_of_a_process_is_what_happens, 0,
+    tcase_add_loop_test(tests, a_plan_predicts_whether_a_change_restarts_the_process, 0,
                         SITUATIONS * CHANGES);
-    tcase_add_test(tests, those_that_keep_apart_from_now_on_go_apart_as_far_as_there_is_room);
-    tcase_add_test(tests, a_node_that_gets_other_labels_stops_nobody_and_its_children_say_so);
+    tcase_add_test(tests, adding_apart_from_separates_children_as_far_as_nodes_allow);
+    tcase_add_test(tests, a_label_change_marks_children_as_misplaced_without_a_stop);
     tcase_add_loop_test(tests, a_misplaced_child_moves_only_with_a_restart_or_another_placement, 0,
                         3);
-    tcase_add_test(tests, who_comes_and_goes_concerns_only_those_that_keep_apart);
-    tcase_add_test(tests, siblings_stand_in_the_order_of_the_manifest_however_old_they_are);
+    tcase_add_test(tests, a_new_neighbour_rechecks_only_children_with_apart_from);
+    tcase_add_test(tests, sibling_order_follows_the_manifest_and_not_creation_time);
     tcase_add_test(tests, a_manifest_whose_plan_says_none_changes_nothing);
-    tcase_add_test(tests, what_another_program_did_is_forgotten_and_another_word_forgets_nothing);
-    tcase_add_test(tests, another_program_does_not_stay_where_the_former_one_had_fled_to);
+    tcase_add_test(tests, a_new_command_resets_failure_history_but_a_description_does_not);
+    tcase_add_test(tests, a_new_command_does_not_prefer_the_fallback_node_of_the_old_one);
     tcase_add_test(tests, a_name_that_is_used_again_has_not_failed_anywhere);
     tcase_add_test(tests, the_last_ends_of_a_replaced_program_do_not_hold_up_the_next);
     tcase_add_test(tests, a_child_is_no_longer_misplaced_once_its_neighbour_is_removed);

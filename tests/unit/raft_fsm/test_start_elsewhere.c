@@ -61,7 +61,7 @@ START_TEST(a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more)
 }
 END_TEST
 
-START_TEST(where_there_is_no_other_node_it_has_failed_at_once)
+START_TEST(a_failed_start_is_final_if_no_other_node_is_available)
 {
     add_nodes(2);
     ck_assert_int_eq(apply_code(state, put_child("web", "/x")), FAULT_NONE);
@@ -88,7 +88,7 @@ START_TEST(a_temporary_child_and_a_crash_are_not_tried_elsewhere)
 }
 END_TEST
 
-START_TEST(a_new_spec_a_start_a_move_and_a_run_forget_what_was_tried)
+START_TEST(a_new_spec_start_move_or_run_resets_the_tried_nodes)
 {
     add_nodes(3);
     ck_assert_int_eq(apply_code(state, put_child("web", "/x")), FAULT_NONE);
@@ -147,7 +147,7 @@ START_TEST(a_process_that_was_only_seen_to_stop_has_not_run)
 }
 END_TEST
 
-START_TEST(what_has_run_by_its_spec_waits_for_what_is_missing)
+START_TEST(a_missing_command_is_retried_if_the_spec_has_run_before)
 {
     add_nodes(2);
     ck_assert_int_eq(apply_code(state, put_child("web", "/x")), FAULT_NONE);
@@ -171,7 +171,7 @@ START_TEST(what_has_run_by_its_spec_waits_for_what_is_missing)
 }
 END_TEST
 
-START_TEST(a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force)
+START_TEST(a_snapshot_keeps_tried_nodes_and_enforced_limits)
 {
     add_nodes(3);
     ck_assert_int_eq(apply_code(state, put_child("web", "/x")), FAULT_NONE);
@@ -206,12 +206,12 @@ Suite *suite_start_elsewhere(void)
     TCase *tests = tcase_create("start_elsewhere");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more);
-    tcase_add_test(tests, where_there_is_no_other_node_it_has_failed_at_once);
+    tcase_add_test(tests, a_failed_start_is_final_if_no_other_node_is_available);
     tcase_add_test(tests, a_temporary_child_and_a_crash_are_not_tried_elsewhere);
-    tcase_add_test(tests, a_new_spec_a_start_a_move_and_a_run_forget_what_was_tried);
+    tcase_add_test(tests, a_new_spec_start_move_or_run_resets_the_tried_nodes);
     tcase_add_test(tests, a_process_that_was_only_seen_to_stop_has_not_run);
-    tcase_add_test(tests, what_has_run_by_its_spec_waits_for_what_is_missing);
-    tcase_add_test(tests, a_snapshot_keeps_what_was_tried_and_what_limits_are_in_force);
+    tcase_add_test(tests, a_missing_command_is_retried_if_the_spec_has_run_before);
+    tcase_add_test(tests, a_snapshot_keeps_tried_nodes_and_enforced_limits);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -29,7 +29,7 @@ START_TEST(max_children_counts_in_the_state_machine)
 }
 END_TEST
 
-START_TEST(a_supervisor_goes_after_its_last_child)
+START_TEST(a_deleted_supervisor_is_removed_after_its_last_child)
 {
     ck_assert_int_eq(apply_code(state, put_supervisor("shop", -1)), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, register_node("n1", "n1", "boot")), FAULT_NONE);
@@ -85,7 +85,7 @@ Suite *suite_supervisors(void)
     TCase *tests = tcase_create("supervisors");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, max_children_counts_in_the_state_machine);
-    tcase_add_test(tests, a_supervisor_goes_after_its_last_child);
+    tcase_add_test(tests, a_deleted_supervisor_is_removed_after_its_last_child);
     tcase_add_test(tests, spelling_out_the_defaults_is_no_change);
     tcase_add_test(tests, a_child_changes_its_supervisor_in_a_full_cluster);
     tcase_set_timeout(tests, 120);

@@ -104,7 +104,7 @@ START_TEST(no_field_of_a_spec_is_added_without_a_look_at_its_privileges)
 }
 END_TEST
 
-START_TEST(what_was_allowed_when_proposed_is_judged_again_when_applied)
+START_TEST(authorization_is_checked_again_at_apply_time)
 {
     ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_NONE);
     Brood__Command *stop =
@@ -245,7 +245,7 @@ START_TEST(an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list)
 }
 END_TEST
 
-START_TEST(of_two_who_hold_one_join_token_one_joins)
+START_TEST(a_join_token_can_be_used_only_once)
 {
     g_autofree char *join = made(create_token("{'name':'n1','kind':'join'}"));
     ck_assert_int_eq(apply_code(state, by_token(join, register_node("n1", "a", "b"))),
@@ -287,7 +287,7 @@ START_TEST(a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin)
 }
 END_TEST
 
-START_TEST(a_full_table_gives_up_only_what_has_expired_and_still_revokes)
+START_TEST(a_full_token_table_evicts_only_expired_tokens_and_still_revokes)
 {
     for (int i = 1; i < LIMIT_TOKENS; i++) {
         g_autofree char *text = g_strdup_printf("{'name':'n%d','kind':'join'}", i);
@@ -336,7 +336,7 @@ Suite *suite_tokens(void)
     tcase_add_loop_test(tests, a_spec_uses_the_agents_privileges_only_under_a_rule_with_root, 0,
                         G_N_ELEMENTS(specs));
     tcase_add_test(tests, no_field_of_a_spec_is_added_without_a_look_at_its_privileges);
-    tcase_add_test(tests, what_was_allowed_when_proposed_is_judged_again_when_applied);
+    tcase_add_test(tests, authorization_is_checked_again_at_apply_time);
     tcase_add_test(tests, a_token_cannot_make_its_child_follow_one_outside_its_scope);
     tcase_add_loop_test(tests, a_token_cannot_take_a_dns_name_from_another_scope, 0,
                         G_N_ELEMENTS(clashes));
@@ -345,9 +345,9 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, a_token_cannot_remove_or_regroup_a_child_of_another_user);
     tcase_add_test(tests, an_admin_with_an_expiry_reaches_no_token_that_outlives_it);
     tcase_add_test(tests, an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list);
-    tcase_add_test(tests, of_two_who_hold_one_join_token_one_joins);
+    tcase_add_test(tests, a_join_token_can_be_used_only_once);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
-    tcase_add_test(tests, a_full_table_gives_up_only_what_has_expired_and_still_revokes);
+    tcase_add_test(tests, a_full_token_table_evicts_only_expired_tokens_and_still_revokes);
     tcase_add_loop_test(tests, a_bad_request_for_a_token_names_its_field, 0,
                         G_N_ELEMENTS(bad_requests));
     suite_add_tcase(suite, tests);

@@ -49,7 +49,7 @@ START_TEST(stops_come_before_starts)
 }
 END_TEST
 
-START_TEST(what_a_whole_answer_lacks_is_disowned)
+START_TEST(a_child_missing_from_a_full_response_is_disowned)
 {
     want_up(s, "a"), want_up(s, "b"), started(s, "a", 1), started(s, "b", 2);
     g_string_truncate(s->text, 0);
@@ -57,7 +57,7 @@ START_TEST(what_a_whole_answer_lacks_is_disowned)
 }
 END_TEST
 
-START_TEST(what_a_partial_answer_lacks_stays)
+START_TEST(a_child_missing_from_a_partial_response_is_kept)
 {
     want_up(s, "a"), want_up(s, "b");
     g_string_truncate(s->text, 0);
@@ -65,7 +65,7 @@ START_TEST(what_a_partial_answer_lacks_stays)
 }
 END_TEST
 
-START_TEST(another_epoch_in_a_whole_answer_replaces)
+START_TEST(a_new_epoch_in_a_full_response_replaces_the_process)
 {
     want_up(s, "a epoch=3"), started(s, "a", 1);
     g_string_truncate(s->text, 0);
@@ -83,7 +83,7 @@ START_TEST(a_successor_that_a_whole_answer_lacks_is_not_started)
 }
 END_TEST
 
-START_TEST(an_end_that_the_control_plane_has_let_go_is_forgotten)
+START_TEST(an_ended_child_that_is_no_longer_assigned_is_forgotten)
 {
     want_up(s, "job restart=temporary"), exited(s, "job", 0);
     g_string_truncate(s->text, 0);
@@ -91,7 +91,7 @@ START_TEST(an_end_that_the_control_plane_has_let_go_is_forgotten)
 }
 END_TEST
 
-START_TEST(a_registration_disowns_what_belongs_elsewhere)
+START_TEST(registration_disowns_the_children_on_the_kill_list)
 {
     want_up(s, "a epoch=3"), want_up(s, "b epoch=4"), started(s, "a", 1), started(s, "b", 2);
     g_string_truncate(s->text, 0);
@@ -112,7 +112,7 @@ START_TEST(a_registration_disowns_what_belongs_elsewhere)
 }
 END_TEST
 
-START_TEST(one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile)
+START_TEST(a_conflicting_child_is_not_disowned_before_its_handoff)
 {
     want_up(s, "a epoch=3"), started(s, "a", 1);
     g_string_truncate(s->text, 0);
@@ -157,13 +157,13 @@ Suite *suite_assignment_events(void)
     TCase *batch = tcase_create("batch");
     tcase_add_checked_fixture(batch, set_up, tear_down);
     tcase_add_test(batch, stops_come_before_starts);
-    tcase_add_test(batch, what_a_whole_answer_lacks_is_disowned);
-    tcase_add_test(batch, what_a_partial_answer_lacks_stays);
-    tcase_add_test(batch, another_epoch_in_a_whole_answer_replaces);
+    tcase_add_test(batch, a_child_missing_from_a_full_response_is_disowned);
+    tcase_add_test(batch, a_child_missing_from_a_partial_response_is_kept);
+    tcase_add_test(batch, a_new_epoch_in_a_full_response_replaces_the_process);
     tcase_add_test(batch, a_successor_that_a_whole_answer_lacks_is_not_started);
-    tcase_add_test(batch, an_end_that_the_control_plane_has_let_go_is_forgotten);
-    tcase_add_test(batch, a_registration_disowns_what_belongs_elsewhere);
-    tcase_add_test(batch, one_that_has_to_hand_its_state_over_first_is_not_disowned_meanwhile);
+    tcase_add_test(batch, an_ended_child_that_is_no_longer_assigned_is_forgotten);
+    tcase_add_test(batch, registration_disowns_the_children_on_the_kill_list);
+    tcase_add_test(batch, a_conflicting_child_is_not_disowned_before_its_handoff);
     tcase_add_test(batch, assignments_without_a_name_are_skipped);
     suite_add_tcase(suite, batch);
     return suite;

@@ -40,7 +40,7 @@ START_TEST(an_answer_may_name_no_id)
 }
 END_TEST
 
-START_TEST(what_is_no_line_of_a_child_is_refused)
+START_TEST(malformed_channel_lines_are_rejected)
 {
     static const char *const bad[] = {"x",
                                       "7",
@@ -96,7 +96,7 @@ static bool note(const char *text, size_t size, void *data)
     return memcmp(text, "stop", MIN(size, 4)) != 0;
 }
 
-START_TEST(lines_come_out_of_any_pieces)
+START_TEST(lines_are_reassembled_from_chunks_of_any_size)
 {
     static const char text[] = "one\n\ntwo\nthree\nrest";
     for (size_t piece = 1; piece < sizeof text; piece++) {
@@ -135,10 +135,10 @@ Suite *suite_channel_line(void)
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, a_reply_has_its_id_and_its_body_as_it_was_written);
     tcase_add_test(tests, an_answer_may_name_no_id);
-    tcase_add_test(tests, what_is_no_line_of_a_child_is_refused);
+    tcase_add_test(tests, malformed_channel_lines_are_rejected);
     tcase_add_test(tests, a_body_has_at_most_64_kib);
     tcase_add_test(tests, a_line_is_one_object_and_a_newline);
-    tcase_add_test(tests, lines_come_out_of_any_pieces);
+    tcase_add_test(tests, lines_are_reassembled_from_chunks_of_any_size);
     tcase_add_test(tests, a_line_without_an_end_takes_no_more_memory_than_the_longest);
     suite_add_tcase(suite, tests);
     return suite;

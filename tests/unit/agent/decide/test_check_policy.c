@@ -67,7 +67,7 @@ START_TEST(a_child_without_checks_is_left_alone)
 }
 END_TEST
 
-START_TEST(readiness_is_asked_for_at_once_and_then_less_often)
+START_TEST(readiness_is_probed_at_once_and_then_with_backoff)
 {
     await(BROOD__READY__TYPE__HTTP, 30000, 1000);
     expect_verdict(check_due(&check, 1000), CHECK_PROBE);
@@ -90,7 +90,7 @@ START_TEST(readiness_is_asked_for_at_once_and_then_less_often)
 }
 END_TEST
 
-START_TEST(a_child_that_is_not_ready_in_time_has_failed_with_what_was_seen_last)
+START_TEST(a_readiness_timeout_reports_the_last_probe_error)
 {
     await(BROOD__READY__TYPE__TCP, 500, 1000);
     expect_verdict(check_due(&check, 1000), CHECK_PROBE);
@@ -120,7 +120,7 @@ START_TEST(no_failure_counts_in_the_start_period_until_a_check_was_good)
 }
 END_TEST
 
-START_TEST(a_notice_makes_it_ready_and_none_is_a_failure)
+START_TEST(notify_readiness_passes_on_ready_and_otherwise_times_out)
 {
     await(BROOD__READY__TYPE__NOTIFY, 500, 1000);
     expect_verdict(check_due(&check, 1499), CHECK_WAIT);
@@ -143,7 +143,7 @@ START_TEST(a_daemon_may_ask_for_more_time)
 }
 END_TEST
 
-START_TEST(so_many_failures_in_a_row_are_one_too_many)
+START_TEST(a_health_check_fails_after_consecutive_failed_probes)
 {
     uint64_t now_ms = 10000;
     watch_health(BROOD__HEALTH__TYPE__HTTP, 1000, 3, now_ms);
@@ -163,7 +163,7 @@ START_TEST(so_many_failures_in_a_row_are_one_too_many)
 }
 END_TEST
 
-START_TEST(one_failure_may_be_enough)
+START_TEST(a_threshold_of_one_fails_on_the_first_failed_probe)
 {
     watch_health(BROOD__HEALTH__TYPE__EXEC, 1000, 1, 0);
     uint64_t now_ms = check_deadline_ms(&check);
@@ -175,7 +175,7 @@ START_TEST(one_failure_may_be_enough)
 }
 END_TEST
 
-START_TEST(the_checks_of_many_children_are_spread)
+START_TEST(health_checks_of_different_children_are_staggered)
 {
     spec.health = &health;
     health.interval_ms = 1000;
@@ -191,7 +191,7 @@ START_TEST(the_checks_of_many_children_are_spread)
 }
 END_TEST
 
-START_TEST(a_watchdog_wants_a_sign_of_life_in_time)
+START_TEST(the_watchdog_fails_on_a_missed_ping_or_a_trigger)
 {
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
     ck_assert_uint_eq(check_watchdog_usec(&spec), 3000000);
@@ -208,7 +208,7 @@ START_TEST(a_watchdog_wants_a_sign_of_life_in_time)
 }
 END_TEST
 
-START_TEST(an_agent_that_was_halted_itself_accuses_nobody)
+START_TEST(a_stall_of_the_agent_does_not_fail_a_check)
 {
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
     expect_verdict(check_due(&check, 60000), CHECK_WAIT);
@@ -221,7 +221,7 @@ START_TEST(an_agent_that_was_halted_itself_accuses_nobody)
 }
 END_TEST
 
-START_TEST(a_new_agent_hears_first_what_was_said_before)
+START_TEST(a_restarted_agent_reads_queued_notifications_before_a_timeout)
 {
     spec.ready = &readiness;
     readiness.type = BROOD__READY__TYPE__NOTIFY;
@@ -232,7 +232,7 @@ START_TEST(a_new_agent_hears_first_what_was_said_before)
 }
 END_TEST
 
-START_TEST(a_child_that_says_that_it_stops_is_left_alone_for_a_while)
+START_TEST(a_stopping_notification_suspends_health_checks)
 {
     watch_health(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
     uint64_t now_ms = check_deadline_ms(&check);
@@ -271,7 +271,7 @@ START_TEST(a_requested_stop_replaces_the_deadline_of_an_announced_one)
 }
 END_TEST
 
-START_TEST(what_is_quiet_is_not_judged)
+START_TEST(probe_results_are_ignored_in_the_quiet_phase)
 {
     watch_health(BROOD__HEALTH__TYPE__HTTP, 1000, 1, 0);
     expect_verdict(check_due(&check, 1000), CHECK_PROBE);
@@ -295,7 +295,7 @@ START_TEST(new_details_of_a_check_hold_from_now_on)
 }
 END_TEST
 
-START_TEST(a_status_is_told_at_once_and_then_now_and_then)
+START_TEST(status_text_reports_are_rate_limited)
 {
     unsigned reported = 0;
     for (uint64_t now_ms = 1000; now_ms < 101000; now_ms += 100) {
@@ -315,7 +315,7 @@ START_TEST(a_status_is_told_at_once_and_then_now_and_then)
 }
 END_TEST
 
-START_TEST(what_is_known_of_its_status_is_not_told_again)
+START_TEST(an_unchanged_status_text_is_not_reported_again)
 {
     check_open(&check, "serving");
     notified("STATUS=serving", 10);
@@ -332,24 +332,24 @@ Suite *suite_check_policy(void)
     TCase *tests = tcase_create("check policy");
     tcase_add_checked_fixture(tests, set_up, NULL);
     tcase_add_test(tests, a_child_without_checks_is_left_alone);
-    tcase_add_test(tests, readiness_is_asked_for_at_once_and_then_less_often);
-    tcase_add_test(tests, a_child_that_is_not_ready_in_time_has_failed_with_what_was_seen_last);
+    tcase_add_test(tests, readiness_is_probed_at_once_and_then_with_backoff);
+    tcase_add_test(tests, a_readiness_timeout_reports_the_last_probe_error);
     tcase_add_test(tests, no_failure_counts_in_the_start_period_until_a_check_was_good);
-    tcase_add_test(tests, a_notice_makes_it_ready_and_none_is_a_failure);
+    tcase_add_test(tests, notify_readiness_passes_on_ready_and_otherwise_times_out);
     tcase_add_test(tests, a_daemon_may_ask_for_more_time);
-    tcase_add_test(tests, so_many_failures_in_a_row_are_one_too_many);
-    tcase_add_test(tests, one_failure_may_be_enough);
-    tcase_add_test(tests, the_checks_of_many_children_are_spread);
-    tcase_add_test(tests, a_watchdog_wants_a_sign_of_life_in_time);
-    tcase_add_test(tests, an_agent_that_was_halted_itself_accuses_nobody);
-    tcase_add_test(tests, a_new_agent_hears_first_what_was_said_before);
-    tcase_add_test(tests, a_child_that_says_that_it_stops_is_left_alone_for_a_while);
+    tcase_add_test(tests, a_health_check_fails_after_consecutive_failed_probes);
+    tcase_add_test(tests, a_threshold_of_one_fails_on_the_first_failed_probe);
+    tcase_add_test(tests, health_checks_of_different_children_are_staggered);
+    tcase_add_test(tests, the_watchdog_fails_on_a_missed_ping_or_a_trigger);
+    tcase_add_test(tests, a_stall_of_the_agent_does_not_fail_a_check);
+    tcase_add_test(tests, a_restarted_agent_reads_queued_notifications_before_a_timeout);
+    tcase_add_test(tests, a_stopping_notification_suspends_health_checks);
     tcase_add_test(tests, a_child_that_announces_its_stop_and_stays_fails);
     tcase_add_test(tests, a_requested_stop_replaces_the_deadline_of_an_announced_one);
-    tcase_add_test(tests, what_is_quiet_is_not_judged);
+    tcase_add_test(tests, probe_results_are_ignored_in_the_quiet_phase);
     tcase_add_test(tests, new_details_of_a_check_hold_from_now_on);
-    tcase_add_test(tests, a_status_is_told_at_once_and_then_now_and_then);
-    tcase_add_test(tests, what_is_known_of_its_status_is_not_told_again);
+    tcase_add_test(tests, status_text_reports_are_rate_limited);
+    tcase_add_test(tests, an_unchanged_status_text_is_not_reported_again);
     suite_add_tcase(suite, tests);
     return suite;
 }

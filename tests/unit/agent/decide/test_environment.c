@@ -36,7 +36,7 @@ static char **variables(Brood__ChildSpec *spec)
     return environment_variables(spec, &facts);
 }
 
-START_TEST(a_child_sees_what_it_should_and_nothing_else)
+START_TEST(the_environment_contains_exactly_the_expected_variables)
 {
     Brood__ChildSpec spec;
     g_auto(GStrv) given = variables(&spec);
@@ -49,7 +49,7 @@ START_TEST(a_child_sees_what_it_should_and_nothing_else)
 }
 END_TEST
 
-START_TEST(a_child_with_a_channel_is_told_its_descriptor)
+START_TEST(the_channel_descriptor_is_passed_in_the_environment)
 {
     Brood__ChildSpec spec;
     g_auto(GStrv) without = variables(&spec);
@@ -69,7 +69,7 @@ static const struct {
     {"my-web-n2.next", "n2", "n2"},
 };
 
-START_TEST(a_replica_is_told_its_service_and_its_place_in_it)
+START_TEST(a_replica_gets_its_service_and_replica_variables)
 {
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
     spec.name = replicas[_i].name, spec.service = "my-web";
@@ -82,7 +82,7 @@ START_TEST(a_replica_is_told_its_service_and_its_place_in_it)
 }
 END_TEST
 
-START_TEST(arguments_may_use_what_the_child_sees_of_brood)
+START_TEST(only_brood_variables_are_expanded_in_arguments)
 {
     Brood__ChildSpec spec;
     g_auto(GStrv) given = variables(&spec);
@@ -95,7 +95,7 @@ START_TEST(arguments_may_use_what_the_child_sees_of_brood)
 }
 END_TEST
 
-START_TEST(a_daemon_is_told_where_to_say_that_it_is_ready)
+START_TEST(the_notify_socket_is_passed_in_the_environment)
 {
     Brood__ChildSpec spec;
     Brood__StringEntry own = {PROTOBUF_C_MESSAGE_INIT(&brood__string_entry__descriptor),
@@ -120,12 +120,12 @@ Suite *suite_environment(void)
 {
     Suite *suite = suite_create("environment");
     TCase *environment = tcase_create("environment");
-    tcase_add_test(environment, a_child_sees_what_it_should_and_nothing_else);
-    tcase_add_test(environment, a_daemon_is_told_where_to_say_that_it_is_ready);
-    tcase_add_test(environment, a_child_with_a_channel_is_told_its_descriptor);
-    tcase_add_loop_test(environment, a_replica_is_told_its_service_and_its_place_in_it, 0,
+    tcase_add_test(environment, the_environment_contains_exactly_the_expected_variables);
+    tcase_add_test(environment, the_notify_socket_is_passed_in_the_environment);
+    tcase_add_test(environment, the_channel_descriptor_is_passed_in_the_environment);
+    tcase_add_loop_test(environment, a_replica_gets_its_service_and_replica_variables, 0,
                         G_N_ELEMENTS(replicas));
-    tcase_add_test(environment, arguments_may_use_what_the_child_sees_of_brood);
+    tcase_add_test(environment, only_brood_variables_are_expanded_in_arguments);
     suite_add_tcase(suite, environment);
     return suite;
 }
@@ -143,7 +143,7 @@ static struct start_failure failure(enum warden_step step, int error_number)
     return start_failure_from_warden(&spec, step, error_number);
 }
 
-START_TEST(each_failure_has_its_class_and_says_what_was_tried)
+START_TEST(each_start_error_maps_to_a_failure_class_and_reason)
 {
     static const struct {
         enum warden_step step;
@@ -201,7 +201,7 @@ Suite *suite_start_failure(void)
 {
     Suite *suite = suite_create("start_failure");
     TCase *classes = tcase_create("classes");
-    tcase_add_test(classes, each_failure_has_its_class_and_says_what_was_tried);
+    tcase_add_test(classes, each_start_error_maps_to_a_failure_class_and_reason);
     tcase_add_test(classes, a_long_command_is_cut_in_the_reason);
     suite_add_tcase(suite, classes);
     return suite;

@@ -67,7 +67,7 @@ static const struct {
      "the node's lease expired"},
 };
 
-START_TEST(each_end_has_its_class_and_says_what_helps)
+START_TEST(each_exit_maps_to_a_failure_class_and_reason)
 {
     Brood__Limits limits = BROOD__LIMITS__INIT;
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
@@ -99,7 +99,7 @@ START_TEST(a_child_without_a_limit_can_be_out_of_memory)
 }
 END_TEST
 
-START_TEST(limits_are_told_with_what_puts_them_in_force)
+START_TEST(the_status_names_the_mechanism_that_enforces_each_limit)
 {
     Brood__ChildStatus status = BROOD__CHILD_STATUS__INIT;
     const uint8_t limits[] = {WARDEN_CGROUP1, WARDEN_NO_FORCE, WARDEN_UNLIMITED};
@@ -120,8 +120,8 @@ Suite *suite_exit_reason(void)
     Suite *suite = suite_create("exit_reason");
     TCase *ends = tcase_create("ends");
     tcase_set_timeout(ends, 60);
-    tcase_add_test(ends, each_end_has_its_class_and_says_what_helps);
-    tcase_add_test(ends, limits_are_told_with_what_puts_them_in_force);
+    tcase_add_test(ends, each_exit_maps_to_a_failure_class_and_reason);
+    tcase_add_test(ends, the_status_names_the_mechanism_that_enforces_each_limit);
     tcase_add_test(ends, a_child_without_a_limit_can_be_out_of_memory);
     suite_add_tcase(suite, ends);
     return suite;

@@ -131,7 +131,7 @@ START_TEST(a_process_that_ends_before_it_has_the_state_leaves_it_to_the_next)
 }
 END_TEST
 
-START_TEST(a_restarted_agent_gives_what_was_not_given)
+START_TEST(a_restarted_agent_delivers_an_undelivered_handoff_state)
 {
     running("web state_index=7 state=3");
     agent_restarts(s, true);
@@ -144,7 +144,7 @@ START_TEST(a_restarted_agent_gives_what_was_not_given)
 }
 END_TEST
 
-START_TEST(one_that_is_asked_before_it_was_given_the_state_is_given_it_first)
+START_TEST(a_pending_state_is_delivered_before_a_new_handoff_begins)
 {
     want_up(s, "web state_index=7 state=3"), expect(s, "start web 1.1; report web starting");
     agent_restarts(s, true);
@@ -171,7 +171,7 @@ static bool conflict_responded(Brood__HandoffResponse__Kind kind, const char *te
                .kind = EVENT_CONFLICT_RESPONSE, .name = "web", .epoch = 1, .response = &response});
 }
 
-START_TEST(the_older_of_two_goes_once_its_state_is_known)
+START_TEST(an_overlapping_instance_is_killed_after_its_state_is_reported)
 {
     running("web partition=overlap");
     ck_assert(conflict()), expect(s, "tell web");
@@ -182,7 +182,7 @@ START_TEST(the_older_of_two_goes_once_its_state_is_known)
 }
 END_TEST
 
-START_TEST(the_older_of_two_is_not_started_again)
+START_TEST(an_overlapping_instance_is_not_restarted)
 {
     running("web partition=overlap");
     conflict(), expect(s, "tell web");
@@ -192,7 +192,7 @@ START_TEST(the_older_of_two_is_not_started_again)
 }
 END_TEST
 
-START_TEST(an_older_one_that_waits_is_not_started_and_has_no_state)
+START_TEST(an_overlapping_instance_in_backoff_is_not_started)
 {
     want_up(s, "web partition=overlap initial=500"), started(s, "web", 4711);
     killed(s, "web", 9), started(s, "web", 4712), killed(s, "web", 9);
@@ -203,7 +203,7 @@ START_TEST(an_older_one_that_waits_is_not_started_and_has_no_state)
 }
 END_TEST
 
-START_TEST(a_restarted_agent_tells_the_older_one_again_unless_it_has_its_answer)
+START_TEST(a_restarted_agent_repeats_an_unanswered_conflict_message)
 {
     running("web partition=overlap");
     conflict(), expect(s, "tell web");
@@ -217,7 +217,7 @@ START_TEST(a_restarted_agent_tells_the_older_one_again_unless_it_has_its_answer)
 }
 END_TEST
 
-START_TEST(a_restarted_agent_does_not_start_the_older_one_again)
+START_TEST(a_restarted_agent_does_not_start_an_overlapping_instance)
 {
     running("web partition=overlap");
     conflict(), expect(s, "tell web");
@@ -241,13 +241,13 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_restarted_agent_asks_again_unless_it_has_the_answer);
     tcase_add_test(tests, a_new_process_is_given_the_state_once_it_is_ready);
     tcase_add_test(tests, a_process_that_ends_before_it_has_the_state_leaves_it_to_the_next);
-    tcase_add_test(tests, a_restarted_agent_gives_what_was_not_given);
-    tcase_add_test(tests, one_that_is_asked_before_it_was_given_the_state_is_given_it_first);
-    tcase_add_test(tests, the_older_of_two_goes_once_its_state_is_known);
-    tcase_add_test(tests, the_older_of_two_is_not_started_again);
-    tcase_add_test(tests, a_restarted_agent_does_not_start_the_older_one_again);
-    tcase_add_test(tests, an_older_one_that_waits_is_not_started_and_has_no_state);
-    tcase_add_test(tests, a_restarted_agent_tells_the_older_one_again_unless_it_has_its_answer);
+    tcase_add_test(tests, a_restarted_agent_delivers_an_undelivered_handoff_state);
+    tcase_add_test(tests, a_pending_state_is_delivered_before_a_new_handoff_begins);
+    tcase_add_test(tests, an_overlapping_instance_is_killed_after_its_state_is_reported);
+    tcase_add_test(tests, an_overlapping_instance_is_not_restarted);
+    tcase_add_test(tests, a_restarted_agent_does_not_start_an_overlapping_instance);
+    tcase_add_test(tests, an_overlapping_instance_in_backoff_is_not_started);
+    tcase_add_test(tests, a_restarted_agent_repeats_an_unanswered_conflict_message);
     suite_add_tcase(suite, tests);
     return suite;
 }

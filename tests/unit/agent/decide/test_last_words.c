@@ -14,7 +14,7 @@ static char *words_of(const char *text, size_t piece)
 }
 
 /* endings.txt: "== who", what is to be told, "--", and what was printed. */
-START_TEST(the_exception_is_told_and_not_its_trace)
+START_TEST(the_exception_message_is_extracted_from_a_stack_trace)
 {
     g_autofree char *text = NULL;
     ck_assert(g_file_get_contents(ENDINGS, &text, NULL, NULL));
@@ -31,7 +31,7 @@ START_TEST(the_exception_is_told_and_not_its_trace)
 }
 END_TEST
 
-START_TEST(an_exception_that_was_survived_is_not_told)
+START_TEST(an_exception_followed_by_more_output_is_ignored)
 {
     GString *text = g_string_new("panic: not this one\n\ngoroutine 1 [running]:\nmain.main()\n\n");
     for (int i = 0; i < 11; i++)
@@ -42,7 +42,7 @@ START_TEST(an_exception_that_was_survived_is_not_told)
 }
 END_TEST
 
-START_TEST(without_an_exception_it_is_the_last_line_whole_and_printable)
+START_TEST(without_an_exception_the_sanitized_last_line_is_used)
 {
     g_autofree char *plain = words_of("one\ntwo three\n\n  \n", 9);
     ck_assert_str_eq(plain, "two three");
@@ -79,9 +79,9 @@ Suite *suite_last_words(void)
 {
     Suite *suite = suite_create("last_words");
     TCase *tests = tcase_create("last_words");
-    tcase_add_test(tests, the_exception_is_told_and_not_its_trace);
-    tcase_add_test(tests, an_exception_that_was_survived_is_not_told);
-    tcase_add_test(tests, without_an_exception_it_is_the_last_line_whole_and_printable);
+    tcase_add_test(tests, the_exception_message_is_extracted_from_a_stack_trace);
+    tcase_add_test(tests, an_exception_followed_by_more_output_is_ignored);
+    tcase_add_test(tests, without_an_exception_the_sanitized_last_line_is_used);
     tcase_add_test(tests, a_long_line_keeps_its_beginning);
     suite_add_tcase(suite, tests);
     return suite;

@@ -12,7 +12,7 @@ static struct lease granted_at(uint64_t sent_ms)
     return lease;
 }
 
-START_TEST(it_counts_from_when_the_request_was_sent_and_never_moves_back)
+START_TEST(a_lease_counts_from_its_request_and_never_moves_back)
 {
     struct lease lease = granted_at(1500);
     ck_assert_uint_eq(lease.end_ms, 13500);
@@ -23,7 +23,7 @@ START_TEST(it_counts_from_when_the_request_was_sent_and_never_moves_back)
 }
 END_TEST
 
-START_TEST(new_terms_replace_it)
+START_TEST(new_terms_can_shorten_the_lease)
 {
     message_autofree Brood__LeaseTerms *terms = terms_new(2000, NULL, NULL);
     struct lease lease = granted_at(1000);
@@ -145,8 +145,8 @@ Suite *suite_lease(void)
 {
     Suite *suite = suite_create("lease");
     TCase *tests = tcase_create("lease");
-    tcase_add_test(tests, it_counts_from_when_the_request_was_sent_and_never_moves_back);
-    tcase_add_test(tests, new_terms_replace_it);
+    tcase_add_test(tests, a_lease_counts_from_its_request_and_never_moves_back);
+    tcase_add_test(tests, new_terms_can_shorten_the_lease);
     tcase_add_test(tests, renewals_return_to_their_phase_and_are_never_put_off_for_it);
     tcase_add_test(tests, a_failed_request_is_repeated_soon);
     tcase_add_test(tests, nothing_is_started_near_the_end);

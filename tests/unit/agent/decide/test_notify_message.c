@@ -36,7 +36,7 @@ static const struct {
     {"EXTEND_TIMEOUT_USEC=soon", {.extend_ms = 0}},
 };
 
-START_TEST(each_line_is_what_systemd_says_it_is)
+START_TEST(sd_notify_assignments_are_parsed)
 {
     struct notify_message message = parse(parsed[_i].bytes);
     const struct notify_message *wanted = &parsed[_i].message;
@@ -74,7 +74,7 @@ START_TEST(a_long_status_is_cut_between_two_letters)
 }
 END_TEST
 
-START_TEST(bytes_that_mean_nothing_do_no_harm)
+START_TEST(garbage_in_a_notification_is_harmless)
 {
     char bytes[NOTIFY_MESSAGE_SIZE_MAX * 2];
     uint32_t random = 7;
@@ -95,9 +95,9 @@ Suite *suite_notify_message(void)
 {
     Suite *suite = suite_create("notify message");
     TCase *tests = tcase_create("notify message");
-    tcase_add_loop_test(tests, each_line_is_what_systemd_says_it_is, 0, (int)G_N_ELEMENTS(parsed));
+    tcase_add_loop_test(tests, sd_notify_assignments_are_parsed, 0, (int)G_N_ELEMENTS(parsed));
     tcase_add_test(tests, a_long_status_is_cut_between_two_letters);
-    tcase_add_test(tests, bytes_that_mean_nothing_do_no_harm);
+    tcase_add_test(tests, garbage_in_a_notification_is_harmless);
     tcase_add_test(tests, merged_datagrams_keep_every_flag_and_the_newest_values);
     suite_add_tcase(suite, tests);
     return suite;

@@ -83,7 +83,7 @@ START_TEST(a_failed_batch_waits_again_in_its_order)
 }
 END_TEST
 
-START_TEST(ends_are_told_once_they_have_arrived)
+START_TEST(ended_children_are_acknowledged_once_their_batch_is_delivered)
 {
     put("a", 4, true), put("b", 2, false), put("c", 7, true);
     expect_batch("a:4 b:2 c:7");
@@ -137,7 +137,7 @@ START_TEST(states_that_are_handed_over_share_a_batch_only_while_it_is_small)
 }
 END_TEST
 
-START_TEST(clearing_forgets_what_waits_and_what_is_under_way)
+START_TEST(clearing_drops_queued_and_in_flight_reports)
 {
     put("a", 1, false), expect_batch("a:1"), put("b", 1, false);
     reports_clear(reports);
@@ -153,7 +153,7 @@ static void put_again(const Brood__ChildStatus *status, void *data)
     put(status->name, 1, false);
 }
 
-START_TEST(an_end_may_put_the_next_status)
+START_TEST(the_delivery_callback_may_queue_another_report)
 {
     put("a", 4, true), expect_batch("a:4");
     reports_arrived(reports, put_again, NULL);
@@ -161,7 +161,7 @@ START_TEST(an_end_may_put_the_next_status)
 }
 END_TEST
 
-START_TEST(why_a_check_failed_is_told_before_what_came_of_it)
+START_TEST(a_failed_check_is_reported_before_the_following_status)
 {
     put("web", 1, false), put_failed_check("web", 2), put("web", 3, false), put("web", 4, false);
     expect_batch("web:2 web:4");
@@ -194,12 +194,12 @@ Suite *suite_reports(void)
     tcase_add_checked_fixture(batches, set_up, tear_down);
     tcase_add_test(batches, only_the_newest_of_a_name_is_sent_in_its_old_place);
     tcase_add_test(batches, a_failed_batch_waits_again_in_its_order);
-    tcase_add_test(batches, ends_are_told_once_they_have_arrived);
+    tcase_add_test(batches, ended_children_are_acknowledged_once_their_batch_is_delivered);
     tcase_add_test(batches, a_batch_has_its_limit);
     tcase_add_test(batches, states_that_are_handed_over_share_a_batch_only_while_it_is_small);
-    tcase_add_test(batches, clearing_forgets_what_waits_and_what_is_under_way);
-    tcase_add_test(batches, an_end_may_put_the_next_status);
-    tcase_add_test(batches, why_a_check_failed_is_told_before_what_came_of_it);
+    tcase_add_test(batches, clearing_drops_queued_and_in_flight_reports);
+    tcase_add_test(batches, the_delivery_callback_may_queue_another_report);
+    tcase_add_test(batches, a_failed_check_is_reported_before_the_following_status);
     suite_add_tcase(suite, batches);
     return suite;
 }

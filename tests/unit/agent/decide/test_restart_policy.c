@@ -22,7 +22,7 @@ static enum restart_verdict decide(const char *words, const struct child_exit *e
     return decision.verdict;
 }
 
-START_TEST(the_truth_table_of_policies_and_ends)
+START_TEST(each_policy_and_exit_gives_the_expected_verdict)
 {
     static const struct {
         const char *policy;
@@ -46,14 +46,14 @@ START_TEST(the_truth_table_of_policies_and_ends)
 }
 END_TEST
 
-START_TEST(without_a_list_zero_alone_is_success)
+START_TEST(only_exit_code_zero_is_a_success_by_default)
 {
     ck_assert_int_eq(decide("web restart=transient", &ends[0]), RESTART_COMPLETED);
     ck_assert_int_eq(decide("web restart=transient", &ends[1]), RESTART_NOW);
 }
 END_TEST
 
-START_TEST(a_list_stands_beside_zero)
+START_TEST(success_exit_codes_are_in_addition_to_zero)
 {
     ck_assert_int_eq(decide("web restart=transient success=3", &ends[0]), RESTART_COMPLETED);
     ck_assert_int_eq(decide("web restart=transient success=3", &ends[1]), RESTART_COMPLETED);
@@ -61,7 +61,7 @@ START_TEST(a_list_stands_beside_zero)
 }
 END_TEST
 
-START_TEST(an_end_by_a_signal_is_good_where_the_spec_says_so)
+START_TEST(a_success_signal_counts_as_a_clean_exit)
 {
     const struct child_exit term = {.known = true, .started = true, .code = -1, .signal = SIGTERM};
     struct child_exit kill = {.known = true, .started = true, .code = -1, .signal = SIGKILL};
@@ -78,7 +78,7 @@ START_TEST(an_end_by_a_signal_is_good_where_the_spec_says_so)
 }
 END_TEST
 
-START_TEST(a_good_end_after_a_long_run_counts_nowhere)
+START_TEST(a_clean_exit_after_a_long_run_uses_no_restart_budget)
 {
     Brood__Assignment *assignment = assignment_of("web initial=500 max=1 reset=1000", 1);
     const Brood__ChildSpec *spec = assignment->spec;
@@ -122,7 +122,7 @@ static void waits_of(const char *words, uint64_t ran_ms, uint64_t *waits, size_t
     brood__assignment__free_unpacked(assignment, NULL);
 }
 
-START_TEST(waits_begin_at_none_and_double_up_to_the_maximum)
+START_TEST(the_backoff_starts_at_zero_and_doubles_up_to_its_maximum)
 {
     uint64_t waits[7];
     waits_of("web initial=500 factor=2 max_wait=3000 max=100", 10, waits, 7);
@@ -178,7 +178,7 @@ START_TEST(the_budget_counts_restarts_within_its_window)
 }
 END_TEST
 
-START_TEST(a_budget_of_nothing_allows_no_restart)
+START_TEST(a_budget_of_zero_allows_no_restart)
 {
     ck_assert_int_eq(decide("web max=0", &ends[2]), RESTART_EXHAUSTED);
 }
@@ -226,17 +226,17 @@ Suite *suite_restart_policy(void)
 {
     Suite *suite = suite_create("restart_policy");
     TCase *policy = tcase_create("policy");
-    tcase_add_test(policy, the_truth_table_of_policies_and_ends);
-    tcase_add_test(policy, without_a_list_zero_alone_is_success);
-    tcase_add_test(policy, a_list_stands_beside_zero);
-    tcase_add_test(policy, an_end_by_a_signal_is_good_where_the_spec_says_so);
-    tcase_add_test(policy, a_good_end_after_a_long_run_counts_nowhere);
+    tcase_add_test(policy, each_policy_and_exit_gives_the_expected_verdict);
+    tcase_add_test(policy, only_exit_code_zero_is_a_success_by_default);
+    tcase_add_test(policy, success_exit_codes_are_in_addition_to_zero);
+    tcase_add_test(policy, a_success_signal_counts_as_a_clean_exit);
+    tcase_add_test(policy, a_clean_exit_after_a_long_run_uses_no_restart_budget);
     tcase_add_test(policy, no_spec_can_ask_for_restarts_without_a_pause);
-    tcase_add_test(policy, waits_begin_at_none_and_double_up_to_the_maximum);
+    tcase_add_test(policy, the_backoff_starts_at_zero_and_doubles_up_to_its_maximum);
     tcase_add_test(policy, a_long_run_forgets_earlier_crashes);
     tcase_add_test(policy, jitter_stays_within_its_share_and_differs);
     tcase_add_test(policy, the_budget_counts_restarts_within_its_window);
-    tcase_add_test(policy, a_budget_of_nothing_allows_no_restart);
+    tcase_add_test(policy, a_budget_of_zero_allows_no_restart);
     tcase_add_test(policy, every_restart_waits_for_the_minimum_delay);
     tcase_add_test(policy, retries_limit_the_failures_in_a_row);
     suite_add_tcase(suite, policy);

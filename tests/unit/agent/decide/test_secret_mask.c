@@ -25,7 +25,7 @@ static const char *const outputs[][2] = {
     {"cut: second l", "cut: ***"},
 };
 
-START_TEST(output_is_masked_alike_in_pieces_of_any_size)
+START_TEST(masking_does_not_depend_on_the_chunk_size)
 {
     message_autofree Brood__ChildSpec *spec = new_spec();
     const char *output = outputs[_i][0];
@@ -56,7 +56,7 @@ Suite *suite_secret_mask(void)
 {
     Suite *suite = suite_create("secret_mask");
     TCase *cases = tcase_create("secret_mask");
-    tcase_add_loop_test(cases, output_is_masked_alike_in_pieces_of_any_size, 0,
+    tcase_add_loop_test(cases, masking_does_not_depend_on_the_chunk_size, 0,
                         (int)G_N_ELEMENTS(outputs));
     tcase_add_test(cases, a_reason_that_was_cut_within_a_secret_is_masked);
     suite_add_tcase(suite, cases);

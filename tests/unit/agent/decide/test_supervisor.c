@@ -37,7 +37,7 @@ START_TEST(a_wanted_child_is_started_and_runs)
 }
 END_TEST
 
-START_TEST(the_record_is_kept_before_a_change_is_told)
+START_TEST(the_record_is_saved_before_a_change_is_reported)
 {
     s->show_saves = true;
     want_up(s, "web"),
@@ -76,7 +76,7 @@ static void note_live(const struct supervisor_child_view *view, void *data)
     *(bool *)data = view->unkillable;
 }
 
-START_TEST(what_cannot_be_killed_says_so_until_it_is_gone)
+START_TEST(an_unkillable_child_is_reported_until_it_is_gone)
 {
     bool noted = false;
     running("web", "web");
@@ -108,7 +108,7 @@ START_TEST(a_crashing_child_waits_longer_each_time)
 }
 END_TEST
 
-START_TEST(the_end_of_an_ordered_child_is_told_and_not_answered)
+START_TEST(an_ordered_child_is_not_restarted_locally)
 {
     running("web ordered=1", "web");
     at(s, 20), exited(s, "web", 1), expect(s, "report web backoff ended limit");
@@ -130,7 +130,7 @@ START_TEST(the_end_of_an_ordered_child_is_told_and_not_answered)
 }
 END_TEST
 
-START_TEST(an_ordered_child_that_ended_unseen_or_could_not_start_is_told_too)
+START_TEST(a_missed_exit_or_failed_start_of_an_ordered_child_is_reported)
 {
     running("web ordered=1", "web");
     agent_restarts(s, true), listed(s), expect(s, "report web backoff ended limit");
@@ -142,7 +142,7 @@ START_TEST(an_ordered_child_that_ended_unseen_or_could_not_start_is_told_too)
 }
 END_TEST
 
-START_TEST(a_streak_that_comes_with_an_assignment_goes_on)
+START_TEST(the_backoff_continues_from_the_assigned_failure_count)
 {
     running("web initial=100 streak=3", "web");
     at(s, 20), exited(s, "web", 1), expect(s, "report web backoff"), expect_wake(s, 420);
@@ -190,7 +190,7 @@ START_TEST(a_command_that_does_not_exist_is_not_retried)
 }
 END_TEST
 
-START_TEST(what_has_run_is_tried_again_when_its_command_is_missing)
+START_TEST(a_missing_command_is_retried_if_the_child_has_run_before)
 {
     want_up(s, "web initial=500"), started(s, "web", 100);
     at(s, 20), exited(s, "web", 1), g_string_truncate(s->text, 0);
@@ -200,7 +200,7 @@ START_TEST(what_has_run_is_tried_again_when_its_command_is_missing)
 }
 END_TEST
 
-START_TEST(good_ends_are_told_and_spend_no_budget)
+START_TEST(clean_exits_are_counted_and_use_no_restart_budget)
 {
     want_up(s, "web max=1 reset=1000"), started(s, "web", 100);
     for (uint32_t run = 1; run <= 5; run++) {
@@ -213,7 +213,7 @@ START_TEST(good_ends_are_told_and_spend_no_budget)
 }
 END_TEST
 
-START_TEST(another_readiness_holds_for_a_start_that_is_under_way)
+START_TEST(a_changed_readiness_check_applies_to_a_start_in_progress)
 {
     want_up(s, "web ready=notify"), started(s, "web", 100), g_string_truncate(s->text, 0);
     at(s, 50), want_up(s, "web"), timer(s), expect(s, "report web running");
@@ -235,7 +235,7 @@ START_TEST(a_passing_failure_to_start_is_tried_again_within_the_budget)
 END_TEST
 
 /* Its record could not be kept, say: what is told must not be ahead of what a successor reads. */
-START_TEST(a_start_that_nobody_was_asked_for_uses_no_incarnation)
+START_TEST(a_start_that_never_reached_the_warden_uses_no_incarnation)
 {
     running("web initial=100 max=3", "web");
     at(s, 20), exited(s, "web", 1);
@@ -286,7 +286,7 @@ START_TEST(a_child_that_ends_before_it_is_stable_never_ran)
 }
 END_TEST
 
-START_TEST(a_fenced_child_is_over_and_says_why)
+START_TEST(a_fenced_child_is_reported_as_lost_with_the_reason)
 {
     running("web", "web");
     fenced(s, "web"), expect(s, "report web lost ended");
@@ -307,7 +307,7 @@ START_TEST(nothing_is_started_without_a_lease_and_all_that_waits_once_it_is_back
 }
 END_TEST
 
-START_TEST(what_is_held_through_a_partition_needs_the_kill_budget_alone)
+START_TEST(a_held_child_starts_if_the_lease_covers_the_kill_budget)
 {
     no_lease(s);
     want_up(s, "db partition=hold"), expect(s, "report db starting");
@@ -385,7 +385,7 @@ START_TEST(a_start_that_the_warden_refuses_for_the_lease_is_no_crash)
 }
 END_TEST
 
-START_TEST(news_of_another_process_change_nothing)
+START_TEST(stale_and_duplicate_process_events_are_ignored)
 {
     running("web epoch=5", "web");
     struct supervisor_event event = {
@@ -402,7 +402,7 @@ START_TEST(news_of_another_process_change_nothing)
 }
 END_TEST
 
-START_TEST(thousands_of_children_each_step_touches_one)
+START_TEST(a_step_among_thousands_of_children_affects_only_its_own)
 {
     for (int i = 0; i < 2000; i++) {
         g_autofree char *name = g_strdup_printf("c%d initial=500", i);
@@ -423,34 +423,34 @@ Suite *suite_supervisor(void)
     TCase *life = tcase_create("life of a child");
     tcase_add_checked_fixture(life, set_up, tear_down);
     tcase_add_test(life, a_wanted_child_is_started_and_runs);
-    tcase_add_test(life, the_record_is_kept_before_a_change_is_told);
+    tcase_add_test(life, the_record_is_saved_before_a_change_is_reported);
     tcase_add_test(life, a_crash_is_restarted_in_the_same_step);
     tcase_add_test(life, nothing_is_restarted_before_the_cgroup_is_empty);
-    tcase_add_test(life, what_cannot_be_killed_says_so_until_it_is_gone);
+    tcase_add_test(life, an_unkillable_child_is_reported_until_it_is_gone);
     tcase_add_test(life, a_crashing_child_waits_longer_each_time);
     tcase_add_test(life, a_spent_budget_is_given_back_to_the_control_plane);
-    tcase_add_test(life, the_end_of_an_ordered_child_is_told_and_not_answered);
-    tcase_add_test(life, an_ordered_child_that_ended_unseen_or_could_not_start_is_told_too);
-    tcase_add_test(life, a_streak_that_comes_with_an_assignment_goes_on);
+    tcase_add_test(life, an_ordered_child_is_not_restarted_locally);
+    tcase_add_test(life, a_missed_exit_or_failed_start_of_an_ordered_child_is_reported);
+    tcase_add_test(life, the_backoff_continues_from_the_assigned_failure_count);
     tcase_add_test(life, a_transient_child_that_ends_well_is_completed);
     tcase_add_test(life, a_temporary_child_that_crashes_has_failed);
     tcase_add_test(life, a_command_that_does_not_exist_is_not_retried);
-    tcase_add_test(life, what_has_run_is_tried_again_when_its_command_is_missing);
-    tcase_add_test(life, good_ends_are_told_and_spend_no_budget);
-    tcase_add_test(life, another_readiness_holds_for_a_start_that_is_under_way);
+    tcase_add_test(life, a_missing_command_is_retried_if_the_child_has_run_before);
+    tcase_add_test(life, clean_exits_are_counted_and_use_no_restart_budget);
+    tcase_add_test(life, a_changed_readiness_check_applies_to_a_start_in_progress);
     tcase_add_test(life, a_passing_failure_to_start_is_tried_again_within_the_budget);
-    tcase_add_test(life, a_start_that_nobody_was_asked_for_uses_no_incarnation);
+    tcase_add_test(life, a_start_that_never_reached_the_warden_uses_no_incarnation);
     tcase_add_test(life, a_child_is_ready_only_after_it_has_been_stable);
     tcase_add_test(life, a_replica_in_a_crash_loop_is_ready_only_after_a_second);
     tcase_add_test(life, a_child_that_ends_before_it_is_stable_never_ran);
-    tcase_add_test(life, news_of_another_process_change_nothing);
-    tcase_add_test(life, thousands_of_children_each_step_touches_one);
+    tcase_add_test(life, stale_and_duplicate_process_events_are_ignored);
+    tcase_add_test(life, a_step_among_thousands_of_children_affects_only_its_own);
     suite_add_tcase(suite, life);
     TCase *lease = tcase_create("lease");
     tcase_add_checked_fixture(lease, set_up, tear_down);
-    tcase_add_test(lease, a_fenced_child_is_over_and_says_why);
+    tcase_add_test(lease, a_fenced_child_is_reported_as_lost_with_the_reason);
     tcase_add_test(lease, nothing_is_started_without_a_lease_and_all_that_waits_once_it_is_back);
-    tcase_add_test(lease, what_is_held_through_a_partition_needs_the_kill_budget_alone);
+    tcase_add_test(lease, a_held_child_starts_if_the_lease_covers_the_kill_budget);
     tcase_add_test(lease, a_crash_under_a_warden_that_has_had_no_lease_waits_for_one);
     tcase_add_loop_test(lease, a_child_that_outlives_the_lease_restarts_after_it_has_ended, 0, 2);
     tcase_add_test(lease, an_ended_lease_allows_no_first_start_and_no_restart_of_a_fenced_child);

@@ -32,7 +32,7 @@ START_TEST(a_living_child_is_adopted_with_its_pid)
 }
 END_TEST
 
-START_TEST(an_adopted_child_that_is_being_started_goes_on)
+START_TEST(an_adopted_child_continues_its_start)
 {
     want_up(s, "web epoch=5");
     agent_restarts(s, true);
@@ -41,7 +41,7 @@ START_TEST(an_adopted_child_that_is_being_started_goes_on)
 }
 END_TEST
 
-START_TEST(a_child_that_is_not_yet_stable_is_watched_on)
+START_TEST(an_adopted_child_still_waits_to_become_stable)
 {
     want_up(s, "web stable=1000");
     agent_restarts(s, true);
@@ -51,7 +51,7 @@ START_TEST(a_child_that_is_not_yet_stable_is_watched_on)
 }
 END_TEST
 
-START_TEST(an_end_that_was_missed_is_an_exit)
+START_TEST(a_missed_exit_follows_the_restart_policy)
 {
     running("web epoch=5", "web", 1), running("job restart=transient", "job", 2);
     running("once restart=temporary", "once", 3);
@@ -138,7 +138,7 @@ START_TEST(a_missed_end_that_the_warden_remembers_is_the_real_one)
 }
 END_TEST
 
-START_TEST(an_end_that_was_dealt_with_before_is_not_dealt_with_again)
+START_TEST(an_exit_is_not_handled_twice_after_an_agent_restart)
 {
     running("job epoch=5 restart=transient", "job", 4001);
     exited(s, "job", 0);
@@ -149,7 +149,7 @@ START_TEST(an_end_that_was_dealt_with_before_is_not_dealt_with_again)
 }
 END_TEST
 
-START_TEST(a_wait_after_an_end_is_not_begun_again_by_the_same_end)
+START_TEST(a_replayed_exit_does_not_reset_the_backoff)
 {
     running("web epoch=5 initial=500", "web", 1);
     at(s, 10), exited(s, "web", 1), at(s, 20), exited(s, "web", 1), expect_wake(s, 520);
@@ -159,7 +159,7 @@ START_TEST(a_wait_after_an_end_is_not_begun_again_by_the_same_end)
 }
 END_TEST
 
-START_TEST(what_is_left_of_an_unknown_process_goes_before_its_name_is_started)
+START_TEST(leftovers_of_an_unknown_process_are_killed_before_a_start)
 {
     agent_restarts(s, true);
     alive(s, "ghost", 3, 1, "executed ended"), listed(s), expect(s, "kill ghost");
@@ -168,7 +168,7 @@ START_TEST(what_is_left_of_an_unknown_process_goes_before_its_name_is_started)
 }
 END_TEST
 
-START_TEST(a_missed_end_of_what_was_to_stop_is_the_stop)
+START_TEST(a_missed_exit_completes_a_pending_stop)
 {
     running("web", "web", 1), want_down(s, "web");
     agent_restarts(s, true);
@@ -176,7 +176,7 @@ START_TEST(a_missed_end_of_what_was_to_stop_is_the_stop)
 }
 END_TEST
 
-START_TEST(what_was_to_stop_and_lives_is_stopped)
+START_TEST(a_pending_stop_is_resumed_after_an_agent_restart)
 {
     running("a", "a", 1), running("b", "b", 2), want_down(s, "a"), want_down(s, "b");
     agent_restarts(s, true);
@@ -185,7 +185,7 @@ START_TEST(what_was_to_stop_and_lives_is_stopped)
 }
 END_TEST
 
-START_TEST(a_back_off_goes_on_and_is_not_counted_twice)
+START_TEST(a_backoff_survives_an_agent_restart_and_counts_once)
 {
     running("web initial=500 max=2", "web", 1);
     at(s, 10), exited(s, "web", 1), at(s, 20), exited(s, "web", 1), expect_wake(s, 520);
@@ -215,7 +215,7 @@ START_TEST(without_a_lease_nothing_is_started_after_a_restart)
 }
 END_TEST
 
-START_TEST(a_start_that_the_lease_refused_is_no_end)
+START_TEST(a_start_refused_for_the_lease_does_not_count_as_an_exit)
 {
     struct supervisor_event refusal = {.kind = EVENT_NOT_STARTED,
                                        .name = "job",
@@ -239,7 +239,7 @@ START_TEST(a_restart_of_the_machine_costs_no_budget)
 }
 END_TEST
 
-START_TEST(a_process_that_nobody_knows_is_killed)
+START_TEST(an_unknown_process_is_killed)
 {
     agent_restarts(s, true);
     alive(s, "ghost", 9, 2, "executed"), expect(s, "kill ghost");
@@ -275,7 +275,7 @@ START_TEST(no_fence_token_comes_twice_when_records_are_lost)
 }
 END_TEST
 
-START_TEST(another_process_than_the_known_one_goes_before_anything_starts)
+START_TEST(a_process_of_another_epoch_is_killed_before_a_start)
 {
     running("web epoch=5", "web", 1);
     agent_restarts(s, true);
@@ -285,7 +285,7 @@ START_TEST(another_process_than_the_known_one_goes_before_anything_starts)
 }
 END_TEST
 
-START_TEST(nothing_is_taken_before_the_warden_has_spoken)
+START_TEST(assignments_are_rejected_until_the_warden_has_listed_children)
 {
     agent_restarts(s, true);
     ck_assert(!want_up(s, "web"));
@@ -306,7 +306,7 @@ START_TEST(a_signal_is_not_delivered_again_by_the_next_agent)
 }
 END_TEST
 
-START_TEST(a_record_without_sense_is_not_taken)
+START_TEST(an_invalid_or_duplicate_record_is_rejected)
 {
     Brood__AgentRecord record = BROOD__AGENT_RECORD__INIT;
     struct supervisor *supervisor = supervisor_new();
@@ -335,9 +335,9 @@ Suite *suite_adoption(void)
     TCase *adoption = tcase_create("adoption");
     tcase_add_checked_fixture(adoption, set_up, tear_down);
     tcase_add_test(adoption, a_living_child_is_adopted_with_its_pid);
-    tcase_add_test(adoption, an_adopted_child_that_is_being_started_goes_on);
-    tcase_add_test(adoption, a_child_that_is_not_yet_stable_is_watched_on);
-    tcase_add_test(adoption, an_end_that_was_missed_is_an_exit);
+    tcase_add_test(adoption, an_adopted_child_continues_its_start);
+    tcase_add_test(adoption, an_adopted_child_still_waits_to_become_stable);
+    tcase_add_test(adoption, a_missed_exit_follows_the_restart_policy);
     tcase_add_loop_test(adoption, a_missing_child_is_stopping_until_it_is_cleaned_up, 0, 2);
     tcase_add_test(adoption, a_stop_is_reported_only_after_the_clean_up);
     tcase_add_test(adoption, a_new_epoch_waits_for_the_clean_up_of_a_fenced_one);
@@ -345,23 +345,23 @@ Suite *suite_adoption(void)
     tcase_add_loop_test(adoption, a_stop_by_the_warden_is_neither_a_crash_nor_a_completion, 0, 2);
     tcase_add_test(adoption, a_lost_record_adds_no_failures);
     tcase_add_test(adoption, a_missed_end_that_the_warden_remembers_is_the_real_one);
-    tcase_add_test(adoption, an_end_that_was_dealt_with_before_is_not_dealt_with_again);
-    tcase_add_test(adoption, a_wait_after_an_end_is_not_begun_again_by_the_same_end);
-    tcase_add_test(adoption, what_is_left_of_an_unknown_process_goes_before_its_name_is_started);
-    tcase_add_test(adoption, a_missed_end_of_what_was_to_stop_is_the_stop);
-    tcase_add_test(adoption, what_was_to_stop_and_lives_is_stopped);
-    tcase_add_test(adoption, a_back_off_goes_on_and_is_not_counted_twice);
+    tcase_add_test(adoption, an_exit_is_not_handled_twice_after_an_agent_restart);
+    tcase_add_test(adoption, a_replayed_exit_does_not_reset_the_backoff);
+    tcase_add_test(adoption, leftovers_of_an_unknown_process_are_killed_before_a_start);
+    tcase_add_test(adoption, a_missed_exit_completes_a_pending_stop);
+    tcase_add_test(adoption, a_pending_stop_is_resumed_after_an_agent_restart);
+    tcase_add_test(adoption, a_backoff_survives_an_agent_restart_and_counts_once);
     tcase_add_test(adoption, a_back_off_that_has_passed_starts_at_once);
     tcase_add_test(adoption, without_a_lease_nothing_is_started_after_a_restart);
-    tcase_add_test(adoption, a_start_that_the_lease_refused_is_no_end);
+    tcase_add_test(adoption, a_start_refused_for_the_lease_does_not_count_as_an_exit);
     tcase_add_test(adoption, a_restart_of_the_machine_costs_no_budget);
-    tcase_add_test(adoption, a_process_that_nobody_knows_is_killed);
+    tcase_add_test(adoption, an_unknown_process_is_killed);
     tcase_add_test(adoption, a_process_without_a_record_is_replaced_within_its_epoch);
     tcase_add_test(adoption, no_fence_token_comes_twice_when_records_are_lost);
-    tcase_add_test(adoption, another_process_than_the_known_one_goes_before_anything_starts);
-    tcase_add_test(adoption, nothing_is_taken_before_the_warden_has_spoken);
+    tcase_add_test(adoption, a_process_of_another_epoch_is_killed_before_a_start);
+    tcase_add_test(adoption, assignments_are_rejected_until_the_warden_has_listed_children);
     tcase_add_test(adoption, a_signal_is_not_delivered_again_by_the_next_agent);
-    tcase_add_test(adoption, a_record_without_sense_is_not_taken);
+    tcase_add_test(adoption, an_invalid_or_duplicate_record_is_rejected);
     suite_add_tcase(suite, adoption);
     return suite;
 }

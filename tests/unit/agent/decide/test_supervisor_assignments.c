@@ -20,7 +20,7 @@ static void running(const char *words, const char *name)
     g_string_truncate(s->text, 0);
 }
 
-START_TEST(a_stop_is_asked_for_and_reported_when_nothing_lives)
+START_TEST(a_stop_is_reported_when_all_processes_have_exited)
 {
     running("web epoch=5 shutdown=700", "web");
     want_down(s, "web epoch=5 shutdown=700");
@@ -31,14 +31,14 @@ START_TEST(a_stop_is_asked_for_and_reported_when_nothing_lives)
 }
 END_TEST
 
-START_TEST(the_newest_spec_says_how_to_stop)
+START_TEST(a_stop_uses_the_settings_of_the_newest_spec)
 {
     running("web shutdown=9000", "web");
     want_down(s, "web shutdown=0"), expect(s, "kill web; report web stopping");
 }
 END_TEST
 
-START_TEST(a_drain_limits_the_patience_of_a_stop)
+START_TEST(a_drain_limits_the_stop_timeout)
 {
     running("web shutdown=-1", "web");
     want_down(s, "web shutdown=-1"), expect(s, "stop web SIGTERM -1; report web stopping");
@@ -47,7 +47,7 @@ START_TEST(a_drain_limits_the_patience_of_a_stop)
 }
 END_TEST
 
-START_TEST(another_time_to_stop_holds_at_once)
+START_TEST(a_changed_stop_timeout_applies_to_a_stop_in_progress)
 {
     running("web shutdown=2000", "web");
     want_down(s, "web shutdown=2000"), expect(s, "stop web SIGTERM 2000; report web stopping");
@@ -57,7 +57,7 @@ START_TEST(another_time_to_stop_holds_at_once)
 }
 END_TEST
 
-START_TEST(a_child_that_needs_longer_has_it_unless_its_stop_is_limited)
+START_TEST(a_child_can_extend_its_stop_unless_there_is_a_deadline)
 {
     running("web shutdown=2000", "web");
     ck_assert(!needs_longer(s, "web", 9000)); /* nobody has asked it to stop */
@@ -69,7 +69,7 @@ START_TEST(a_child_that_needs_longer_has_it_unless_its_stop_is_limited)
 }
 END_TEST
 
-START_TEST(a_child_that_needs_longer_has_it_until_its_node_is_to_have_left)
+START_TEST(a_stop_extension_is_capped_by_the_leave_deadline)
 {
     running("web shutdown=2000", "web");
     leave(s, 5000), expect(s, "stop web SIGTERM 2000; report web stopping");
@@ -83,7 +83,7 @@ START_TEST(a_child_that_needs_longer_has_it_until_its_node_is_to_have_left)
 }
 END_TEST
 
-START_TEST(a_stop_that_had_to_kill_says_so)
+START_TEST(a_stop_that_needed_sigkill_is_reported_as_a_timeout)
 {
     const struct child_exit late = {
         .code = -1, .signal = SIGKILL, .sent_signal = SIGTERM, .late = true, .limit_ms = 700};
@@ -100,7 +100,7 @@ START_TEST(a_stop_that_had_to_kill_says_so)
 }
 END_TEST
 
-START_TEST(what_a_program_has_left_keeps_its_place_and_is_named)
+START_TEST(leftover_processes_delay_the_restart_and_are_named)
 {
     const struct child_exit left = {.left = 1, .left_names = "web (pid 9)"};
     running("web", "web");
@@ -117,7 +117,7 @@ START_TEST(what_a_program_has_left_keeps_its_place_and_is_named)
 }
 END_TEST
 
-START_TEST(a_limit_below_zero_is_none)
+START_TEST(a_negative_stop_deadline_is_ignored)
 {
     running("web shutdown=900", "web");
     want_down(s, "web shutdown=900 stop_within=-1");
@@ -125,7 +125,7 @@ START_TEST(a_limit_below_zero_is_none)
 }
 END_TEST
 
-START_TEST(a_stop_during_the_start_stops_what_was_started)
+START_TEST(a_stop_during_a_start_stops_the_new_process)
 {
     want_up(s, "web"), expect(s, "start web 1.1; report web starting");
     want_down(s, "web"), expect(s, "stop web SIGTERM 5000; report web stopping");
@@ -134,7 +134,7 @@ START_TEST(a_stop_during_the_start_stops_what_was_started)
 }
 END_TEST
 
-START_TEST(a_stop_during_a_start_that_fails_is_a_stop)
+START_TEST(a_failed_start_during_a_stop_is_reported_as_stopped)
 {
     want_up(s, "web"), want_down(s, "web");
     g_string_truncate(s->text, 0);
@@ -153,7 +153,7 @@ START_TEST(a_stop_ends_a_back_off_at_once)
 END_TEST
 
 /* The record of the one before, which waits to be started again, must not outlive what is told. */
-START_TEST(an_end_before_any_start_is_kept_before_it_is_told)
+START_TEST(a_stop_before_any_start_is_saved_before_it_is_reported)
 {
     running("web epoch=5 initial=500", "web");
     exited(s, "web", 1), exited(s, "web", 1);
@@ -166,7 +166,7 @@ START_TEST(an_end_before_any_start_is_kept_before_it_is_told)
 END_TEST
 
 /* The rest has its own time to end; the stop may allow less. */
-START_TEST(a_stop_while_the_rest_ends_is_for_the_rest_and_prevents_the_restart)
+START_TEST(a_stop_during_leftover_cleanup_prevents_the_restart)
 {
     running("web", "web");
     main_ended(s, "web", 1), expect_nothing(s);
@@ -176,7 +176,7 @@ START_TEST(a_stop_while_the_rest_ends_is_for_the_rest_and_prevents_the_restart)
 }
 END_TEST
 
-START_TEST(a_stop_of_what_waits_for_a_lease_is_at_once)
+START_TEST(a_child_that_waits_for_a_lease_stops_at_once)
 {
     no_lease(s), want_up(s, "web"), expect(s, "report web starting");
     want_down(s, "web"), expect(s, "report web stopped ended");
@@ -194,7 +194,7 @@ START_TEST(a_stop_is_not_taken_back_within_an_epoch)
 }
 END_TEST
 
-START_TEST(a_stop_of_what_is_not_known_is_told_as_done)
+START_TEST(a_stop_of_an_unknown_child_is_reported_as_complete)
 {
     want_down(s, "web epoch=7"), expect(s, "report web stopped ended");
     ck_assert_uint_eq(status_of(s, "web")->epoch, 7);
@@ -202,7 +202,7 @@ START_TEST(a_stop_of_what_is_not_known_is_told_as_done)
 }
 END_TEST
 
-START_TEST(other_details_leave_the_process_alone)
+START_TEST(a_policy_change_does_not_restart_the_process)
 {
     running("web generation=1", "web");
     want_up(s, "web generation=2 restart=temporary"), expect_nothing(s);
@@ -211,7 +211,7 @@ START_TEST(other_details_leave_the_process_alone)
 }
 END_TEST
 
-START_TEST(other_details_while_starting_are_taken)
+START_TEST(a_new_generation_does_not_interrupt_a_start)
 {
     want_up(s, "web stable=100"), at(s, 5), started(s, "web", 3);
     want_up(s, "web stable=100 generation=2");
@@ -255,7 +255,7 @@ START_TEST(a_new_epoch_follows_an_end_that_is_not_yet_acknowledged)
 }
 END_TEST
 
-START_TEST(a_new_epoch_waits_until_nothing_lives_of_the_old_one)
+START_TEST(a_new_epoch_waits_for_the_old_processes_to_exit)
 {
     running("web epoch=5", "web");
     want_up(s, "web epoch=9"), expect(s, "forget web; kill web");
@@ -273,7 +273,7 @@ START_TEST(a_disowned_child_that_cannot_be_killed_is_reported)
 }
 END_TEST
 
-START_TEST(a_disowned_child_is_killed_and_its_death_is_told)
+START_TEST(a_disowned_child_is_killed_and_reported_dead)
 {
     running("web epoch=5", "web");
     disown(s, "web", 5), expect(s, "forget web; kill web");
@@ -291,7 +291,7 @@ START_TEST(a_disowned_successor_is_not_started)
 }
 END_TEST
 
-START_TEST(a_successor_that_is_stopped_meanwhile_is_told_as_stopped)
+START_TEST(a_successor_stopped_before_its_start_is_reported_as_stopped)
 {
     running("web epoch=5", "web");
     want_up(s, "web epoch=9"), want_down(s, "web epoch=9"), expect(s, "forget web; kill web");
@@ -299,7 +299,7 @@ START_TEST(a_successor_that_is_stopped_meanwhile_is_told_as_stopped)
 }
 END_TEST
 
-START_TEST(what_waits_is_disowned_without_a_trace)
+START_TEST(a_disowned_child_without_a_process_is_forgotten)
 {
     no_lease(s), want_up(s, "web epoch=5"), expect(s, "report web starting");
     disown(s, "web", 5), expect(s, "forget web");
@@ -345,7 +345,7 @@ START_TEST(a_signal_to_a_process_that_has_gone_is_not_given_to_the_next_one)
 }
 END_TEST
 
-START_TEST(a_signal_that_came_with_the_assignment_is_of_the_past)
+START_TEST(a_signal_in_the_first_assignment_is_not_delivered)
 {
     want_up(s, "web signal=SIGHUP signal_index=8"), started(s, "web", 3);
     expect(s, "start web 1.1; report web starting; report web running");
@@ -378,7 +378,7 @@ START_TEST(nothing_starts_or_stops_while_a_leave_is_announced)
 }
 END_TEST
 
-START_TEST(an_assignment_without_sense_is_refused)
+START_TEST(an_invalid_assignment_is_rejected)
 {
     Brood__Assignment empty = BROOD__ASSIGNMENT__INIT;
     ck_assert(!step(s, &(struct supervisor_event){.kind = EVENT_WANT, .assignment = &empty}));
@@ -397,40 +397,40 @@ Suite *suite_wanted(void)
     Suite *suite = suite_create("wanted");
     TCase *stops = tcase_create("stops");
     tcase_add_checked_fixture(stops, set_up, tear_down);
-    tcase_add_test(stops, a_stop_is_asked_for_and_reported_when_nothing_lives);
-    tcase_add_test(stops, the_newest_spec_says_how_to_stop);
-    tcase_add_test(stops, a_drain_limits_the_patience_of_a_stop);
-    tcase_add_test(stops, another_time_to_stop_holds_at_once);
-    tcase_add_test(stops, a_child_that_needs_longer_has_it_unless_its_stop_is_limited);
-    tcase_add_test(stops, a_child_that_needs_longer_has_it_until_its_node_is_to_have_left);
-    tcase_add_test(stops, a_stop_that_had_to_kill_says_so);
-    tcase_add_test(stops, what_a_program_has_left_keeps_its_place_and_is_named);
-    tcase_add_test(stops, a_limit_below_zero_is_none);
-    tcase_add_test(stops, a_stop_during_the_start_stops_what_was_started);
-    tcase_add_test(stops, a_stop_during_a_start_that_fails_is_a_stop);
+    tcase_add_test(stops, a_stop_is_reported_when_all_processes_have_exited);
+    tcase_add_test(stops, a_stop_uses_the_settings_of_the_newest_spec);
+    tcase_add_test(stops, a_drain_limits_the_stop_timeout);
+    tcase_add_test(stops, a_changed_stop_timeout_applies_to_a_stop_in_progress);
+    tcase_add_test(stops, a_child_can_extend_its_stop_unless_there_is_a_deadline);
+    tcase_add_test(stops, a_stop_extension_is_capped_by_the_leave_deadline);
+    tcase_add_test(stops, a_stop_that_needed_sigkill_is_reported_as_a_timeout);
+    tcase_add_test(stops, leftover_processes_delay_the_restart_and_are_named);
+    tcase_add_test(stops, a_negative_stop_deadline_is_ignored);
+    tcase_add_test(stops, a_stop_during_a_start_stops_the_new_process);
+    tcase_add_test(stops, a_failed_start_during_a_stop_is_reported_as_stopped);
     tcase_add_test(stops, a_stop_ends_a_back_off_at_once);
-    tcase_add_test(stops, an_end_before_any_start_is_kept_before_it_is_told);
-    tcase_add_test(stops, a_stop_while_the_rest_ends_is_for_the_rest_and_prevents_the_restart);
-    tcase_add_test(stops, a_stop_of_what_waits_for_a_lease_is_at_once);
+    tcase_add_test(stops, a_stop_before_any_start_is_saved_before_it_is_reported);
+    tcase_add_test(stops, a_stop_during_leftover_cleanup_prevents_the_restart);
+    tcase_add_test(stops, a_child_that_waits_for_a_lease_stops_at_once);
     tcase_add_test(stops, a_stop_is_not_taken_back_within_an_epoch);
-    tcase_add_test(stops, a_stop_of_what_is_not_known_is_told_as_done);
+    tcase_add_test(stops, a_stop_of_an_unknown_child_is_reported_as_complete);
     tcase_add_test(stops, leaving_stops_everything_within_its_limit);
     tcase_add_test(stops, nothing_starts_or_stops_while_a_leave_is_announced);
     suite_add_tcase(suite, stops);
     TCase *changes = tcase_create("changes");
     tcase_add_checked_fixture(changes, set_up, tear_down);
-    tcase_add_test(changes, other_details_leave_the_process_alone);
-    tcase_add_test(changes, other_details_while_starting_are_taken);
+    tcase_add_test(changes, a_policy_change_does_not_restart_the_process);
+    tcase_add_test(changes, a_new_generation_does_not_interrupt_a_start);
     tcase_add_test(changes, an_older_index_or_epoch_is_refused);
     tcase_add_test(changes, an_epoch_that_is_over_is_not_started_again);
     tcase_add_test(changes, a_new_epoch_follows_an_end_that_is_not_yet_acknowledged);
-    tcase_add_test(changes, a_new_epoch_waits_until_nothing_lives_of_the_old_one);
+    tcase_add_test(changes, a_new_epoch_waits_for_the_old_processes_to_exit);
     tcase_add_test(changes, a_disowned_child_that_cannot_be_killed_is_reported);
-    tcase_add_test(changes, a_disowned_child_is_killed_and_its_death_is_told);
+    tcase_add_test(changes, a_disowned_child_is_killed_and_reported_dead);
     tcase_add_test(changes, a_disowned_successor_is_not_started);
-    tcase_add_test(changes, a_successor_that_is_stopped_meanwhile_is_told_as_stopped);
-    tcase_add_test(changes, what_waits_is_disowned_without_a_trace);
-    tcase_add_test(changes, an_assignment_without_sense_is_refused);
+    tcase_add_test(changes, a_successor_stopped_before_its_start_is_reported_as_stopped);
+    tcase_add_test(changes, a_disowned_child_without_a_process_is_forgotten);
+    tcase_add_test(changes, an_invalid_assignment_is_rejected);
     suite_add_tcase(suite, changes);
     TCase *signals = tcase_create("signals");
     tcase_add_checked_fixture(signals, set_up, tear_down);
@@ -438,7 +438,7 @@ Suite *suite_wanted(void)
     tcase_add_test(signals, a_child_that_is_stopping_takes_signals);
     tcase_add_test(signals, a_signal_during_the_start_waits_for_the_program);
     tcase_add_test(signals, a_signal_to_a_process_that_has_gone_is_not_given_to_the_next_one);
-    tcase_add_test(signals, a_signal_that_came_with_the_assignment_is_of_the_past);
+    tcase_add_test(signals, a_signal_in_the_first_assignment_is_not_delivered);
     suite_add_tcase(suite, signals);
     return suite;
 }

@@ -48,7 +48,7 @@ START_TEST(a_checked_child_runs_once_it_is_found_ready)
 }
 END_TEST
 
-START_TEST(one_that_must_be_ready_for_a_while_runs_after_that)
+START_TEST(the_stable_period_begins_when_the_child_is_ready)
 {
     want_up(s, "web ready=notify stable=500");
     at(s, 10), started(s, "web", 4001), expect_wake(s, UINT64_MAX);
@@ -60,7 +60,7 @@ START_TEST(one_that_must_be_ready_for_a_while_runs_after_that)
 }
 END_TEST
 
-START_TEST(one_that_is_not_ready_in_time_is_stopped_and_started_again)
+START_TEST(a_readiness_timeout_restarts_the_child)
 {
     want_up(s, "web ready=notify"), started(s, "web", 4001), g_string_truncate(s->text, 0);
     at(s, 30000), unhealthy(s, "web", "not ready within 30000 ms"),
@@ -85,7 +85,7 @@ static const struct {
     {"web restart=transient health=notify max=0", "report web backoff ended limit"},
 };
 
-START_TEST(a_failed_check_is_a_failure_however_well_it_ends)
+START_TEST(a_failed_check_is_a_failure_even_with_exit_code_zero)
 {
     running(ends[_i].words, "web"), g_string_truncate(s->text, 0);
     unhealthy(s, "web", "ill"), expect(s, "stop web SIGABRT 5000; report web stopping");
@@ -97,14 +97,14 @@ START_TEST(a_failed_check_is_a_failure_however_well_it_ends)
 }
 END_TEST
 
-START_TEST(patience_without_end_is_not_for_what_is_broken)
+START_TEST(an_unhealthy_child_gets_a_finite_stop_timeout)
 {
     running("web health=notify shutdown=-1", "web");
     unhealthy(s, "web", "ill"), expect(s, "stop web SIGABRT 30000; report web stopping");
 }
 END_TEST
 
-START_TEST(a_stop_that_is_asked_for_meanwhile_ends_it_for_good)
+START_TEST(a_requested_stop_prevents_the_restart_of_an_unhealthy_child)
 {
     running("web health=notify", "web");
     unhealthy(s, "web", "ill"), g_string_truncate(s->text, 0);
@@ -114,7 +114,7 @@ START_TEST(a_stop_that_is_asked_for_meanwhile_ends_it_for_good)
 }
 END_TEST
 
-START_TEST(what_it_says_is_shown_as_long_as_it_lives)
+START_TEST(the_status_text_is_reported_until_the_process_exits)
 {
     running("web health=notify", "web");
     sends_status(s, "web", "busy"), expect(s, "report web running");
@@ -126,7 +126,7 @@ START_TEST(what_it_says_is_shown_as_long_as_it_lives)
 }
 END_TEST
 
-START_TEST(a_child_that_was_ready_stays_so_when_the_agent_is_another)
+START_TEST(readiness_survives_an_agent_restart)
 {
     running("web ready=notify", "web"), sends_status(s, "web", "busy");
     at(s, 50), agent_restarts(s, true);
@@ -137,7 +137,7 @@ START_TEST(a_child_that_was_ready_stays_so_when_the_agent_is_another)
 }
 END_TEST
 
-START_TEST(a_job_that_exceeds_its_time_limit_has_failed_however_well_it_ends)
+START_TEST(a_job_over_its_time_limit_fails_regardless_of_its_exit_code)
 {
     want_up(s, "job restart=temporary ready=notify time_limit=500");
     at(s, 10), started(s, "job", 4001);
@@ -182,7 +182,7 @@ START_TEST(the_time_since_it_was_ready_counts_for_the_next_agent)
 }
 END_TEST
 
-START_TEST(a_child_that_was_being_stopped_for_a_failed_check_still_is)
+START_TEST(the_stop_of_an_unhealthy_child_survives_an_agent_restart)
 {
     running("web restart=transient health=notify", "web"), unhealthy(s, "web", "ill");
     agent_restarts(s, true);
@@ -209,7 +209,7 @@ static unsigned count_check_effects(void)
     return count;
 }
 
-START_TEST(a_check_that_comes_or_goes_with_the_spec_is_looked_at)
+START_TEST(adding_or_removing_a_health_check_updates_the_watch)
 {
     running("web", "web");
     want_up(s, "web restart=transient");
@@ -231,22 +231,22 @@ Suite *suite_checked(void)
     TCase *tests = tcase_create("checked children");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_checked_child_runs_once_it_is_found_ready);
-    tcase_add_test(tests, one_that_must_be_ready_for_a_while_runs_after_that);
-    tcase_add_test(tests, one_that_is_not_ready_in_time_is_stopped_and_started_again);
-    tcase_add_loop_test(tests, a_failed_check_is_a_failure_however_well_it_ends, 0,
+    tcase_add_test(tests, the_stable_period_begins_when_the_child_is_ready);
+    tcase_add_test(tests, a_readiness_timeout_restarts_the_child);
+    tcase_add_loop_test(tests, a_failed_check_is_a_failure_even_with_exit_code_zero, 0,
                         (int)G_N_ELEMENTS(ends));
-    tcase_add_test(tests, patience_without_end_is_not_for_what_is_broken);
-    tcase_add_test(tests, a_stop_that_is_asked_for_meanwhile_ends_it_for_good);
-    tcase_add_test(tests, what_it_says_is_shown_as_long_as_it_lives);
-    tcase_add_test(tests, a_child_that_was_ready_stays_so_when_the_agent_is_another);
-    tcase_add_loop_test(tests, a_job_that_exceeds_its_time_limit_has_failed_however_well_it_ends, 0,
+    tcase_add_test(tests, an_unhealthy_child_gets_a_finite_stop_timeout);
+    tcase_add_test(tests, a_requested_stop_prevents_the_restart_of_an_unhealthy_child);
+    tcase_add_test(tests, the_status_text_is_reported_until_the_process_exits);
+    tcase_add_test(tests, readiness_survives_an_agent_restart);
+    tcase_add_loop_test(tests, a_job_over_its_time_limit_fails_regardless_of_its_exit_code, 0,
                         2);
     tcase_add_test(tests, a_time_limit_holds_for_the_next_agent);
     tcase_add_test(tests, a_child_that_was_not_ready_is_asked_again_by_the_next_agent);
     tcase_add_test(tests, the_time_since_it_was_ready_counts_for_the_next_agent);
-    tcase_add_test(tests, a_child_that_was_being_stopped_for_a_failed_check_still_is);
+    tcase_add_test(tests, the_stop_of_an_unhealthy_child_survives_an_agent_restart);
     tcase_add_test(tests, a_child_that_was_being_stopped_for_a_failed_check_and_is_gone_has_failed);
-    tcase_add_test(tests, a_check_that_comes_or_goes_with_the_spec_is_looked_at);
+    tcase_add_test(tests, adding_or_removing_a_health_check_updates_the_watch);
     suite_add_tcase(suite, tests);
     return suite;
 }

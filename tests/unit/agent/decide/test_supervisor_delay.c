@@ -39,7 +39,7 @@ START_TEST(a_child_that_does_not_serve_gets_no_delay)
 }
 END_TEST
 
-START_TEST(a_child_that_is_disowned_or_ends_does_not_wait_for_the_rest)
+START_TEST(the_stop_delay_ends_when_the_child_is_disowned_or_exits)
 {
     want_down(s, WEB), g_string_truncate(s->text, 0);
     if (_i == 0) disown(s, "web", 1), expect(s, "forget web; kill web");
@@ -105,7 +105,7 @@ START_TEST(a_leave_announces_a_delay_that_had_begun)
 }
 END_TEST
 
-START_TEST(the_next_agent_waits_only_for_the_rest)
+START_TEST(a_restarted_agent_waits_only_for_the_remaining_stop_delay)
 {
     want_down(s, WEB " stop_within=7000");
     at(s, 2000), agent_restarts(s, true);
@@ -124,14 +124,14 @@ Suite *suite_stop_delay(void)
     tcase_add_checked_fixture(delay, set_up, tear_down);
     tcase_add_test(delay, a_ready_child_is_signalled_only_after_its_delay);
     tcase_add_test(delay, a_child_that_does_not_serve_gets_no_delay);
-    tcase_add_loop_test(delay, a_child_that_is_disowned_or_ends_does_not_wait_for_the_rest, 0, 3);
+    tcase_add_loop_test(delay, the_stop_delay_ends_when_the_child_is_disowned_or_exits, 0, 3);
     tcase_add_test(delay, a_changed_delay_applies_to_a_stop_in_progress);
     tcase_add_loop_test(delay, a_deadline_covers_the_delay_and_the_stop, 0,
                         G_N_ELEMENTS(deadlines));
     tcase_add_test(delay, a_deadline_counts_from_when_it_first_arrived);
     tcase_add_loop_test(delay, a_leave_delays_the_stop_within_its_limit, 0, 2);
     tcase_add_test(delay, a_leave_announces_a_delay_that_had_begun);
-    tcase_add_test(delay, the_next_agent_waits_only_for_the_rest);
+    tcase_add_test(delay, a_restarted_agent_waits_only_for_the_remaining_stop_delay);
     suite_add_tcase(suite, delay);
     return suite;
 }

@@ -3,7 +3,7 @@
 #include <glib.h>
 
 /* Every pair of state and event: what is possible leads somewhere that makes sense. */
-START_TEST(every_possible_pair_keeps_the_rules)
+START_TEST(every_transition_satisfies_the_invariants)
 {
     for (int state = 0; state < CHILD_STATES; state++) {
         for (int event = 0; event < LIFE_EVENTS; event++) {
@@ -49,7 +49,7 @@ static unsigned count_possible(enum child_state state)
     return count;
 }
 
-START_TEST(every_state_can_be_left_but_gone)
+START_TEST(gone_is_the_only_terminal_state)
 {
     for (int state = 0; state < CHILD_GONE; state++) {
         bool left = false;
@@ -63,7 +63,7 @@ START_TEST(every_state_can_be_left_but_gone)
 }
 END_TEST
 
-START_TEST(a_stop_and_a_disowning_are_possible_whenever_the_child_is_known)
+START_TEST(a_known_child_can_be_stopped_or_disowned_in_every_state)
 {
     for (int state = CHILD_RECALLED; state < CHILD_GONE; state++) {
         ck_assert_msg(life_rule(state, LIFE_DISOWNED)->possible, "%s", child_state_name(state));
@@ -73,7 +73,7 @@ START_TEST(a_stop_and_a_disowning_are_possible_whenever_the_child_is_known)
 }
 END_TEST
 
-START_TEST(nothing_is_started_while_something_lives)
+START_TEST(no_state_with_a_live_process_allows_a_start)
 {
     for (int state = 0; state < CHILD_STATES; state++) {
         if (child_state_is_alive(state)) {
@@ -100,10 +100,10 @@ Suite *suite_life(void)
 {
     Suite *suite = suite_create("life");
     TCase *table = tcase_create("table");
-    tcase_add_test(table, every_possible_pair_keeps_the_rules);
-    tcase_add_test(table, every_state_can_be_left_but_gone);
-    tcase_add_test(table, a_stop_and_a_disowning_are_possible_whenever_the_child_is_known);
-    tcase_add_test(table, nothing_is_started_while_something_lives);
+    tcase_add_test(table, every_transition_satisfies_the_invariants);
+    tcase_add_test(table, gone_is_the_only_terminal_state);
+    tcase_add_test(table, a_known_child_can_be_stopped_or_disowned_in_every_state);
+    tcase_add_test(table, no_state_with_a_live_process_allows_a_start);
     tcase_add_test(table, states_and_events_have_names);
     suite_add_tcase(suite, table);
     return suite;

@@ -276,7 +276,7 @@ static void finish(struct walk *walk)
     ck_assert(!supervisor_any_alive(walk->s->supervisor));
 }
 
-START_TEST(whatever_happens_the_promises_hold)
+START_TEST(invariants_hold_under_random_events)
 {
     struct walk walk = {.s = scenario_new(), .random = (uint64_t)_i + 1, .revision = 10};
     for (int i = 0; i < NAMES; i++)
@@ -292,7 +292,7 @@ Suite *suite_walk(void)
 {
     Suite *suite = suite_create("walk");
     TCase *walks = tcase_create("walks");
-    tcase_add_loop_test(walks, whatever_happens_the_promises_hold, 0, WALKS);
+    tcase_add_loop_test(walks, invariants_hold_under_random_events, 0, WALKS);
     suite_add_tcase(suite, walks);
     return suite;
 }

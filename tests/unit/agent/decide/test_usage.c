@@ -168,7 +168,7 @@ static Brood__Usage *report(bool with_history)
     return usage_table_report(table, "n1", children, with_history, now_ms);
 }
 
-START_TEST(a_rate_needs_two_samples_and_what_is_unknown_is_unset)
+START_TEST(a_rate_needs_two_samples_and_unknown_values_are_unset)
 {
     message_autofree Brood__Usage *none = report(true);
     ck_assert(!none->nodes[0]->has_at && !none->children[0]->has_memory_bytes);
@@ -223,7 +223,7 @@ START_TEST(the_history_is_bounded_and_ends_with_the_child)
 }
 END_TEST
 
-START_TEST(metrics_are_in_base_units_and_leave_out_what_is_unknown)
+START_TEST(metrics_use_base_units_and_omit_unknown_values)
 {
 #define LABELS "{name=\"web\",service=\"\",supervisor=\"default\"}"
     Brood__Limits limits = BROOD__LIMITS__INIT;
@@ -254,10 +254,10 @@ Suite *suite_usage(void)
     tcase_add_loop_test(tests, the_time_of_each_process_is_counted_once, 0,
                         G_N_ELEMENTS(histories));
     tcase_add_test(tests, shared_memory_is_measured_again_only_when_it_may_have_changed);
-    tcase_add_test(tests, a_rate_needs_two_samples_and_what_is_unknown_is_unset);
+    tcase_add_test(tests, a_rate_needs_two_samples_and_unknown_values_are_unset);
     tcase_add_test(tests, a_restart_keeps_the_history_but_not_the_values);
     tcase_add_test(tests, the_history_is_bounded_and_ends_with_the_child);
-    tcase_add_test(tests, metrics_are_in_base_units_and_leave_out_what_is_unknown);
+    tcase_add_test(tests, metrics_use_base_units_and_omit_unknown_values);
     suite_add_tcase(suite, tests);
     return suite;
 }

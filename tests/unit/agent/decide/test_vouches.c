@@ -93,7 +93,7 @@ START_TEST(a_witness_is_unreachable_until_it_responds_and_again_after_three_leas
 }
 END_TEST
 
-START_TEST(new_terms_keep_who_is_reachable_but_not_who_has_vouched)
+START_TEST(new_terms_keep_reachability_and_reset_vouches)
 {
     message_autofree Brood__LeaseTerms *former = terms_new(LEASE_MS, "bcd", NULL);
     message_autofree Brood__LeaseTerms *terms = terms_new(LEASE_MS, "abcd", NULL);
@@ -118,7 +118,7 @@ Suite *suite_vouches(void)
     tcase_add_loop_test(tests, an_extension_counts_from_the_oldest_request_of_a_quorum_of_each_set,
                         0, G_N_ELEMENTS(quorums));
     tcase_add_test(tests, a_witness_is_unreachable_until_it_responds_and_again_after_three_leases);
-    tcase_add_test(tests, new_terms_keep_who_is_reachable_but_not_who_has_vouched);
+    tcase_add_test(tests, new_terms_keep_reachability_and_reset_vouches);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -168,7 +168,7 @@ static void say(void *message, size_t size, uint32_t kind, const int *descriptor
     ck_assert_int_eq(sendmsg(test.warden, &header, 0), size);
 }
 
-START_TEST(the_socket_of_notices_is_handed_on)
+START_TEST(the_notify_socket_is_passed_to_its_hook)
 {
     struct warden_notify notify = {.identity.name = "web"};
     int pair[2], more[2];
@@ -259,7 +259,7 @@ START_TEST(a_channel_comes_with_the_output)
 }
 END_TEST
 
-START_TEST(output_that_is_gone_is_a_stream_at_its_end)
+START_TEST(missing_output_descriptors_read_as_end_of_file)
 {
     struct warden_child child = {.identity.name = "web"};
     char text[8];
@@ -276,7 +276,7 @@ static void ignore_line(const char *domain, GLogLevelFlags level, const char *li
     (void)domain, (void)level, (void)line, (void)data;
 }
 
-START_TEST(what_is_not_understood_is_dropped)
+START_TEST(malformed_messages_are_dropped_without_leaking_descriptors)
 {
     static char bytes[8192] __attribute__((aligned(8)));
     struct warden_header header;
@@ -326,7 +326,7 @@ static const struct launch_order example = {
     .directory = "/srv",
 };
 
-START_TEST(a_start_is_what_the_warden_understands)
+START_TEST(encoded_requests_pass_the_validation_of_the_warden)
 {
     static char bytes[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
     static struct request_strings strings;
@@ -368,7 +368,7 @@ START_TEST(a_lease_whose_note_is_too_long_is_refused)
 }
 END_TEST
 
-START_TEST(what_is_too_large_is_refused)
+START_TEST(an_oversized_start_request_is_rejected)
 {
     GError *error = NULL;
     struct launch_order start = example;
@@ -399,7 +399,7 @@ static ssize_t hear(void *message, size_t size)
     return recv(test.warden, message, size, MSG_DONTWAIT);
 }
 
-START_TEST(what_a_full_socket_does_not_take_is_sent_later_in_order)
+START_TEST(requests_are_queued_in_order_while_the_socket_is_full)
 {
     for (int i = 1; i <= 5000; i++)
         ck_assert(warden_link_signal(test.link, &example.message.identity, i, NULL));
@@ -473,15 +473,15 @@ int main(void)
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, each_message_reaches_its_hook);
-    tcase_add_test(tests, the_socket_of_notices_is_handed_on);
+    tcase_add_test(tests, the_notify_socket_is_passed_to_its_hook);
     tcase_add_test(tests, a_channel_comes_with_the_output);
-    tcase_add_test(tests, output_that_is_gone_is_a_stream_at_its_end);
-    tcase_add_test(tests, what_is_not_understood_is_dropped);
+    tcase_add_test(tests, missing_output_descriptors_read_as_end_of_file);
+    tcase_add_test(tests, malformed_messages_are_dropped_without_leaking_descriptors);
     tcase_add_test(tests, a_hook_may_close_the_link);
-    tcase_add_test(tests, a_start_is_what_the_warden_understands);
-    tcase_add_test(tests, what_is_too_large_is_refused);
+    tcase_add_test(tests, encoded_requests_pass_the_validation_of_the_warden);
+    tcase_add_test(tests, an_oversized_start_request_is_rejected);
     tcase_add_test(tests, a_lease_whose_note_is_too_long_is_refused);
-    tcase_add_test(tests, what_a_full_socket_does_not_take_is_sent_later_in_order);
+    tcase_add_test(tests, requests_are_queued_in_order_while_the_socket_is_full);
     tcase_add_test(tests, a_lease_does_not_wait_for_a_thousand_starts);
     tcase_add_test(tests, waiting_starts_go_out_without_a_turn_of_the_loop);
     tcase_add_test(tests, only_the_socket_of_a_warden_is_taken);

@@ -17,7 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-START_TEST(the_margins_are_those_of_the_design)
+START_TEST(stop_kill_and_guard_deadlines_are_derived_from_the_lease)
 {
     struct lease_clock fence = {0};
     ck_assert(lease_clock_set(&fence, 1000, 11000, 10000));
@@ -109,7 +109,7 @@ static uint32_t next_noise(void)
 
 /* Bytes of a good start, some of them changed, in a buffer of just that size: a sanitizer sees
  * every step beyond. */
-START_TEST(no_bytes_make_the_check_read_beyond_them)
+START_TEST(request_validation_stays_in_bounds_on_random_input)
 {
     static struct request_strings strings;
     unsigned good = 0;
@@ -195,7 +195,7 @@ START_TEST(a_fork_gets_the_table_only_on_request)
 }
 END_TEST
 
-START_TEST(a_full_table_gives_the_place_of_the_oldest_end)
+START_TEST(a_full_table_evicts_the_oldest_ended_process)
 {
     char name[32];
     for (unsigned i = 0; i < LIMIT_NODE_CHILDREN; i++) {
@@ -301,16 +301,16 @@ int main(void)
     Suite *suite = suite_create("warden parts");
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, the_margins_are_those_of_the_design);
+    tcase_add_test(tests, stop_kill_and_guard_deadlines_are_derived_from_the_lease);
     tcase_add_test(tests, the_timeout_of_the_watchdog_follows_the_lease_within_bounds);
     tcase_add_test(tests, without_a_lease_nothing_is_allowed);
     tcase_add_test(tests, a_lease_is_replaced_even_by_a_shorter_one);
     tcase_add_test(tests, a_lease_that_no_cluster_can_grant_is_refused);
     tcase_add_test(tests, names_are_safe_as_directories);
-    tcase_add_test(tests, no_bytes_make_the_check_read_beyond_them);
+    tcase_add_test(tests, request_validation_stays_in_bounds_on_random_input);
     tcase_add_test(tests, a_child_is_found_by_name_identity_pid_and_slot);
     tcase_add_test(tests, a_fork_gets_the_table_only_on_request);
-    tcase_add_test(tests, a_full_table_gives_the_place_of_the_oldest_end);
+    tcase_add_test(tests, a_full_table_evicts_the_oldest_ended_process);
     tcase_add_test(tests, a_field_of_a_line_is_whole_or_missing);
     tcase_add_test(tests, a_process_that_comes_after_the_lease_is_not_executed);
     tcase_add_test(tests, the_memory_reserve_suits_small_and_large_nodes);

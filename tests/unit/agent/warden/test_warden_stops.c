@@ -101,7 +101,7 @@ static void lease_until(uint64_t end_ms)
     fence_set_lease(&(struct warden_lease){.end_ms = end_ms, .lease_ms = LEASE_MS});
 }
 
-START_TEST(a_child_that_is_fenced_is_asked_without_a_look_at_all_processes)
+START_TEST(fencing_signals_a_child_without_scanning_all_processes)
 {
     pid_t pid = start_sleeper();
     struct process *process = add_left(pid);
@@ -116,7 +116,7 @@ START_TEST(a_child_that_is_fenced_is_asked_without_a_look_at_all_processes)
 }
 END_TEST
 
-START_TEST(with_time_left_only_those_are_asked_that_it_has_started)
+START_TEST(a_stop_scans_for_descendants_if_the_lease_leaves_time)
 {
     struct process *process = add_left(start_sleeper());
     lease_until(clock_boot_ms() + LEASE_MS);
@@ -126,7 +126,7 @@ START_TEST(with_time_left_only_those_are_asked_that_it_has_started)
 }
 END_TEST
 
-START_TEST(a_leave_ends_also_a_stop_that_may_take_for_ever)
+START_TEST(a_leave_sets_a_deadline_for_an_unlimited_stop)
 {
     struct process *process = add_left(start_sleeper());
     struct warden_stop stop = {.identity = {.name = "web"}, .signal = SIGTERM, .kill_after_ms = -1};
@@ -157,7 +157,7 @@ static struct process *add_stuck(uint64_t lease_end_ms)
 }
 
 /* The second time a restart has killed it before, and it has been reported. */
-START_TEST(a_process_that_outlives_the_lease_counts_whoever_killed_it)
+START_TEST(a_killed_process_that_outlives_the_lease_is_unkillable)
 {
     uint64_t end_ms = clock_boot_ms() + LEASE_MS;
     struct process *process = add_stuck(end_ms);
@@ -210,10 +210,10 @@ int main(void)
 {
     Suite *suite = suite_create("warden's stops");
     TCase *stops = tcase_create("stops");
-    tcase_add_test(stops, a_child_that_is_fenced_is_asked_without_a_look_at_all_processes);
-    tcase_add_test(stops, with_time_left_only_those_are_asked_that_it_has_started);
-    tcase_add_test(stops, a_leave_ends_also_a_stop_that_may_take_for_ever);
-    tcase_add_loop_test(stops, a_process_that_outlives_the_lease_counts_whoever_killed_it, 0, 2);
+    tcase_add_test(stops, fencing_signals_a_child_without_scanning_all_processes);
+    tcase_add_test(stops, a_stop_scans_for_descendants_if_the_lease_leaves_time);
+    tcase_add_test(stops, a_leave_sets_a_deadline_for_an_unlimited_stop);
+    tcase_add_loop_test(stops, a_killed_process_that_outlives_the_lease_is_unkillable, 0, 2);
     tcase_add_loop_test(stops, an_unkillable_process_that_needed_no_fence_does_not_count, 0, 2);
     tcase_add_test(stops, a_kill_after_the_end_of_the_lease_is_given_time);
     suite_add_tcase(suite, stops);

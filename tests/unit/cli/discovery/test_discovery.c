@@ -183,7 +183,7 @@ static const struct {
     {"api.shop.brood", LDNS_RR_TYPE_A, "NOERROR 192.0.2.6", .is_iterative = true},
 };
 
-START_TEST(a_question_gets_its_answer)
+START_TEST(dns_queries_get_the_expected_answers)
 {
     g_autofree char *found = summarize(ask(questions[_i].name, questions[_i].type,
                                            questions[_i].is_iterative ? 0 : LDNS_RD,
@@ -345,7 +345,7 @@ int main(void)
     TCase *all = tcase_create("all");
     SRunner *runner = srunner_create(suite);
     tcase_add_checked_fixture(all, set_up, tear_down);
-    tcase_add_loop_test(all, a_question_gets_its_answer, 0, G_N_ELEMENTS(questions));
+    tcase_add_loop_test(all, dns_queries_get_the_expected_answers, 0, G_N_ELEMENTS(questions));
     tcase_add_test(all, a_truncated_answer_keeps_its_members_and_changes_their_order);
     tcase_add_test(all, a_legacy_form_of_an_address_is_not_a_host_name);
     tcase_add_test(all, a_host_is_looked_up_once_in_the_background);

@@ -157,7 +157,7 @@ START_TEST(raft_accepts_names_and_ipv6)
 }
 END_TEST
 
-START_TEST(strangers_are_kept_off_raft)
+START_TEST(a_non_loopback_raft_address_requires_authentication)
 {
     static const char *const open[] = {"10.0.0.1:4701", "s1:4701", "[2001:db8::1]:4701",
                                        "127.example.com:4701", "128.0.0.1:4701"};
@@ -199,14 +199,14 @@ START_TEST(an_address_that_others_cannot_reach_is_not_advertised)
 }
 END_TEST
 
-START_TEST(one_address_cannot_serve_two)
+START_TEST(raft_and_http_addresses_must_differ)
 {
     set(&config.raft, "127.0.0.1:4700");
     refuse_config("raft", "must differ from --http");
 }
 END_TEST
 
-START_TEST(as_many_are_expected_as_join_names)
+START_TEST(bootstrap_expect_defaults_to_the_length_of_the_join_list)
 {
     set(&config.join, "127.0.0.1:4700, 127.0.0.1:4710 ,127.0.0.1:4720");
     accept_config();
@@ -217,7 +217,7 @@ START_TEST(as_many_are_expected_as_join_names)
 }
 END_TEST
 
-START_TEST(join_and_the_expected_number_must_fit)
+START_TEST(the_join_list_must_agree_with_bootstrap_expect)
 {
     config.bootstrap_expect = 3;
     refuse_config("join", "is required");
@@ -281,11 +281,11 @@ int main(void)
     tcase_add_loop_test(flags, a_wrong_address_is_refused, 0, G_N_ELEMENTS(wrong_addresses));
     tcase_add_test(flags, host_names_and_ipv6_are_fine_for_http);
     tcase_add_test(flags, raft_accepts_names_and_ipv6);
-    tcase_add_test(flags, strangers_are_kept_off_raft);
+    tcase_add_test(flags, a_non_loopback_raft_address_requires_authentication);
     tcase_add_test(flags, an_address_that_others_cannot_reach_is_not_advertised);
-    tcase_add_test(flags, one_address_cannot_serve_two);
-    tcase_add_test(flags, as_many_are_expected_as_join_names);
-    tcase_add_test(flags, join_and_the_expected_number_must_fit);
+    tcase_add_test(flags, raft_and_http_addresses_must_differ);
+    tcase_add_test(flags, bootstrap_expect_defaults_to_the_length_of_the_join_list);
+    tcase_add_test(flags, the_join_list_must_agree_with_bootstrap_expect);
     tcase_add_test(flags, numbers_have_bounds_that_are_named);
     tcase_add_test(flags, a_trusted_proxy_is_an_ip_address);
     suite_add_tcase(suite, flags);

@@ -20,7 +20,7 @@ START_TEST(an_address_is_a_host_and_a_port)
 }
 END_TEST
 
-START_TEST(loopback_is_told_from_what_only_looks_so)
+START_TEST(loopback_addresses_are_distinguished_from_lookalikes)
 {
     static const char *const inside[] = {"127.0.0.1:1", "127.255.0.9:1", "[::1]:1", "localhost:1"};
     static const char *const outside[] = {"128.0.0.1:1",     "127.0.0.1.example.com:1",
@@ -46,7 +46,7 @@ START_TEST(a_port_is_one_to_65535_in_plain_digits)
 }
 END_TEST
 
-START_TEST(others_can_reach_neither_a_wildcard_nor_a_url)
+START_TEST(wildcards_and_urls_are_not_reachable_addresses)
 {
     static const char *const wrong[] = {"0.0.0.0:1", "[::]:1", "http://a:1", "a:0", "a"};
     ck_assert(address_is_reachable("[::1]:4700"));
@@ -93,9 +93,9 @@ TCase *address_tests(void)
 {
     TCase *tests = tcase_create("address");
     tcase_add_test(tests, an_address_is_a_host_and_a_port);
-    tcase_add_test(tests, loopback_is_told_from_what_only_looks_so);
+    tcase_add_test(tests, loopback_addresses_are_distinguished_from_lookalikes);
     tcase_add_test(tests, a_port_is_one_to_65535_in_plain_digits);
-    tcase_add_test(tests, others_can_reach_neither_a_wildcard_nor_a_url);
+    tcase_add_test(tests, wildcards_and_urls_are_not_reachable_addresses);
     tcase_add_test(tests, only_trusted_proxies_are_believed_about_the_client);
     tcase_add_test(tests, a_host_without_its_port_needs_the_confirmation_of_the_browser);
     return tests;

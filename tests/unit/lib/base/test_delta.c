@@ -15,7 +15,7 @@ static size_t round_trip(const char *base, const char *wanted)
     return delta->len;
 }
 
-START_TEST(what_lies_around_and_between_changes_takes_three_bytes_each)
+START_TEST(an_unchanged_range_is_encoded_in_three_bytes)
 {
     const char *base = "the beginning 1 and what is between 2 until the end";
     ck_assert_uint_eq(round_trip(base, base), 3);
@@ -41,7 +41,7 @@ END_TEST
 TCase *delta_tests(void)
 {
     TCase *tests = tcase_create("delta");
-    tcase_add_test(tests, what_lies_around_and_between_changes_takes_three_bytes_each);
+    tcase_add_test(tests, an_unchanged_range_is_encoded_in_three_bytes);
     tcase_add_test(tests, any_part_can_be_removed_and_inserted);
     return tests;
 }

@@ -2,7 +2,7 @@
 #include "tests/unit/lib/base/suites.h"
 #include <unistd.h>
 
-START_TEST(a_folder_goes_with_what_its_links_point_at_left_alone)
+START_TEST(removing_a_folder_does_not_follow_symlinks)
 {
     g_autofree char *folder = g_dir_make_tmp("brood-XXXXXX", NULL);
     g_autofree char *inner = g_build_filename(folder, "a", "b", NULL);
@@ -20,7 +20,7 @@ START_TEST(a_folder_goes_with_what_its_links_point_at_left_alone)
 }
 END_TEST
 
-START_TEST(what_cannot_be_removed_is_named_with_the_cause)
+START_TEST(a_failed_removal_names_the_path_and_the_cause)
 {
     g_autoptr(GError) error = NULL;
     ck_assert(!folder_remove("/dev/null/below", &error));
@@ -31,7 +31,7 @@ END_TEST
 TCase *folder_tests(void)
 {
     TCase *tests = tcase_create("folder");
-    tcase_add_test(tests, a_folder_goes_with_what_its_links_point_at_left_alone);
-    tcase_add_test(tests, what_cannot_be_removed_is_named_with_the_cause);
+    tcase_add_test(tests, removing_a_folder_does_not_follow_symlinks);
+    tcase_add_test(tests, a_failed_removal_names_the_path_and_the_cause);
     return tests;
 }

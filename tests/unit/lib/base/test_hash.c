@@ -2,7 +2,7 @@
 #include "tests/unit/lib/base/suites.h"
 #include <glib.h>
 
-START_TEST(it_gives_the_published_values_of_fnv_1a)
+START_TEST(the_hash_matches_the_fnv_1a_test_vectors)
 {
     ck_assert_uint_eq(hash_string(HASH_INIT, "a"), UINT64_C(0xaf63dc4c8601ec8c));
     ck_assert_uint_eq(hash_bytes(hash_string(HASH_INIT, "foo"), "bar", 3),
@@ -13,6 +13,6 @@ END_TEST
 TCase *hash_tests(void)
 {
     TCase *tests = tcase_create("hash");
-    tcase_add_test(tests, it_gives_the_published_values_of_fnv_1a);
+    tcase_add_test(tests, the_hash_matches_the_fnv_1a_test_vectors);
     return tests;
 }

@@ -159,7 +159,7 @@ static void flood_and_stay(void)
     pause();
 }
 
-START_TEST(a_stalled_reader_blocks_nobody_and_learns_what_it_missed)
+START_TEST(a_stalled_reader_does_not_block_logging_and_drops_are_counted)
 {
     readers[_i]();
     pid_t pid = start(flood_and_stay);
@@ -313,7 +313,7 @@ int main(void)
     tcase_add_test(tests, a_line_has_a_time_a_program_and_a_level);
     tcase_add_test(tests, the_journal_gets_a_priority_and_no_time);
     tcase_add_test(tests, a_long_line_is_truncated);
-    tcase_add_loop_test(tests, a_stalled_reader_blocks_nobody_and_learns_what_it_missed, 0,
+    tcase_add_loop_test(tests, a_stalled_reader_does_not_block_logging_and_drops_are_counted, 0,
                         G_N_ELEMENTS(readers));
     tcase_add_loop_test(tests, the_last_lines_of_a_process_are_written, 0, G_N_ELEMENTS(endings));
     tcase_add_loop_test(tests, a_process_ends_although_nobody_reads_its_last_lines, 0,

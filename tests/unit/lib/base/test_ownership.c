@@ -59,7 +59,7 @@ START_TEST(links_lead_to_nothing_outside)
 }
 END_TEST
 
-START_TEST(what_another_user_may_have_put_there_keeps_its_owner)
+START_TEST(files_that_another_user_could_have_planted_keep_their_owner)
 {
     ck_assert(mkdir("top/open", 0777) == 0 && chmod("top/open", 0777) == 0);
     ck_assert(g_file_set_contents("top/open/planted", "x", -1, NULL));
@@ -71,7 +71,7 @@ START_TEST(what_another_user_may_have_put_there_keeps_its_owner)
 }
 END_TEST
 
-START_TEST(only_what_was_given_for_the_same_holder_is_taken_back)
+START_TEST(ownership_is_reverted_only_for_the_same_holder)
 {
     ck_assert_int_eq(chown("top", 5, 5), 0); /* by the program itself */
     give("top", "db", 0);
@@ -113,9 +113,9 @@ TCase *ownership_tests(void)
     if (!may_give) return tests;
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, links_lead_to_nothing_outside);
-    tcase_add_test(tests, what_another_user_may_have_put_there_keeps_its_owner);
+    tcase_add_test(tests, files_that_another_user_could_have_planted_keep_their_owner);
     if (!has_attributes) return tests;
-    tcase_add_test(tests, only_what_was_given_for_the_same_holder_is_taken_back);
+    tcase_add_test(tests, ownership_is_reverted_only_for_the_same_holder);
     tcase_add_test(tests, the_directory_of_another_holder_is_left_alone);
     tcase_add_test(tests, an_interrupted_change_can_be_reversed);
     return tests;

@@ -387,7 +387,7 @@ START_TEST(cancel_calls_done_before_it_returns)
 }
 END_TEST
 
-START_TEST(closing_cancels_what_is_under_way)
+START_TEST(closing_the_client_cancels_pending_requests)
 {
     struct seen seen;
     seen_open(&seen);
@@ -418,7 +418,7 @@ static void send_next(const struct client_response *response, void *data)
     client_send(seen->client, &request);
 }
 
-START_TEST(done_may_send_the_next_request)
+START_TEST(the_done_callback_may_send_another_request)
 {
     struct seen seen;
     seen_open(&seen);
@@ -439,7 +439,7 @@ static void close_client(const struct client_response *response, void *data)
     if (seen->dones == 1) client_close(seen->client, on_closed, seen);
 }
 
-START_TEST(done_may_close_the_client)
+START_TEST(the_done_callback_may_close_the_client)
 {
     struct seen seen;
     seen_open(&seen);
@@ -494,9 +494,9 @@ Suite *client_suite(void)
     tcase_add_test(all, a_response_longer_than_allowed_is_broken);
     tcase_add_test(all, a_call_can_be_cancelled_from_its_own_body);
     tcase_add_test(all, cancel_calls_done_before_it_returns);
-    tcase_add_test(all, closing_cancels_what_is_under_way);
-    tcase_add_test(all, done_may_send_the_next_request);
-    tcase_add_test(all, done_may_close_the_client);
+    tcase_add_test(all, closing_the_client_cancels_pending_requests);
+    tcase_add_test(all, the_done_callback_may_send_another_request);
+    tcase_add_test(all, the_done_callback_may_close_the_client);
     tcase_add_test(all, every_descriptor_is_close_on_exec);
     suite_add_tcase(suite, all);
     return suite;

@@ -79,7 +79,7 @@ START_TEST(a_url_with_a_path_or_without_a_port_is_a_proxy_and_no_server_is_learn
 }
 END_TEST
 
-START_TEST(many_share_the_servers_and_one_more_takes_its_share_alone)
+START_TEST(clients_spread_over_servers_by_consistent_hashing)
 {
     static const char *const four[] = {"a:1", "b:1", "c:1", "d:1"};
     unsigned chosen[4] = {0}, moved = 0;
@@ -105,7 +105,7 @@ START_TEST(many_share_the_servers_and_one_more_takes_its_share_alone)
 }
 END_TEST
 
-START_TEST(the_current_one_stays_while_it_responds)
+START_TEST(the_current_endpoint_is_kept_while_it_responds)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
     endpoints_succeeded(endpoints);
@@ -133,7 +133,7 @@ START_TEST(a_failure_moves_on_at_once_and_a_whole_round_waits)
 }
 END_TEST
 
-START_TEST(one_alone_waits_after_each_failure)
+START_TEST(a_single_endpoint_backs_off_after_each_failure)
 {
     struct endpoints *endpoints = endpoints_new("a:1");
     expect_next(endpoints, "http://a:1");
@@ -143,7 +143,7 @@ START_TEST(one_alone_waits_after_each_failure)
 }
 END_TEST
 
-START_TEST(a_new_list_keeps_the_current_one_where_it_is_still_in_it)
+START_TEST(an_update_keeps_the_current_endpoint_if_it_is_still_listed)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
     endpoints_failed(endpoints);
@@ -235,12 +235,12 @@ Suite *endpoints_suite(void)
     TCase *all = tcase_create("all");
     tcase_add_test(all, addresses_with_and_without_a_scheme_are_accepted);
     tcase_add_test(all, malformed_addresses_are_refused);
-    tcase_add_test(all, many_share_the_servers_and_one_more_takes_its_share_alone);
-    tcase_add_test(all, the_current_one_stays_while_it_responds);
+    tcase_add_test(all, clients_spread_over_servers_by_consistent_hashing);
+    tcase_add_test(all, the_current_endpoint_is_kept_while_it_responds);
     tcase_add_test(all, a_failure_moves_on_at_once_and_a_whole_round_waits);
     tcase_add_test(all, a_leader_out_of_reach_costs_one_try_and_is_tried_rarely);
-    tcase_add_test(all, one_alone_waits_after_each_failure);
-    tcase_add_test(all, a_new_list_keeps_the_current_one_where_it_is_still_in_it);
+    tcase_add_test(all, a_single_endpoint_backs_off_after_each_failure);
+    tcase_add_test(all, an_update_keeps_the_current_endpoint_if_it_is_still_listed);
     tcase_add_test(all, the_initial_servers_are_tried_again_when_no_other_responds);
     tcase_add_test(all, an_empty_or_malformed_list_changes_nothing);
     tcase_add_loop_test(all, loopback_addresses_are_learned_only_from_a_loopback_server, 0, 2);

@@ -45,7 +45,7 @@ static void on_done(const struct client_response *response, void *data)
     (void)response, (void)data;
 }
 
-START_TEST(others_on_the_loop_have_their_turn_while_libcurl_has_more_to_do)
+START_TEST(a_busy_libcurl_does_not_starve_the_event_loop)
 {
     uv_loop_t loop;
     uv_async_t other;
@@ -69,7 +69,7 @@ Suite *turns_suite(void)
 {
     Suite *suite = suite_create("turns");
     TCase *all = tcase_create("all");
-    tcase_add_test(all, others_on_the_loop_have_their_turn_while_libcurl_has_more_to_do);
+    tcase_add_test(all, a_busy_libcurl_does_not_starve_the_event_loop);
     suite_add_tcase(suite, all);
     return suite;
 }

@@ -60,7 +60,7 @@ static void expect_event(enum brood_kind kind, uint64_t id, const char *value)
     brood_event_clear(&event);
 }
 
-START_TEST(without_a_channel_it_does_not_open)
+START_TEST(opening_fails_without_a_channel)
 {
     static const char *const bad[] = {"", "x", "-1", "3x"};
     ck_assert_ptr_null(getenv("BROOD_CHANNEL_FD")); /* its own programs do not see it */
@@ -97,7 +97,7 @@ START_TEST(each_kind_of_line_is_an_event)
 }
 END_TEST
 
-START_TEST(answers_are_lines)
+START_TEST(replies_are_written_as_json_lines)
 {
     struct brood_event event = {.id = 8};
     cJSON *value = cJSON_Parse("{\"delay\":1234}");
@@ -116,7 +116,7 @@ START_TEST(answers_are_lines)
 }
 END_TEST
 
-START_TEST(what_is_too_large_is_refused_or_left_out)
+START_TEST(oversized_replies_fail_and_oversized_messages_are_skipped)
 {
     static char large[80 * 1024];
     struct brood_event event = {.id = 1};
@@ -132,7 +132,7 @@ START_TEST(what_is_too_large_is_refused_or_left_out)
 }
 END_TEST
 
-START_TEST(the_end_of_the_channel_is_told)
+START_TEST(a_closed_channel_fails_receives_and_replies)
 {
     struct brood_event event = {.id = 1};
     say("{\"type\":\"message\",\"body\":1}\n{\"rest");
@@ -177,7 +177,7 @@ static void on_end(const cJSON *state, void *data)
     note("state", state);
 }
 
-START_TEST(a_loop_of_callbacks_answers_by_itself)
+START_TEST(the_callback_loop_sends_replies_automatically)
 {
     struct brood_callbacks callbacks = {.data = (void *)"message",
                                         .message = on_message,
@@ -212,7 +212,7 @@ START_TEST(without_callbacks_every_question_has_an_answer)
 }
 END_TEST
 
-START_TEST(readiness_is_told_where_someone_wants_to_know)
+START_TEST(notify_writes_to_the_notify_socket_if_it_is_set)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     char text[64] = "";
@@ -244,14 +244,14 @@ int main(void)
     TCase *tests = tcase_create("all");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, without_a_channel_it_does_not_open);
+    tcase_add_test(tests, opening_fails_without_a_channel);
     tcase_add_test(tests, each_kind_of_line_is_an_event);
-    tcase_add_test(tests, answers_are_lines);
-    tcase_add_test(tests, what_is_too_large_is_refused_or_left_out);
-    tcase_add_test(tests, the_end_of_the_channel_is_told);
-    tcase_add_test(tests, a_loop_of_callbacks_answers_by_itself);
+    tcase_add_test(tests, replies_are_written_as_json_lines);
+    tcase_add_test(tests, oversized_replies_fail_and_oversized_messages_are_skipped);
+    tcase_add_test(tests, a_closed_channel_fails_receives_and_replies);
+    tcase_add_test(tests, the_callback_loop_sends_replies_automatically);
     tcase_add_test(tests, without_callbacks_every_question_has_an_answer);
-    tcase_add_test(tests, readiness_is_told_where_someone_wants_to_know);
+    tcase_add_test(tests, notify_writes_to_the_notify_socket_if_it_is_set);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

@@ -8,7 +8,7 @@ static void *take(struct arena *arena, size_t size)
     return arena->allocator.alloc(arena->allocator.allocator_data, size);
 }
 
-START_TEST(pieces_are_aligned_and_apart_whatever_their_sizes)
+START_TEST(allocations_are_aligned_and_do_not_overlap)
 {
     struct arena arena;
     char *pieces[400];
@@ -26,7 +26,7 @@ START_TEST(pieces_are_aligned_and_apart_whatever_their_sizes)
 }
 END_TEST
 
-START_TEST(a_piece_may_be_larger_than_any_block)
+START_TEST(an_allocation_may_be_larger_than_a_block)
 {
     struct arena arena;
     arena_begin(&arena);
@@ -39,7 +39,7 @@ START_TEST(a_piece_may_be_larger_than_any_block)
 END_TEST
 
 /* One that is cut off is let go of by protobuf-c itself, half unpacked. */
-START_TEST(messages_are_unpacked_into_it)
+START_TEST(messages_can_be_unpacked_into_an_arena)
 {
     struct arena arena;
     char *command[] = {"/bin/sleep", "100"};
@@ -64,9 +64,9 @@ Suite *arena_suite(void)
 {
     Suite *suite = suite_create("arena");
     TCase *cases = tcase_create("arena");
-    tcase_add_test(cases, pieces_are_aligned_and_apart_whatever_their_sizes);
-    tcase_add_test(cases, a_piece_may_be_larger_than_any_block);
-    tcase_add_test(cases, messages_are_unpacked_into_it);
+    tcase_add_test(cases, allocations_are_aligned_and_do_not_overlap);
+    tcase_add_test(cases, an_allocation_may_be_larger_than_a_block);
+    tcase_add_test(cases, messages_can_be_unpacked_into_an_arena);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -37,7 +37,7 @@ START_TEST(constraints_are_read)
 }
 END_TEST
 
-START_TEST(what_is_no_constraint_is_refused)
+START_TEST(malformed_constraints_are_rejected)
 {
     g_autofree char *long_label = g_strnfill(64, 'a');
     g_autofree char *long_value = g_strnfill(262, 'a');
@@ -97,7 +97,7 @@ static bool holds(const char *text)
     return constraint_holds(&constraint, "n1", labels, G_N_ELEMENTS(labels));
 }
 
-START_TEST(constraints_hold_or_not)
+START_TEST(equality_and_presence_constraints_match_labels)
 {
     ck_assert(holds("zone == a"));
     ck_assert(!holds("zone == b"));
@@ -140,7 +140,7 @@ static bool holds_for(const char *value, const char *text)
     return constraint_holds(&constraint, "n1", labels, 1);
 }
 
-START_TEST(values_are_ordered_as_what_they_look_like)
+START_TEST(values_are_compared_as_numbers_or_versions)
 {
     /* Each is less than the next one. */
     static const char *const numbers[] = {"-10",
@@ -182,7 +182,7 @@ START_TEST(values_are_ordered_as_what_they_look_like)
 }
 END_TEST
 
-START_TEST(what_has_no_order_is_neither_less_nor_more)
+START_TEST(ordering_constraints_fail_for_non_numeric_values)
 {
     static const char *const odd[] = {"",    "a",  "1a",  "1.", ".5",  "1..2",
                                       "--1", "+1", "1e3", " 1", "0x1", "-"};
@@ -237,11 +237,11 @@ Suite *constraint_suite(void)
     Suite *suite = suite_create("constraint");
     TCase *cases = tcase_create("constraint");
     tcase_add_test(cases, constraints_are_read);
-    tcase_add_test(cases, what_is_no_constraint_is_refused);
-    tcase_add_test(cases, constraints_hold_or_not);
+    tcase_add_test(cases, malformed_constraints_are_rejected);
+    tcase_add_test(cases, equality_and_presence_constraints_match_labels);
     tcase_add_test(cases, the_label_node_is_the_name_and_cannot_be_forged);
-    tcase_add_test(cases, values_are_ordered_as_what_they_look_like);
-    tcase_add_test(cases, what_has_no_order_is_neither_less_nor_more);
+    tcase_add_test(cases, values_are_compared_as_numbers_or_versions);
+    tcase_add_test(cases, ordering_constraints_fail_for_non_numeric_values);
     tcase_add_test(cases, a_value_may_be_one_of_a_list);
     tcase_add_test(cases, labels_are_keys_that_constraints_can_name);
     suite_add_tcase(suite, cases);

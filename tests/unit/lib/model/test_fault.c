@@ -18,7 +18,7 @@ START_TEST(every_code_has_a_name_and_a_status)
 }
 END_TEST
 
-START_TEST(only_what_may_pass_later_is_retryable)
+START_TEST(only_transient_faults_are_retryable)
 {
     ck_assert(fault_retryable(FAULT_NO_LEADER));
     ck_assert(fault_retryable(FAULT_THROTTLED));
@@ -29,7 +29,7 @@ START_TEST(only_what_may_pass_later_is_retryable)
 }
 END_TEST
 
-START_TEST(setting_a_fault_is_false_and_may_be_unwanted)
+START_TEST(fault_set_returns_false_and_accepts_null)
 {
     struct fault fault = {.code = FAULT_NONE};
     ck_assert(!fault_set(&fault, FAULT_EXISTS, "/name", "'%s' is taken", "web"));
@@ -85,8 +85,8 @@ Suite *fault_suite(void)
     Suite *suite = suite_create("fault");
     TCase *cases = tcase_create("fault");
     tcase_add_test(cases, every_code_has_a_name_and_a_status);
-    tcase_add_test(cases, only_what_may_pass_later_is_retryable);
-    tcase_add_test(cases, setting_a_fault_is_false_and_may_be_unwanted);
+    tcase_add_test(cases, only_transient_faults_are_retryable);
+    tcase_add_test(cases, fault_set_returns_false_and_accepts_null);
     tcase_add_test(cases, a_fault_may_quote_itself);
     tcase_add_test(cases, a_long_text_is_cut_between_characters);
     tcase_add_test(cases, bytes_that_are_no_characters_are_replaced);

@@ -54,7 +54,7 @@ START_TEST(every_kind_of_field_is_read)
 }
 END_TEST
 
-START_TEST(what_a_later_release_adds_to_a_message_of_brood_s_own_is_passed_over)
+START_TEST(tolerant_decoding_skips_unknown_fields_and_enum_values)
 {
     const ProtobufCMessageDescriptor *type = &brood__agent_report__descriptor;
     g_autofree char *text = json_of("{'session':7,'pace':{'a':[1]},'children':[{'name':'web',"
@@ -173,7 +173,7 @@ START_TEST(unknown_names_are_refused_with_a_suggestion)
 }
 END_TEST
 
-START_TEST(nothing_is_suggested_for_what_is_not_near)
+START_TEST(a_dissimilar_field_name_gets_no_suggestion)
 {
     struct fault fault;
     ck_assert_ptr_null(decode(&brood__child_spec__descriptor, "{'xyz':1}", &fault));
@@ -206,7 +206,7 @@ START_TEST(fields_that_have_no_form_in_json_are_unknown)
 }
 END_TEST
 
-START_TEST(a_fault_is_named_from_where_the_object_stands)
+START_TEST(a_decoding_fault_includes_the_path_prefix)
 {
     struct fault fault;
     cJSON *tree = cJSON_Parse("{\"backoff\":{\"max_ms\":\"x\"}}");
@@ -283,15 +283,15 @@ Suite *json_decode_suite(void)
     TCase *cases = tcase_create("json_decode");
     tcase_add_test(cases, every_kind_of_field_is_read);
     tcase_add_test(cases, null_leaves_a_field_unset);
-    tcase_add_test(cases, what_a_later_release_adds_to_a_message_of_brood_s_own_is_passed_over);
+    tcase_add_test(cases, tolerant_decoding_skips_unknown_fields_and_enum_values);
     tcase_add_test(cases, an_empty_body_is_an_empty_object);
     tcase_add_test(cases, wrong_types_are_refused_with_their_field);
     tcase_add_test(cases, numbers_that_do_not_fit_are_refused);
     tcase_add_test(cases, unknown_names_are_refused_with_a_suggestion);
-    tcase_add_test(cases, nothing_is_suggested_for_what_is_not_near);
+    tcase_add_test(cases, a_dissimilar_field_name_gets_no_suggestion);
     tcase_add_test(cases, required_fields_are_asked_for);
     tcase_add_test(cases, fields_that_have_no_form_in_json_are_unknown);
-    tcase_add_test(cases, a_fault_is_named_from_where_the_object_stands);
+    tcase_add_test(cases, a_decoding_fault_includes_the_path_prefix);
     tcase_add_test(cases, a_tree_with_repeated_keys_is_refused_too);
     tcase_add_test(cases, times_are_read_in_every_form_of_rfc_3339);
     tcase_add_test(cases, times_that_do_not_exist_are_refused);

@@ -193,7 +193,7 @@ START_TEST(times_are_written_as_rfc_3339)
 }
 END_TEST
 
-START_TEST(every_day_has_the_date_that_the_calendar_says)
+START_TEST(formatted_dates_match_glib_for_200_years)
 {
     g_autoptr(GDateTime) start = g_date_time_new_utc(1970, 1, 1, 0, 0, 0);
     for (int day = 0; day < 200 * 365; day += 1) {
@@ -206,7 +206,7 @@ START_TEST(every_day_has_the_date_that_the_calendar_says)
 }
 END_TEST
 
-START_TEST(enum_names_are_lower_case_and_stay)
+START_TEST(enum_names_are_lower_case_static_strings)
 {
     const char *name = json_enum_name(&brood__child_state__descriptor, 2);
     ck_assert_str_eq(name, "running");
@@ -217,7 +217,7 @@ START_TEST(enum_names_are_lower_case_and_stay)
 }
 END_TEST
 
-START_TEST(the_tree_says_the_same_as_the_text)
+START_TEST(tree_and_text_encodings_are_equal)
 {
     Brood__ChildSpec *spec =
         good_spec("{'name':'web','command':['/bin/true'],'env':{'A':'\\u20ac\\n'}}");
@@ -258,9 +258,9 @@ Suite *json_encode_suite(void)
     tcase_add_test(cases, hidden_fields_are_left_out);
     tcase_add_test(cases, a_json_value_is_written_verbatim_or_omitted);
     tcase_add_test(cases, times_are_written_as_rfc_3339);
-    tcase_add_test(cases, every_day_has_the_date_that_the_calendar_says);
-    tcase_add_test(cases, enum_names_are_lower_case_and_stay);
-    tcase_add_test(cases, the_tree_says_the_same_as_the_text);
+    tcase_add_test(cases, formatted_dates_match_glib_for_200_years);
+    tcase_add_test(cases, enum_names_are_lower_case_static_strings);
+    tcase_add_test(cases, tree_and_text_encodings_are_equal);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -39,7 +39,7 @@ START_TEST(json_is_parsed)
 }
 END_TEST
 
-START_TEST(what_is_not_json_is_refused)
+START_TEST(invalid_json_is_rejected)
 {
     EXPECT_REFUSED("", "", "the input is empty");
     EXPECT_REFUSED("  \n", "", "the input is empty");
@@ -62,7 +62,7 @@ START_TEST(what_is_not_json_is_refused)
 }
 END_TEST
 
-START_TEST(what_follows_the_document_is_refused)
+START_TEST(trailing_data_is_rejected)
 {
     EXPECT_REFUSED("{} {}", "", "unexpected data after the document");
     EXPECT_REFUSED("{}x", "", "unexpected data");
@@ -165,7 +165,7 @@ START_TEST(a_truncated_document_is_refused_wherever_it_ends)
 }
 END_TEST
 
-START_TEST(faults_may_be_unwanted)
+START_TEST(the_parser_accepts_a_null_fault)
 {
     ck_assert_ptr_null(json_parse("{", 1, NULL));
     ck_assert_ptr_null(json_parse("[1e999]", 7, NULL));
@@ -177,15 +177,15 @@ Suite *json_parse_suite(void)
     Suite *suite = suite_create("json_parse");
     TCase *cases = tcase_create("json_parse");
     tcase_add_test(cases, json_is_parsed);
-    tcase_add_test(cases, what_is_not_json_is_refused);
-    tcase_add_test(cases, what_follows_the_document_is_refused);
+    tcase_add_test(cases, invalid_json_is_rejected);
+    tcase_add_test(cases, trailing_data_is_rejected);
     tcase_add_test(cases, strings_are_utf8_without_control_characters);
     tcase_add_test(cases, numbers_have_the_form_of_json_and_are_finite);
     tcase_add_test(cases, a_key_given_twice_is_refused);
     tcase_add_test(cases, a_key_given_twice_among_many_is_refused);
     tcase_add_test(cases, nesting_has_a_limit);
     tcase_add_test(cases, a_truncated_document_is_refused_wherever_it_ends);
-    tcase_add_test(cases, faults_may_be_unwanted);
+    tcase_add_test(cases, the_parser_accepts_a_null_fault);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -60,7 +60,7 @@ START_TEST(random_messages_come_back_byte_for_byte)
 }
 END_TEST
 
-START_TEST(a_canonical_spec_stays_so_and_shows_what_it_showed)
+START_TEST(canonicalisation_is_idempotent_and_survives_json)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed(7);
     for (int turn = 0; turn < 500; turn++) {
@@ -93,7 +93,7 @@ Suite *json_random_suite(void)
     tcase_set_timeout(cases, 60);
     tcase_add_loop_test(cases, random_messages_come_back_byte_for_byte, 0,
                         (int)G_N_ELEMENTS(types));
-    tcase_add_test(cases, a_canonical_spec_stays_so_and_shows_what_it_showed);
+    tcase_add_test(cases, canonicalisation_is_idempotent_and_survives_json);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -1,7 +1,7 @@
 #include "tests/lib/terms.h"
 #include "tests/unit/lib/model/model_test.h"
 
-START_TEST(those_who_vouch_and_those_who_report_always_share_a_witness)
+START_TEST(vouch_and_report_quorums_always_intersect)
 {
     static const size_t vouch[] = {1, 1, 2, 3, 3, 4}, report[] = {0, 1, 1, 1, 2, 2};
     for (size_t size = 0; size <= LIMIT_WITNESSES; size++) {
@@ -98,7 +98,7 @@ Suite *lease_terms_suite(void)
 {
     Suite *suite = suite_create("lease terms");
     TCase *tests = tcase_create("lease terms");
-    tcase_add_test(tests, those_who_vouch_and_those_who_report_always_share_a_witness);
+    tcase_add_test(tests, vouch_and_report_quorums_always_intersect);
     tcase_add_test(tests, the_slots_of_the_next_set_follow_those_of_the_current_one);
     tcase_add_test(tests, a_large_cluster_renews_less_often_and_gets_a_longer_grant);
     tcase_add_test(tests, the_longest_durations_only_grow);

@@ -11,7 +11,7 @@ static bool is_whole(Brood__Command *command, const char *field)
     return false;
 }
 
-START_TEST(names_are_set)
+START_TEST(a_missing_name_fails_validation)
 {
     Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;
@@ -25,7 +25,7 @@ START_TEST(names_are_set)
 }
 END_TEST
 
-START_TEST(enums_are_known_also_in_lists)
+START_TEST(enum_values_in_repeated_messages_are_validated)
 {
     Brood__ChildStatus statuses[2] = {BROOD__CHILD_STATUS__INIT, BROOD__CHILD_STATUS__INIT};
     Brood__ChildStatus *children[2] = {&statuses[0], &statuses[1]};
@@ -48,7 +48,7 @@ START_TEST(enums_are_known_also_in_lists)
 }
 END_TEST
 
-START_TEST(a_command_without_a_kind_is_whole)
+START_TEST(a_command_without_a_kind_passes_validation)
 {
     Brood__Command command = BROOD__COMMAND__INIT;
     ck_assert(is_whole(&command, ""));
@@ -60,9 +60,9 @@ Suite *message_check_suite(void)
 {
     Suite *suite = suite_create("message_check");
     TCase *cases = tcase_create("message_check");
-    tcase_add_test(cases, names_are_set);
-    tcase_add_test(cases, enums_are_known_also_in_lists);
-    tcase_add_test(cases, a_command_without_a_kind_is_whole);
+    tcase_add_test(cases, a_missing_name_fails_validation);
+    tcase_add_test(cases, enum_values_in_repeated_messages_are_validated);
+    tcase_add_test(cases, a_command_without_a_kind_passes_validation);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -24,7 +24,7 @@ START_TEST(json_shows_a_value_only_when_it_is_asked_to)
 }
 END_TEST
 
-START_TEST(what_an_agent_is_not_told_makes_no_difference)
+START_TEST(the_compact_encoding_for_agents_decodes_to_the_same_message)
 {
     message_autofree Brood__ChildSpec *spec =
         good_spec("{'name':'web','command':['/bin/true',''],'backoff':{'initial_ms':0}}");
@@ -124,7 +124,7 @@ Suite *secrets_suite(void)
     Suite *suite = suite_create("secrets");
     TCase *cases = tcase_create("secrets");
     tcase_add_test(cases, json_shows_a_value_only_when_it_is_asked_to);
-    tcase_add_test(cases, what_an_agent_is_not_told_makes_no_difference);
+    tcase_add_test(cases, the_compact_encoding_for_agents_decodes_to_the_same_message);
     tcase_add_loop_test(cases, a_refusal_names_the_field_and_quotes_no_value, 0,
                         (int)G_N_ELEMENTS(refusals));
     tcase_add_test(cases, a_write_changes_only_the_secrets_that_it_gives_or_removes);

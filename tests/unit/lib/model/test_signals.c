@@ -3,7 +3,7 @@
 #include "tests/unit/lib/model/model_test.h"
 #include <signal.h>
 
-START_TEST(every_signal_has_a_name_that_leads_back)
+START_TEST(signal_names_and_numbers_round_trip)
 {
     for (int number = 1; number <= SIGRTMAX; number++) {
         if (number > SIGSYS && number < SIGRTMIN) continue; /* kept by the C library */
@@ -20,7 +20,7 @@ START_TEST(every_signal_has_a_name_that_leads_back)
 }
 END_TEST
 
-START_TEST(what_is_no_signal_has_no_number)
+START_TEST(invalid_signal_names_and_numbers_are_rejected)
 {
     static const char *const bad[] = {"",          "TERM",        "15",          "SIG",
                                       "sigterm",   "SIGTERM ",    "SIGFOO",      "SIGRTMIN+0",
@@ -41,8 +41,8 @@ Suite *signals_suite(void)
 {
     Suite *suite = suite_create("signals");
     TCase *cases = tcase_create("signals");
-    tcase_add_test(cases, every_signal_has_a_name_that_leads_back);
-    tcase_add_test(cases, what_is_no_signal_has_no_number);
+    tcase_add_test(cases, signal_names_and_numbers_round_trip);
+    tcase_add_test(cases, invalid_signal_names_and_numbers_are_rejected);
     suite_add_tcase(suite, cases);
     return suite;
 }

@@ -107,7 +107,7 @@ START_TEST(good_specs_pass)
 }
 END_TEST
 
-START_TEST(bad_processes_are_refused)
+START_TEST(invalid_process_settings_are_rejected)
 {
     static const struct refusal refusals[] = {
         {"'name':null", "/name", "a name is required"},
@@ -136,7 +136,7 @@ START_TEST(bad_processes_are_refused)
 }
 END_TEST
 
-START_TEST(bad_lives_are_refused)
+START_TEST(invalid_lifecycle_settings_are_rejected)
 {
     static const struct refusal refusals[] = {
         {"'success_exit_codes':[0,256]", "/success_exit_codes/1", "invalid exit code 256"},
@@ -202,7 +202,7 @@ START_TEST(bad_lives_are_refused)
 }
 END_TEST
 
-START_TEST(bad_places_are_refused)
+START_TEST(invalid_port_placement_and_log_settings_are_rejected)
 {
     static const struct refusal refusals[] = {
         {"'ports':{'HTTP':1}", "/ports/HTTP", "invalid port label 'HTTP'"},
@@ -251,7 +251,7 @@ static char *many(const char *before, const char *element, int count, const char
     return g_string_free(text, FALSE);
 }
 
-START_TEST(there_is_a_limit_to_how_many)
+START_TEST(list_and_map_sizes_are_limited)
 {
     static const struct {
         const char *before, *element, *after, *field;
@@ -279,7 +279,7 @@ START_TEST(there_is_a_limit_to_how_many)
 }
 END_TEST
 
-START_TEST(there_is_a_limit_to_how_long)
+START_TEST(string_lengths_are_limited)
 {
     static const struct {
         const char *format, *field, *sentence;
@@ -315,7 +315,7 @@ START_TEST(a_spec_has_a_greatest_size)
 }
 END_TEST
 
-START_TEST(faults_are_named_from_where_the_spec_stands)
+START_TEST(a_spec_fault_includes_the_path_prefix)
 {
     struct fault fault = {.code = FAULT_NONE};
     Brood__ChildSpec *spec = good_spec("{'name':'web','command':['a'],'backoff':{'max_ms':1}}");
@@ -364,13 +364,13 @@ Suite *spec_suite(void)
     TCase *cases = tcase_create("spec");
     tcase_add_test(cases, names_are_short_and_plain);
     tcase_add_test(cases, good_specs_pass);
-    tcase_add_test(cases, bad_processes_are_refused);
-    tcase_add_test(cases, bad_lives_are_refused);
-    tcase_add_test(cases, bad_places_are_refused);
-    tcase_add_test(cases, there_is_a_limit_to_how_many);
-    tcase_add_test(cases, there_is_a_limit_to_how_long);
+    tcase_add_test(cases, invalid_process_settings_are_rejected);
+    tcase_add_test(cases, invalid_lifecycle_settings_are_rejected);
+    tcase_add_test(cases, invalid_port_placement_and_log_settings_are_rejected);
+    tcase_add_test(cases, list_and_map_sizes_are_limited);
+    tcase_add_test(cases, string_lengths_are_limited);
     tcase_add_test(cases, a_spec_has_a_greatest_size);
-    tcase_add_test(cases, faults_are_named_from_where_the_spec_stands);
+    tcase_add_test(cases, a_spec_fault_includes_the_path_prefix);
     tcase_add_test(cases, supervisors_are_checked);
     suite_add_tcase(suite, cases);
     return suite;

@@ -17,7 +17,7 @@ static void expect_same_form(const char *one, const char *other)
     brood__child_spec__free_unpacked(b, NULL);
 }
 
-START_TEST(defaults_do_not_count)
+START_TEST(the_canonical_form_omits_defaults)
 {
     expect_same_form(
         plain,
@@ -41,7 +41,7 @@ START_TEST(defaults_do_not_count)
 }
 END_TEST
 
-START_TEST(order_and_repeats_do_not_count)
+START_TEST(the_canonical_form_sorts_and_deduplicates_sets)
 {
     expect_same_form("{'name':'web','command':['a'],'groups':['x','y','x'],'env':{'B':'','A':''},"
                      "'success_exit_codes':[3,0,3],'success_signals':['SIGTERM','SIGHUP',"
@@ -53,7 +53,7 @@ START_TEST(order_and_repeats_do_not_count)
 }
 END_TEST
 
-START_TEST(another_way_to_write_it_does_not_count)
+START_TEST(the_canonical_form_normalises_umask_and_cwd)
 {
     expect_same_form("{'name':'web','command':['a'],'umask':'022','cwd':'/'}",
                      "{'name':'web','command':['a'],'umask':'0022'}");
@@ -62,7 +62,7 @@ START_TEST(another_way_to_write_it_does_not_count)
 }
 END_TEST
 
-START_TEST(other_values_stay)
+START_TEST(the_canonical_form_keeps_non_default_values)
 {
     Brood__ChildSpec *spec =
         good_spec("{'name':'web','command':['b','a'],'restart':'temporary','umask':'077',"
@@ -78,7 +78,7 @@ START_TEST(other_values_stay)
 }
 END_TEST
 
-START_TEST(filling_in_adds_what_has_defaults)
+START_TEST(filling_defaults_sets_only_unset_fields)
 {
     Brood__ChildSpec *spec = good_spec("{'name':'web','command':['a'],'backoff':{'max_ms':7}}");
     spec_fill_defaults(spec);
@@ -226,7 +226,7 @@ static Brood__ChildSpec *canonical_with(const char *members)
     return spec;
 }
 
-START_TEST(a_change_restarts_only_what_must_be)
+START_TEST(a_spec_change_restarts_only_for_fields_that_require_it)
 {
     const struct decision *decision = &decisions[_i];
     Brood__ChildSpec *a = canonical_with(decision->before), *b = canonical_with(decision->after);
@@ -263,7 +263,7 @@ static void expect_decided(const ProtobufCMessageDescriptor *type, const char *a
     }
 }
 
-START_TEST(every_field_is_decided)
+START_TEST(every_spec_field_has_a_restart_test_case)
 {
     expect_decided(&brood__child_spec__descriptor, "");
 }
@@ -273,13 +273,13 @@ Suite *spec_form_suite(void)
 {
     Suite *suite = suite_create("spec_form");
     TCase *cases = tcase_create("spec_form");
-    tcase_add_test(cases, defaults_do_not_count);
-    tcase_add_test(cases, order_and_repeats_do_not_count);
-    tcase_add_test(cases, other_values_stay);
-    tcase_add_test(cases, filling_in_adds_what_has_defaults);
-    tcase_add_test(cases, another_way_to_write_it_does_not_count);
-    tcase_add_loop_test(cases, a_change_restarts_only_what_must_be, 0, G_N_ELEMENTS(decisions));
-    tcase_add_test(cases, every_field_is_decided);
+    tcase_add_test(cases, the_canonical_form_omits_defaults);
+    tcase_add_test(cases, the_canonical_form_sorts_and_deduplicates_sets);
+    tcase_add_test(cases, the_canonical_form_keeps_non_default_values);
+    tcase_add_test(cases, filling_defaults_sets_only_unset_fields);
+    tcase_add_test(cases, the_canonical_form_normalises_umask_and_cwd);
+    tcase_add_loop_test(cases, a_spec_change_restarts_only_for_fields_that_require_it, 0, G_N_ELEMENTS(decisions));
+    tcase_add_test(cases, every_spec_field_has_a_restart_test_case);
     suite_add_tcase(suite, cases);
     return suite;
 }
