@@ -43,7 +43,7 @@ without_glib = agent/unpack/% agent/warden/% lib/libbrood/% examples/% %warden_c
 PRECOMPILED = $(if $(filter-out $(without_glib),$(filter %.o,$@)),-include build-aux/precompiled.h)
 BUILT_SOURCES += $(precompiled)
 precompiled := $(precompiled_copies)/$(firstword $(shell echo $(CFLAGS) | cksum))
-$(precompiled): build-aux/precompiled.h lib/model/brood.pb-c.h Makefile
+$(precompiled): build-aux/precompiled.h $(schema_headers) Makefile
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(filter-out -MMD -MP,$(COMPILE)) -o $@ $<
 endif
 

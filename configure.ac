@@ -1,6 +1,6 @@
 AC_PREREQ([2.71])
 AC_INIT([brood], [0.1.0], [], [brood])
-AC_CONFIG_SRCDIR([lib/model/brood.proto])
+AC_CONFIG_SRCDIR([lib/model/schema/spec.proto])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_HEADERS([config.h])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dependencies no-dist-gzip dist-xz tar-ustar -Wall -Wno-portability])

@@ -1,6 +1,6 @@
 /* precompiled.h — headers that gcc parses once for all files (see Makefile.am). No source includes
  * or relies on it: other compilers build without it. */
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/storage.pb-c.h"
 
 #include <glib.h>
 #include <inttypes.h>

@@ -6,8 +6,8 @@
 #define BROOD_CLI_API_H
 
 #include "cli/exit_code.h"
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/json/json_tree.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

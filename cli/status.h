@@ -4,7 +4,7 @@
 #ifndef BROOD_CLI_STATUS_H
 #define BROOD_CLI_STATUS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <cjson/cJSON.h>
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
 #define BROOD_CONTROLPLANE_MEMBERSHIP_LOOP_H
 
 #include "controlplane/consensus/raft_node.h"
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/storage.pb-c.h"
 
 struct membership_loop;
 /* `propose(data, command)` proposes a command of the leader's own, and takes ownership of it. */

@@ -5,7 +5,7 @@
 #ifndef BROOD_CONTROLPLANE_PEER_REPORTS_H
 #define BROOD_CONTROLPLANE_PEER_REPORTS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
 
 #define PEER_REPORT_INTERVAL_MS 3000

@@ -5,7 +5,7 @@
 #define BROOD_RAFT_FSM_EVENTS_H
 
 #include "lib/base/shared_string.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

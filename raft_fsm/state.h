@@ -7,8 +7,8 @@
 #ifndef BROOD_RAFT_FSM_STATE_H
 #define BROOD_RAFT_FSM_STATE_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include "raft_fsm/events.h"
 #include <glib.h>
 #include <stdbool.h>

@@ -8,7 +8,7 @@
 #define BROOD_AGENT_ARTIFACTS_INSTALL_H
 
 #include "lib/client/download.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 
 /* What to fetch, and from where. */
 struct artifact_order {

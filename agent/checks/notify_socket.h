@@ -6,7 +6,7 @@
 
 #include "agent/decide/formats/notify_message.h"
 #include "agent/process_owner.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 #include <uv.h>
 
 struct notify;

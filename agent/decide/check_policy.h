@@ -5,7 +5,7 @@
 #define BROOD_AGENT_DECIDE_CHECK_POLICY_H
 
 #include "agent/decide/formats/notify_message.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -2,7 +2,7 @@
 #ifndef BROOD_AGENT_DECIDE_ENVIRONMENT_H
 #define BROOD_AGENT_DECIDE_ENVIRONMENT_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

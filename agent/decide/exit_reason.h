@@ -3,7 +3,7 @@
 #define BROOD_AGENT_DECIDE_EXIT_REASON_H
 
 #include "agent/decide/restart_policy.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 
 /* For g_free. Sets `failure` even for a successful end; the caller clears it then. */
 char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_DECIDE_LEASE_H
 #define BROOD_AGENT_DECIDE_LEASE_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -4,7 +4,7 @@
 #ifndef BROOD_AGENT_DECIDE_REPORTS_H
 #define BROOD_AGENT_DECIDE_REPORTS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 

@@ -5,7 +5,7 @@
 #define BROOD_AGENT_DECIDE_RESTART_POLICY_H
 
 #include "agent/warden/protocol.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

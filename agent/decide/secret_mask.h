@@ -5,7 +5,7 @@
 #ifndef BROOD_AGENT_DECIDE_SECRET_MASK_H
 #define BROOD_AGENT_DECIDE_SECRET_MASK_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 

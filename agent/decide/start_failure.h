@@ -3,7 +3,7 @@
 #define BROOD_AGENT_DECIDE_START_FAILURE_H
 
 #include "agent/warden/protocol.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 #include <stdbool.h>
 
 #define START_FAILURE_REASON_SIZE 448

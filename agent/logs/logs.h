@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_LOGS_LOGS_H
 #define BROOD_AGENT_LOGS_LOGS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

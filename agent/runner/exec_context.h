@@ -4,6 +4,7 @@
 #define BROOD_RUNNER_EXEC_CONTEXT_H
 
 #include "agent/decide/start_failure.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 
 /* A mount namespace and a root directory in it, as descriptors. */

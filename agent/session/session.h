@@ -5,7 +5,7 @@
 
 #include "agent/decide/reports.h"
 #include "agent/session/lease_holder.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdbool.h>

@@ -7,7 +7,7 @@
 #include "agent/start/account.h"
 #include "agent/warden_link.h"
 #include "lib/base/files/ownership.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 

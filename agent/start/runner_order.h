@@ -4,7 +4,7 @@
 #define BROOD_AGENT_START_RUNNER_ORDER_H
 
 #include "agent/warden_link.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 
 /* Call it once, before the other functions. The runner is in the same directory as `warden`. */
 void runner_order_locate(const char *warden);

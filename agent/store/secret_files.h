@@ -6,6 +6,7 @@
 
 #include "agent/store/record_file.h"
 #include "lib/model/auth/secret_sealing.h"
+#include "lib/model/schema/agent.pb-c.h"
 
 struct secret_files;
 /* Removes the files of children that are not in `records`. Borrows `keys`; NULL: no sealing. */

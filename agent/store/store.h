@@ -12,7 +12,7 @@
 #include "agent/store/agent_identity.h"
 #include "agent/warden/protocol.h"
 #include "lib/model/auth/secret_sealing.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

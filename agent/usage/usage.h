@@ -4,6 +4,7 @@
 #define BROOD_AGENT_USAGE_USAGE_H
 
 #include "agent/decide/supervisor/supervisor.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <uv.h>
 
 struct usage;

@@ -5,6 +5,7 @@
 #include "cli/output/show.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <stdio.h>
 #include <string.h>
 

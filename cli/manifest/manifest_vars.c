@@ -3,6 +3,7 @@
 #include "lib/model/json/json_path.h"
 #include "lib/model/limits.h"
 #include "lib/model/nearest.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include <string.h>
 
 #define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"

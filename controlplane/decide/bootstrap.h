@@ -11,7 +11,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_BOOTSTRAP_H
 #define BROOD_CONTROLPLANE_DECIDE_BOOTSTRAP_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 

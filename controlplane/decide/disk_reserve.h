@@ -11,7 +11,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 #define BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -3,7 +3,8 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
 #define BROOD_CONTROLPLANE_DECIDE_TOLERANCE_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

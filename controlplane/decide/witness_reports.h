@@ -9,7 +9,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 #define BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -5,7 +5,7 @@
 #define BROOD_SERVER_CLUSTER_CLIENT_H
 
 #include "lib/client/call.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 
 struct cluster_client {
     /* Set by the caller. */

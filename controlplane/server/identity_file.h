@@ -3,7 +3,7 @@
 #ifndef BROOD_SERVER_IDENTITY_FILE_H
 #define BROOD_SERVER_IDENTITY_FILE_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
 #include <pthread.h>

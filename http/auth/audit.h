@@ -2,8 +2,8 @@
 #ifndef BROOD_HTTP_AUTH_AUDIT_H
 #define BROOD_HTTP_AUTH_AUDIT_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/storage.pb-c.h"
 
 struct audit;
 /* Without `logs` it only counts. */

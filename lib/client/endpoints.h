@@ -5,7 +5,7 @@
 #ifndef BROOD_CLIENT_ENDPOINTS_H
 #define BROOD_CLIENT_ENDPOINTS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

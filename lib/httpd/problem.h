@@ -2,8 +2,8 @@
 #ifndef BROOD_HTTP_SERVE_PROBLEM_H
 #define BROOD_HTTP_SERVE_PROBLEM_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/api.pb-c.h"
 
 #define PROBLEM_CONTENT_TYPE "application/problem+json"
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_MODEL_ADVICE_H
 #define BROOD_MODEL_ADVICE_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
 
 /* For a service that is left on mixed revisions or with surplus replicas: what is wrong, and the

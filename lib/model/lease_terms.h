@@ -3,9 +3,9 @@
 #ifndef BROOD_MODEL_LEASE_TERMS_H
 #define BROOD_MODEL_LEASE_TERMS_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
 #include "lib/model/limits.h"
+#include "lib/model/schema/agent.pb-c.h"
 
 #define WITNESS_KEY_BYTES 32
 #define WITNESS_ADDRESS_SIZE 64

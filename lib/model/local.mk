@@ -40,16 +40,21 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/spec_runner.c \
 	lib/model/spec/spec_schedule.c \
 	lib/model/spec/variables.c lib/model/spec/variables.h
-nodist_lib_model_libmodel_a_SOURCES = lib/model/brood.pb-c.c lib/model/brood.pb-c.h
+nodist_lib_model_libmodel_a_SOURCES = $(schema_sources)
 # Most of the generated functions are never called: so the linker can drop them.
 %.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections
 MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
 
-BUILT_SOURCES += lib/model/brood.pb-c.c lib/model/brood.pb-c.h
-CLEANFILES += lib/model/brood.pb-c.c lib/model/brood.pb-c.h
-EXTRA_DIST += lib/model/brood.proto
+schema_sources = lib/model/schema/spec.pb-c.c lib/model/schema/status.pb-c.c lib/model/schema/api.pb-c.c \
+	lib/model/schema/agent.pb-c.c lib/model/schema/storage.pb-c.c
+schema_headers = $(schema_sources:.c=.h)
+schema_protos = $(schema_sources:.pb-c.c=.proto)
+BUILT_SOURCES += $(schema_sources) $(schema_headers)
+CLEANFILES += $(schema_sources) $(schema_headers)
+EXTRA_DIST += $(schema_protos)
 
-lib/model/brood.pb-c.c: $(top_srcdir)/lib/model/brood.proto
-	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(MKDIR_P) $(@D) && $(PROTOC) --c_out=$(@D) --proto_path=$(<D) $<
-lib/model/brood.pb-c.h: lib/model/brood.pb-c.c
-	@test -f $@ || { rm -f lib/model/brood.pb-c.c; $(MAKE) $(AM_MAKEFLAGS) lib/model/brood.pb-c.c; }
+%.pb-c.c %.pb-c.h: %.proto
+	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(PROTOC) --c_out=. --proto_path=$(srcdir) $(srcdir)/$*.proto
+
+.PHONY: schema
+schema: $(schema_headers)

@@ -49,7 +49,7 @@ bool replica_is_surplus(const struct state *state, const struct service_record *
 /* Does its node run an earlier revision, or will it? */
 bool replica_is_outdated(const struct service_record *service, const struct child_record *replica);
 
-/* See the fields of the same names of Service in lib/model/brood.proto. */
+/* See the fields of the same names of Service in api.proto. */
 struct service_counts {
     uint32_t count, replicas, ready, outdated, surplus;
 };

@@ -5,7 +5,7 @@
 #ifndef BROOD_SIMULATION_HTTP_H
 #define BROOD_SIMULATION_HTTP_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include "raft_fsm/fsm.h"
 #include "tests/simulation/world.h"
 

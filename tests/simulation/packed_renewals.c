@@ -2,6 +2,7 @@
  * tenth of the simulation's time. A build with sanitizers leaves this file out (see local.mk). */
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #ifndef BROOD_SIMULATION_WORKLOAD_H
 #define BROOD_SIMULATION_WORKLOAD_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include "raft_fsm/fsm.h"
 #include "tests/simulation/world.h"
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_AGENT_DECIDE_FORMATS_END_MARK_H
 #define BROOD_AGENT_DECIDE_FORMATS_END_MARK_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 #include <stdint.h>
 
 /* `status` must have ended. The mark is never 0 or UINT32_MAX. */

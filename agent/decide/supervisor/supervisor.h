@@ -8,7 +8,7 @@
 #include "agent/decide/lease.h"
 #include "agent/decide/restart_policy.h"
 #include "agent/decide/start_failure.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>

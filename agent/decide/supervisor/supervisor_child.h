@@ -7,7 +7,7 @@
 #include "agent/decide/start_failure.h"
 #include "agent/decide/supervisor/supervisor_life.h"
 #include "agent/warden/protocol.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
 
 #define NO_DEADLINE UINT64_MAX
 

@@ -3,8 +3,8 @@
 #ifndef BROOD_AGENT_DECIDE_USAGE_USAGE_TABLE_H
 #define BROOD_AGENT_DECIDE_USAGE_USAGE_TABLE_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/limits.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 

@@ -2,7 +2,7 @@
 #ifndef BROOD_DISCOVERY_DECIDE_MEMBERS_H
 #define BROOD_DISCOVERY_DECIDE_MEMBERS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <string.h>

@@ -4,8 +4,8 @@
 #ifndef BROOD_MODEL_AUTH_SECRET_SEALING_H
 #define BROOD_MODEL_AUTH_SECRET_SEALING_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/spec.pb-c.h"
 
 struct secret_keys;
 /* From the text of a key file: a key on each line; empty lines and those that begin with '#' are

@@ -6,8 +6,8 @@
 #ifndef BROOD_MODEL_AUTH_SECRETS_H
 #define BROOD_MODEL_AUTH_SECRETS_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include <stdbool.h>
 
 #define SECRET_TAG_BYTES 16 /* what sealing adds to a value */

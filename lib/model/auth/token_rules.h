@@ -3,8 +3,8 @@
 #ifndef BROOD_MODEL_AUTH_TOKEN_RULES_H
 #define BROOD_MODEL_AUTH_TOKEN_RULES_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/api.pb-c.h"
 
 /* SHA-256 in lower-case hexadecimal, with its terminator. */
 #define TOKEN_HASH_SIZE 65

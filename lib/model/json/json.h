@@ -8,8 +8,8 @@
 #ifndef BROOD_MODEL_JSON_JSON_H
 #define BROOD_MODEL_JSON_JSON_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <cjson/cJSON.h>
 #include <protobuf-c/protobuf-c.h>
 #include <stddef.h>

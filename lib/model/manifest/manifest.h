@@ -2,9 +2,9 @@
 #ifndef BROOD_MODEL_MANIFEST_MANIFEST_H
 #define BROOD_MODEL_MANIFEST_MANIFEST_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include <glib.h>
 
 /* A manifest as POST /v1/apply accepts it. Every spec is checked and canonical, and the names of

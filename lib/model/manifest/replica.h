@@ -5,7 +5,7 @@
 #ifndef BROOD_MODEL_MANIFEST_REPLICA_H
 #define BROOD_MODEL_MANIFEST_REPLICA_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <stdbool.h>
 
 /* In the place of a count: one replica on each node that meets placement.require. */

@@ -3,8 +3,8 @@
 #ifndef BROOD_MODEL_SPEC_ARTIFACT_H
 #define BROOD_MODEL_SPEC_ARTIFACT_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/json/json_path.h"
+#include "lib/model/schema/spec.pb-c.h"
 
 #define SHA256_DIGITS 64
 #define ARTIFACTS_DIRECTORY "artifacts" /* below an agent's data directory */

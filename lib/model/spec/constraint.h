@@ -2,8 +2,8 @@
 #ifndef BROOD_MODEL_SPEC_CONSTRAINT_H
 #define BROOD_MODEL_SPEC_CONSTRAINT_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/spec.pb-c.h"
 
 /* One constraint of placement.require, such as `zone == a` or `cores >= 8`. Values are ordered as
  * numbers (-1 < 2.5 < 10), or as versions if one of them has two or more dots (1.9.2 < 1.10) or a

@@ -2,7 +2,7 @@
 #ifndef BROOD_MODEL_SPEC_DATA_MARKS_H
 #define BROOD_MODEL_SPEC_DATA_MARKS_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/status.pb-c.h"
 #include <stdbool.h>
 
 /* In one list: all directories of a spec, BROOD_DATA_DIR, and some former paths. They take up to

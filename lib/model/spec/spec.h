@@ -3,8 +3,8 @@
 #ifndef BROOD_MODEL_SPEC_SPEC_H
 #define BROOD_MODEL_SPEC_SPEC_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
+#include "lib/model/schema/api.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_MODEL_SPEC_SPEC_DIFF_H
 #define BROOD_MODEL_SPEC_SPEC_DIFF_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include <cjson/cJSON.h>
 #include <stdbool.h>
 

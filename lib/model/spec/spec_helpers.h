@@ -3,8 +3,8 @@
 #ifndef BROOD_MODEL_SPEC_SPEC_HELPERS_H
 #define BROOD_MODEL_SPEC_SPEC_HELPERS_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/json/json_path.h"
+#include "lib/model/schema/spec.pb-c.h"
 
 /* A longer time is most likely a mistake in the unit. */
 #define DAY_MS (INT64_C(24) * 3600 * 1000)

@@ -3,7 +3,7 @@
 #ifndef BROOD_MODEL_SPEC_SPEC_PRIVILEGE_H
 #define BROOD_MODEL_SPEC_SPEC_PRIVILEGE_H
 
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 
 /* The JSON Pointer of the first field that uses the agent's privileges; static. NULL: none does.
  * Only a token that may deploy as root may write such a spec. */

@@ -1,6 +1,6 @@
 /* Tables of options, and the options that describe a child. */
 #include "cli/options/spec_options.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/spec.pb-c.h"
 #include "tests/unit/cli/suites.h"
 
 static struct {

@@ -1,6 +1,7 @@
 #include "agent/decide/reports.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include "tests/unit/agent/suites.h"
 #include <glib.h>
 

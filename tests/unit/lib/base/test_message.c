@@ -1,5 +1,6 @@
 #include "lib/base/message.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/agent.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include "tests/unit/lib/base/suites.h"
 #include <glib.h>
 

@@ -1,7 +1,7 @@
 /* Requests to the API: what is decoded from a response, its headers and its problem document. */
 #include "lib/base/message.h"
 #include "lib/client/call.h"
-#include "lib/model/brood.pb-c.h"
+#include "lib/model/schema/api.pb-c.h"
 #include "tests/unit/lib/client/http_peer.h"
 #include "tests/unit/lib/client/suites.h"
 

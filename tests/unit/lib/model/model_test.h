@@ -2,9 +2,9 @@
 #ifndef BROOD_TESTS_MODEL_TEST_H
 #define BROOD_TESTS_MODEL_TEST_H
 
-#include "lib/model/brood.pb-c.h"
 #include "lib/model/fault.h"
 #include "lib/model/json/json.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include "lib/model/spec/spec.h"
 #include <check.h>
 #include <glib.h>
