@@ -1,21 +1,22 @@
 # shellcheck shell=sh disable=SC2034
 # Sourced by quickstart and runtests: the required Debian packages, and functions to install them and to build brood.
 
-# To build and to run the examples.
-packages_build="libc6-dev ca-certificates $(build-aux/needs debian | tr '\n' ' ')"
-# Additional packages for the tests.
-packages_test="curl jq wrk python3-yaml python3-jsonschema check bind9-dnsutils man-db clang binutils patchelf openssl xz-utils zstd shellcheck flake8 iproute2 nftables tcpdump tzdata"
-# For the suites `format`, `format-python`, `web` and `openapi`, which are skipped where these cannot be installed.
+# To build and to run the examples. Check is among them so that the tests need no second run of configure.
+packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
+# Additional packages for all tests, and for those that pytest runs.
+packages_test="curl jq python3-yaml binutils openssl xz-utils zstd iproute2 tzdata"
+packages_pytest="python3-pytest python3-pytest-timeout python3-pytest-xdist python3-jsonschema bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
+# For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
 packages_format_python="black"
 packages_web="chromium chromium-driver"
 packages_openapi="nodejs npm"
-# For the suite `analysis`, and for tests/coverage.
+# For `make analyze`, and for tests/coverage.
 packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"
 # For the test of a fresh machine.
 packages_fresh="debootstrap git iproute2"
-# For tests/vm/run.
+# For tests/vm.
 packages_vm="debootstrap debhelper e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"
 
 # packages_missing NAME...: prints those that are not installed.
@@ -66,8 +67,10 @@ built_with() {
     printf '%s\n' "arguments $2" "tree $PWD" "configure.ac $(cksum <configure.ac)" \
         "environment $(env | grep -E '^(CC|CFLAGS|CPPFLAGS|LDFLAGS|LIBS|PKG_CONFIG[A-Z_]*)=' | sort | tr '\n' ' ')"
     # Skip lines without a version: dpkg also lists packages that are only mentioned by other packages.
+    # Also skip those that do not affect the objects: installing the tests' packages may upgrade them.
     # shellcheck disable=SC2086 # lists of words
-    { ${compiler:-:} --version | head -n 1; dpkg-query -W libraft-dev $packages_build $packages_test | awk 'NF > 1'; } 2>/dev/null
+    { ${compiler:-:} --version | head -n 1; dpkg-query -W libraft-dev binutils $packages_build |
+        awk 'NF > 1 && $1 !~ /^(ca-certificates|curl|python3)$/'; } 2>/dev/null
 }
 
 # build_in DIRECTORY [CONFIGURE-ARGUMENT...]: builds the tree (which is the current directory) out of tree.

@@ -1,5 +1,5 @@
 # The REST API of brood, served as JSON at /openapi.json. openapi_json.awk defines the YAML subset that this file uses.
-# tests/system/e2e/api/openapi_conformance.py compares all of it with running servers; tests/system/openapi lints it and generates a client from it.
+# tests/system/e2e/api/test_openapi_conformance.py compares all of it with running servers; tests/system/openapi lints it and generates a client from it.
 #
 # Conventions, for the sake of generated clients:
 # - Every integer has "format": "int64". Without it, generators use 32 bits.

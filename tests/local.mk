@@ -18,9 +18,7 @@ include tests/simulation/local.mk
 include tests/integration/local.mk
 include tests/system/e2e/local.mk
 include tests/system/partitions/local.mk
-EXTRA_DIST += tests/system/discovery/proxies
 include tests/system/linearizability/local.mk
-include tests/system/web/local.mk
 include tests/fuzz/local.mk
 include tests/bench/local.mk
 include tests/lint/local.mk
@@ -30,11 +28,11 @@ if !HAVE_CHECK
 check-local:
 	@echo "error: Check is missing (Debian: check): no unit test was built. Install it, then configure again" >&2; exit 1
 endif
-EXTRA_DIST += tests/coverage tests/lib/timeout.h tests/integration/guard_removed \
-	tests/system/architectures/run tests/system/archive tests/system/daemons/run tests/system/examples/check tests/system/fresh/boot tests/system/fresh/run tests/system/import tests/system/notify/run tests/system/schedules/compare \
-	tests/system/proxy/nginx tests/system/shipping/run \
-	tests/system/openapi tests/system/operating/run tests/system/packages/run tests/vm/run \
-	$(wildcard $(srcdir)/tests/*/*.py $(srcdir)/tests/system/*/*.py $(srcdir)/tests/system/e2e/*/*.py)
+EXTRA_DIST += tests/coverage tests/lib/timeout.h tests/system/architectures/run tests/system/archive/check tests/system/fresh/boot \
+	tests/system/import/cases tests/system/openapi tests/system/proxy/nginx tests/system/shipping/run \
+	$(wildcard $(addprefix $(srcdir)/tests/,*.py */*.py system/*/*.py system/e2e/*/*.py))
+dist-hook:
+	rm -rf $(distdir)/tests/system/openapi/__pycache__
 
 .PHONY: coverage
 coverage:

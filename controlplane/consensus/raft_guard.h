@@ -3,7 +3,7 @@
  *
  * The bugs are listed in guard_switch.h, and the workarounds in
  * docs/decisions/0002-libraft-guarded.md. Each has a test that fails without the guard
- * (tests/integration/guard_removed).
+ * (tests/integration/test_guard_removed.py).
  *
  * Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_H

@@ -1,7 +1,7 @@
 /* guard_switch.h — tells each libraft workaround whether it is enabled. In the product that is
  * always true. Test programs are built with BROOD_GUARD_REMOVABLE: there the environment variable
  * BROOD_TEST_WITHOUT_GUARD disables one workaround, or "all", and the tests of that hazard must
- * then fail (tests/integration/guard_removed).
+ * then fail (tests/integration/test_guard_removed.py).
  *
  * The numbers are those of docs/decisions/0002-libraft-guarded.md. */
 #ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H

@@ -7,10 +7,10 @@ import subprocess
 import tempfile
 import time
 
-import verdict
-from cluster import DevCluster
-from harness import expect_equal, free_port
-from programs import NOWHERE, fetch
+from tests.bench import verdict
+from tests.lib.cluster import DevCluster
+from tests.lib.harness import expect_equal, free_port
+from tests.lib.programs import NOWHERE, fetch
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 GROUPS = {}

@@ -7,9 +7,9 @@ import shutil
 import subprocess
 import time
 
-from bench import group, median, report
-from harness import call, expect
-from writer import Load
+from tests.bench.bench import group, median, report
+from tests.lib.harness import call, expect
+from tests.lib.writer import Load
 
 SIZE = 100 << 20
 

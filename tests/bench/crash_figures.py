@@ -12,9 +12,9 @@ import socket
 import sys
 import time
 
-from bench import group, percentile, report
-from harness import wait_until
-from spawns import own_cgroup, spawns
+from tests.bench.bench import group, percentile, report
+from tests.bench.spawns import own_cgroup, spawns
+from tests.lib.harness import wait_until
 
 AT_ONCE = {"backoff": {"initial_ms": 0}, "restart_limit": {"max": 1000, "within_ms": 1000}}
 PAUSE_S = 0.04  # before each kill

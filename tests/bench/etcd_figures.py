@@ -6,9 +6,9 @@ import shutil
 import struct
 import subprocess
 
-from bench import request_json, group, report
-from harness import Failure
-from servers import Brood, Etcd
+from tests.bench.bench import group, report, request_json
+from tests.bench.servers import Brood, Etcd
+from tests.lib.harness import Failure
 
 # A PutRequest in protobuf: a key, and a value of 150 bytes as in etcd-put.lua. h2load repeats one
 # body, so etcd has one key to find where brood has 10,000. It logs and stores a new revision for

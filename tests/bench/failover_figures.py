@@ -8,10 +8,10 @@ import shutil
 import signal
 import time
 
-from bench import Table, group, note, percentile
-from harness import call, expect, isolate
-from servers import Brood, Etcd
-from writer import Load
+from tests.bench.bench import Table, group, note, percentile
+from tests.bench.servers import Brood, Etcd
+from tests.lib.harness import call, expect, isolate
+from tests.lib.writer import Load
 
 MACHINE_LOST = "lost"  # in place of a signal
 SETTLE_S = 0.2  # after a restart

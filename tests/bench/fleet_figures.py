@@ -9,9 +9,18 @@ import random
 import re
 import time
 
-from bench import cpu_ns, group, median, memory_kib, named_only, note, percentile, report
-from fleet import Fleet
-from harness import call, wait_until
+from tests.bench.bench import (
+    cpu_ns,
+    group,
+    median,
+    memory_kib,
+    named_only,
+    note,
+    percentile,
+    report,
+)
+from tests.lib.fleet import Fleet
+from tests.lib.harness import call, wait_until
 
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 100000))  # whole thousands
 SLEEP = ["/bin/sleep", "1000000"]

@@ -3,8 +3,8 @@
 import os
 import time
 
-from bench import apply_nowhere, group, median, memory_kib, report
-from harness import expect, wait_until
+from tests.bench.bench import apply_nowhere, group, median, memory_kib, report
+from tests.lib.harness import expect, wait_until
 
 REST_S = 1.5
 

@@ -11,11 +11,11 @@ import shutil
 import signal
 import time
 
-from bench import group, median, memory_kib, note, process_cpu_ms, report
-from harness import call, expect, kill_all, process_alive, wait_until
-from isolation import run_isolated
-from orchestrators import NODES, TIMEOUT_S, BroodCluster, NomadCluster
-from verdict import short
+from tests.bench.bench import group, median, memory_kib, note, process_cpu_ms, report
+from tests.bench.orchestrators import NODES, TIMEOUT_S, BroodCluster, NomadCluster
+from tests.bench.verdict import short
+from tests.lib.harness import call, expect, kill_all, process_alive, wait_until
+from tests.lib.isolation import run_isolated
 
 STARTS = 5
 REPLICAS = 4

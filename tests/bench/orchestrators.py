@@ -6,9 +6,9 @@ import json
 import pathlib
 import time
 
-from cluster import Cluster
-from harness import FIRST_PORT, expect, process_alive, wait_until
-from programs import Program
+from tests.lib.cluster import Cluster
+from tests.lib.harness import FIRST_PORT, expect, process_alive, wait_until
+from tests.lib.programs import Program
 
 NODES = ("n1", "n2", "n3")
 TIMEOUT_S = 60

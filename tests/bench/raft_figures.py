@@ -4,10 +4,10 @@ go meanwhile."""
 import subprocess
 import time
 
-from bench import Table, request_json, cpu_ns, group, median, named_only, note
-from harness import Failure, wait_until
-from servers import Brood
-from writer import Load
+from tests.bench.bench import Table, cpu_ns, group, median, named_only, note, request_json
+from tests.bench.servers import Brood
+from tests.lib.harness import Failure, wait_until
+from tests.lib.writer import Load
 
 STREAM = {
     "rate": ("1/s", median),

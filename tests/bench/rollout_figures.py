@@ -4,10 +4,10 @@ import json
 import signal
 import time
 
-from bench import cpu_ns, group, median, memory_kib, report
-from cluster import Cluster
-from harness import expect_equal, free_port, wait_until
-from programs import NOWHERE
+from tests.bench.bench import cpu_ns, group, median, memory_kib, report
+from tests.lib.cluster import Cluster
+from tests.lib.harness import expect_equal, free_port, wait_until
+from tests.lib.programs import NOWHERE
 
 WRITES = 50
 # The log in memory, up to 32 MiB with or without generations, would hide what they take.

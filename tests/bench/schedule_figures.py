@@ -3,9 +3,9 @@
 import datetime
 import time
 
-from bench import cpu_ns, group, percentile, report
-from harness import expect, wait_until
-from start_figures import COMMAND, COUNT, ENVIRONMENT, start_all
+from tests.bench.bench import cpu_ns, group, percentile, report
+from tests.bench.start_figures import COMMAND, COUNT, ENVIRONMENT, start_all
+from tests.lib.harness import expect, wait_until
 
 IDLE_COUNT = 10000
 IDLE_S = 20

@@ -6,11 +6,11 @@ import os
 import shutil
 import signal
 
-from bench import request_json
-from cluster import Cluster
-from credentials import Servers
-from harness import free_port, wait_until
-from programs import NOWHERE, Program
+from tests.bench.bench import request_json
+from tests.lib.cluster import Cluster
+from tests.lib.credentials import Servers
+from tests.lib.harness import free_port, wait_until
+from tests.lib.programs import NOWHERE, Program
 
 
 class Members:

@@ -3,10 +3,10 @@
 import json
 import time
 
-from bench import cpu_ns, group, memory_kib, report
-from cluster import Cluster
-from harness import expect_equal, free_port, wait_until
-from rollout_figures import SHORT_LOG, WRITES, measure_writes
+from tests.bench.bench import cpu_ns, group, memory_kib, report
+from tests.bench.rollout_figures import SHORT_LOG, WRITES, measure_writes
+from tests.lib.cluster import Cluster
+from tests.lib.harness import expect_equal, free_port, wait_until
 
 
 def service(name, count, release=0):

@@ -4,11 +4,11 @@ import os
 import subprocess
 import time
 
-from bench import request_json, group, median, note, report
-from harness import free_port, wait_until
-from programs import NOWHERE
-from servers import Brood
-from writer import Load
+from tests.bench.bench import group, median, note, report, request_json
+from tests.bench.servers import Brood
+from tests.lib.harness import free_port, wait_until
+from tests.lib.programs import NOWHERE
+from tests.lib.writer import Load
 
 CHILDREN = 100000
 

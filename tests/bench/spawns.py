@@ -6,7 +6,7 @@ import pathlib
 import subprocess
 import tempfile
 
-from harness import wait_until
+from tests.lib.harness import wait_until
 
 
 def own_cgroup():

@@ -4,9 +4,9 @@ import os
 import re
 import time
 
-from bench import cpu_ns, group, memory_kib, report
-from harness import expect, wait_until
-from spawns import own_cgroup, spawns
+from tests.bench.bench import cpu_ns, group, memory_kib, report
+from tests.bench.spawns import own_cgroup, spawns
+from tests.lib.harness import expect, wait_until
 
 COUNT = 1000
 COMMAND = ["/bin/sleep", "100000"]

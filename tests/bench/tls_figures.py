@@ -6,11 +6,11 @@ import socket
 import subprocess
 import time
 
-from bench import HERE, apply_nowhere, cpu_ns, group, median, report
-from closed import ClosedCluster
-from fleet import Fleet
-from harness import expect, free_port, wait_until
-from programs import CLOSED
+from tests.bench.bench import HERE, apply_nowhere, cpu_ns, group, median, report
+from tests.lib.closed import ClosedCluster
+from tests.lib.fleet import Fleet
+from tests.lib.harness import expect, free_port, wait_until
+from tests.lib.programs import CLOSED
 
 NODES = int(os.environ.get("BROOD_NODES", 1000))
 

@@ -4,8 +4,8 @@ import os
 import signal
 import time
 
-from bench import group, median, process_cpu_ms, report
-from harness import expect, wait_until
+from tests.bench.bench import group, median, process_cpu_ms, report
+from tests.lib.harness import expect, wait_until
 
 IDLE_COUNT, IDLE_S = 100, 20  # a multiple of the sampling period
 TOP_COUNT, TOP_RUNS = 1000, 11

@@ -1,7 +1,7 @@
 # tests/fuzz: hostile bytes for every decoder. fuzz_main.c drives a target for some thousand inputs, the same ones each time; with
 # clang, `-fsanitize=fuzzer` in its place searches on by itself.
 FUZZ_DRIVER = tests/fuzz/fuzz_main.c tests/fuzz/fuzz.h
-EXTRA_DIST += tests/fuzz/corpus tests/fuzz/peer_port
+EXTRA_DIST += tests/fuzz/corpus
 
 check_PROGRAMS += tests/fuzz/fuzz_json
 tests_fuzz_fuzz_json_SOURCES = tests/fuzz/fuzz_json.c $(FUZZ_DRIVER)

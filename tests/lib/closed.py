@@ -1,13 +1,13 @@
 """A secured cluster: TLS on every port, tokens, and agents that join with their certificates. A
-scenario gets such a cluster with `@scenario(closed=True)`."""
+scenario gets such a cluster with `@pytest.mark.cluster(closed=True)`."""
 
 import os
 import secrets
 import ssl
 
-import programs
-from cluster import Cluster
-from harness import call
+from tests.lib import programs
+from tests.lib.cluster import Cluster
+from tests.lib.harness import call
 
 
 class Authority:

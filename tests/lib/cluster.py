@@ -1,6 +1,7 @@
 """A real cluster in a directory of its own: starting, awaiting and stopping it, its API, and what
 its children recorded."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -12,7 +13,7 @@ import threading
 import time
 import urllib.parse
 
-from harness import (
+from tests.lib.harness import (
     Failure,
     expect,
     expect_equal,
@@ -22,7 +23,7 @@ from harness import (
     remark,
     wait_until,
 )
-from programs import UNREACHABLE, Agent, Program, Server, connect, send_request, fetch
+from tests.lib.programs import UNREACHABLE, Agent, Program, Server, connect, fetch, send_request
 
 
 class Cluster:
@@ -89,6 +90,16 @@ class Cluster:
         self.wait_ready(seconds)
         if first and self.agent_count > 1:
             self.wait_settled(seconds)
+
+    @contextlib.contextmanager
+    def started_and_checked(self):
+        """Runs the cluster for a `with` block. However that ends, it stops the cluster, and checks
+        the children's records and the sanitizers' reports."""
+        with contextlib.ExitStack() as stack:
+            for step in (self.check_sanitizers, self.check_witness_logs, self.stop):
+                stack.callback(step)  # called in reverse order
+            self.start()
+            yield self
 
     def ready(self):
         """Whether all servers are serving and all nodes are ready. May raise the exceptions that

@@ -3,8 +3,8 @@
 import os
 import re
 
-from cluster import Cluster
-from harness import ROOT, call, expect
+from tests.lib.cluster import Cluster
+from tests.lib.harness import ROOT, call, expect
 
 PAGE = ROOT / "docs/guides/certificates.md"
 

@@ -5,7 +5,7 @@ import pathlib
 import re
 import shutil
 
-from harness import call, expect
+from tests.lib.harness import call, expect
 
 
 def mirror():

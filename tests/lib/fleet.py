@@ -9,8 +9,8 @@ import resource
 import threading
 from time import monotonic
 
-from async_http import Client, Loop
-from harness import expect, wait_until
+from tests.lib.async_http import Client, Loop
+from tests.lib.harness import expect, wait_until
 
 RETRY_S = 0.1
 REPORT_CHILDREN = 256

@@ -1,5 +1,5 @@
-"""Helpers for every test of real processes: assertions, waiting with a deadline, ports, namespaces,
-and the registry of scenarios."""
+"""Helpers for every test of real processes: assertions, waiting with a deadline, ports and
+namespaces."""
 
 import collections
 import contextlib
@@ -131,9 +131,9 @@ def process_alive(pid):
         return False
 
 
-def processes_of(directory):
-    """Finds every process of the cluster in `directory`, by its command line or by the environment
-    variable that brood sets for children."""
+def processes_of(directory, variable="BROOD_DATA_DIR"):
+    """Finds every process that has `directory` in its command line, or at the start of the
+    environment variable `variable`. The default is the one that brood sets for children."""
     needle = directory.encode()
     found = []
     for entry in os.listdir("/proc"):
@@ -144,7 +144,7 @@ def processes_of(directory):
                 mine = needle in file.read()
             if not mine:
                 with open(f"/proc/{entry}/environ", "rb") as file:
-                    mine = b"BROOD_DATA_DIR=" + needle in file.read()
+                    mine = f"{variable}={directory}".encode() in file.read()
         except OSError:
             continue
         if mine and process_alive(int(entry)):
@@ -167,33 +167,15 @@ def call(*command, **options):
     return done.stdout
 
 
-SCENARIOS = {}
-
-
-def scenario(seconds=60, timed=False, heavy=False, **settings):
-    """Marks a function as a scenario. Its name states the behaviour that it tests. It is called
-    with a cluster created from `settings`.
-
-    closed: the cluster uses TLS and tokens (closed.py).
-    seconds: the time limit.
-    timed: it measures time, so at most one other timed scenario runs in parallel.
-    heavy: it loads all CPUs or the disk, so it runs alone."""
-
-    def mark(function):
-        SCENARIOS[function.__name__] = {
-            "function": function,
-            "timed": timed,
-            "heavy": heavy,
-            "seconds": seconds,
-            "cluster": settings,
-        }
-        return function
-
-    return mark
+def run(*command, **options):
+    """Runs a command that must succeed, by default in the root of the source tree. Its output
+    becomes part of the test's output."""
+    status = subprocess.run(command, check=False, **{"cwd": ROOT, **options}).returncode
+    expect_equal(status, 0, f"exit code of {' '.join(map(str, command))[:300]}")
 
 
 def table(rows):
-    """Rows of texts that the runner shows below the scenario's name, in columns."""
+    """Shows rows of texts, in columns, in the summary of the test run."""
     widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]) - 1)]
     for row in rows:
         cells = [cell.ljust(width) for cell, width in zip(row, widths)] + [row[-1]]
@@ -201,5 +183,5 @@ def table(rows):
 
 
 def remark(text):
-    """A figure or a note that the runner shows beside the scenario's name."""
+    """Shows a figure or a note in the summary of the test run."""
     print(f"REMARK {text}", flush=True)

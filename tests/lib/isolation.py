@@ -7,7 +7,7 @@ import os
 import pathlib
 import signal
 
-from harness import call, expect, isolate, isolate_mounts, wait_until
+from tests.lib.harness import call, expect, isolate, isolate_mounts, wait_until
 
 LIBC = ctypes.CDLL(None)
 CLONE_NEWCGROUP, CLONE_NEWPID, PR_SET_PDEATHSIG = 0x02000000, 0x20000000, 1

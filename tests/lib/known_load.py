@@ -2,7 +2,7 @@
 
 import datetime
 
-from harness import expect, remark, wait_until
+from tests.lib.harness import expect, remark, wait_until
 
 BALLAST_BYTES = 128 << 20
 WRITTEN_BYTES = 4 << 20

@@ -11,7 +11,7 @@ import re
 import signal
 import subprocess
 
-from harness import Failure, expect
+from tests.lib.harness import Failure, expect
 
 UNREACHABLE = (OSError, http.client.HTTPException)
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # makes a spec that fits no node

@@ -6,8 +6,8 @@ import subprocess
 import threading
 import time
 
-from harness import expect, expect_equal
-from programs import NOWHERE, UNREACHABLE, Server, fetch
+from tests.lib.harness import expect, expect_equal
+from tests.lib.programs import NOWHERE, UNREACHABLE, Server, fetch
 
 
 class Writer(threading.Thread):

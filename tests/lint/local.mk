@@ -1,4 +1,4 @@
-# tests/lint: checks that read the source or the objects. ./runtests has a suite for each.
+# tests/lint: checks that read the source or the objects. test_lint.py runs them.
 EXTRA_DIST += $(wildcard $(srcdir)/tests/lint/check_*) tests/lint/pure_symbols
 
 # `make analyze` runs clang-tidy with .clang-tidy on each C file of the product, and `make analyze/FILE` on one.

@@ -37,8 +37,8 @@ def place(path, match):
 
 
 def verdict(count, things, faults):
-    """Prints the errors and the summary line that ./runtests shows. Returns the exit code."""
+    """Prints the errors and a summary line. Returns the exit code."""
     for fault in faults:
         print("error:", fault)
-    print(f"# detail: {count} {things}, {len(faults)} faults")
+    print(f"{count} {things}, {len(faults)} faults")
     return 1 if faults or count == 0 else 0

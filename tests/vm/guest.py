@@ -10,8 +10,8 @@ import socket
 import subprocess
 import time
 
-from harness import Failure, call, expect, wait_until
-from image import GUEST_ADDRESS, HOST_ADDRESS
+from tests.lib.harness import Failure, call, expect, wait_until
+from tests.vm.image import GUEST_ADDRESS, HOST_ADDRESS
 
 SNAPSHOT = "prepared"
 BOOT_SECONDS, SCRIPT_SECONDS = 600, 120

@@ -4,9 +4,9 @@ import contextlib
 import pathlib
 import shlex
 
-from cluster import Cluster
-from harness import Failure, call, expect, wait_until
-from image import GUEST_ADDRESS, GUEST_NAME, HOST_ADDRESS
+from tests.lib.cluster import Cluster
+from tests.lib.harness import Failure, call, expect, wait_until
+from tests.vm.image import GUEST_ADDRESS, GUEST_NAME, HOST_ADDRESS
 
 PORT, AGENT_PORT = 4700, 4702
 HOST_NAME = "host"

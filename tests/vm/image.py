@@ -4,8 +4,8 @@ package needs. It is kept between runs, and rebuilt when the script below or tho
 import hashlib
 import pathlib
 
-from distribution import debootstrap
-from harness import call
+from tests.lib.distribution import debootstrap
+from tests.lib.harness import call
 
 RELEASE = "trixie"
 HOST_ADDRESS, GUEST_ADDRESS, GUEST_NAME = "10.9.0.1", "10.9.0.2", "guest"

@@ -1,9 +1,13 @@
 """Reboots, power cuts and package upgrades."""
 
-from distribution import newer_package
-from guest_cluster import HOST_NAME, SLEEP, TwoMachines
-from harness import assert_stays, expect, expect_equal, remark, scenario
-from writer import Writer
+import pytest
+
+from tests.lib.distribution import newer_package
+from tests.lib.harness import assert_stays, expect, expect_equal, remark
+from tests.lib.writer import Writer
+from tests.vm.guest_cluster import HOST_NAME, SLEEP, TwoMachines
+
+pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 UNITS = ("brood-server", "brood-agent")
 # Appends a line to a file in its state directory at each start.
@@ -71,8 +75,9 @@ def expect_database_back(cluster, before):
     expect_equal(rows, ["start", "start"], "the rows in its state directory")
 
 
-@scenario(seconds=900, started=False)
-def the_units_wait_for_data_disks_that_are_mounted_late(cluster):
+@pytest.mark.timeout(900)
+@pytest.mark.cluster(started=False)
+def test_the_units_wait_for_data_disks_that_are_mounted_late(cluster):
     server_disk = LateMount(cluster.guest, "server", "/var/lib/brood", "nofail")
     agent_disk = LateMount(cluster.guest, "agent", "/var/lib/brood-agent", "nofail")
     cluster.start_units()
@@ -89,8 +94,8 @@ def the_units_wait_for_data_disks_that_are_mounted_late(cluster):
         expect_equal(disk.hidden_files(), "", f"the files beneath the mount at {disk.path}")
 
 
-@scenario(seconds=900)
-def children_have_a_network_mount_from_their_start_to_their_end(cluster):
+@pytest.mark.timeout(900)
+def test_children_have_a_network_mount_from_their_start_to_their_end(cluster):
     share = LateMount(cluster.guest, "share", "/srv/share", "_netdev")
     # It keeps no file open, so nothing but the order of the units protects its slow stop.
     script = """trap 'sleep 15; echo stop >>/srv/share/log; exit' TERM
@@ -112,8 +117,8 @@ def children_have_a_network_mount_from_their_start_to_their_end(cluster):
     expect_equal(share.hidden_files(), "", "the files beneath the mount")
 
 
-@scenario(seconds=900)
-def a_power_cut_loses_no_acknowledged_write_and_the_children_return(cluster):
+@pytest.mark.timeout(900)
+def test_a_power_cut_loses_no_acknowledged_write_and_the_children_return(cluster):
     children = [
         cluster.start_child(policy, "--partition", policy, *SLEEP) for policy in ("fence", "hold")
     ]
@@ -132,8 +137,9 @@ def a_power_cut_loses_no_acknowledged_write_and_the_children_return(cluster):
     remark(f"{len(writer.acknowledged)} acknowledged writes")
 
 
-@scenario(seconds=900, kind=TwoMachines)
-def a_child_with_a_state_directory_waits_for_its_machine_after_a_power_cut(cluster):
+@pytest.mark.timeout(900)
+@pytest.mark.cluster(kind=TwoMachines)
+def test_a_child_with_a_state_directory_waits_for_its_machine_after_a_power_cut(cluster):
     web = cluster.start_child("web", *cluster.PREFER_GUEST, *SLEEP)
     database = start_database(cluster, *cluster.PREFER_GUEST)
 
@@ -151,8 +157,8 @@ def a_child_with_a_state_directory_waits_for_its_machine_after_a_power_cut(clust
     expect_database_back(cluster, database)
 
 
-@scenario(seconds=400)
-def a_package_upgrade_restarts_no_child(cluster):
+@pytest.mark.timeout(400)
+def test_a_package_upgrade_restarts_no_child(cluster):
     guest = cluster.guest
     children = [
         cluster.start_child(policy, "--partition", policy, *SLEEP) for policy in ("fence", "hold")

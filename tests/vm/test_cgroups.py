@@ -1,7 +1,11 @@
 """Memory and CPU on cgroup v2, in the cgroup that systemd delegates to the agent."""
 
-from guest_cluster import SLEEP
-from harness import expect, expect_equal, remark, scenario
+import pytest
+
+from tests.lib.harness import expect, expect_equal, remark
+from tests.vm.guest_cluster import SLEEP
+
+pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 ONCE = ["--restart", "temporary"]
 # Waits for SIGCONT, so that it does not slow down the start of the others.
@@ -36,8 +40,8 @@ def cpu_shares(cluster, children):
     return [used / sum(ticks) for used in ticks]
 
 
-@scenario(seconds=400)
-def a_leak_without_a_limit_ends_only_the_child_that_leaks(cluster):
+@pytest.mark.timeout(400)
+def test_a_leak_without_a_limit_ends_only_the_child_that_leaks(cluster):
     neighbour = cluster.start_child("neighbour", *SLEEP)
     last_index = cluster.get("/v1/nodes").index
     leak = "kept = []\nwhile True: kept.append(b'x' * (1 << 20))"
@@ -50,8 +54,8 @@ def a_leak_without_a_limit_ends_only_the_child_that_leaks(cluster):
     expect_equal(lost, [], "events about the loss of the node")
 
 
-@scenario(seconds=300)
-def a_victim_of_the_global_oom_killer_is_reported_as_out_of_memory(cluster):
+@pytest.mark.timeout(300)
+def test_a_victim_of_the_global_oom_killer_is_reported_as_out_of_memory(cluster):
     neighbour = cluster.start_child("neighbour", *SLEEP)
     large = "import time; kept = b'x' * (200 << 20); open('/run/large', 'w'); time.sleep(1e6)"
     cluster.start_child("large", *ONCE, *python(large))
@@ -62,8 +66,8 @@ def a_victim_of_the_global_oom_killer_is_reported_as_out_of_memory(cluster):
     cluster.expect_undisturbed(neighbour)
 
 
-@scenario(seconds=300)
-def cleanup_runs_after_a_child_has_exceeded_its_memory_limit(cluster):
+@pytest.mark.timeout(300)
+def test_cleanup_runs_after_a_child_has_exceeded_its_memory_limit(cluster):
     guest = cluster.guest
     cleanup = ["--directory", "runtime=large", "--after-stop", "mktemp /run/after-stop.XXXXXX"]
     large = "open('/run/large/file', 'w'); kept = b'x' * (200 << 20)"
@@ -75,8 +79,8 @@ def cleanup_runs_after_a_child_has_exceeded_its_memory_limit(cluster):
     expect_equal(guest.run("ls /run/after-stop.* | wc -l"), "1", "the runs of after_stop")
 
 
-@scenario(seconds=300)
-def children_get_equal_cpu_shares_whatever_their_partition_policy(cluster):
+@pytest.mark.timeout(300)
+def test_children_get_equal_cpu_shares_whatever_their_partition_policy(cluster):
     children = [
         cluster.start_child(f"{policy}-{number}", "--partition", policy, *BUSY)
         for number, policy in enumerate(["fence", "fence", "fence", "hold"])
@@ -85,8 +89,8 @@ def children_get_equal_cpu_shares_whatever_their_partition_policy(cluster):
     expect(max(shares) < 1.5 * min(shares), f"the shares are {shares}")
 
 
-@scenario(seconds=300)
-def a_child_with_a_higher_nice_value_gets_less_cpu(cluster):
+@pytest.mark.timeout(300)
+def test_a_child_with_a_higher_nice_value_gets_less_cpu(cluster):
     children = [cluster.start_child(f"nice-{nice}", "--nice", nice, *BUSY) for nice in ("0", "10")]
     normal, niced = cpu_shares(cluster, children)
     # The kernel's weights for these values are 1024 and 110.

@@ -3,8 +3,12 @@
 import os
 import time
 
-from guest_cluster import HOST_NAME, SLEEP, TwoMachines
-from harness import assert_stays, expect, expect_equal, remark, scenario, wait_until
+import pytest
+
+from tests.lib.harness import assert_stays, expect, expect_equal, remark, wait_until
+from tests.vm.guest_cluster import HOST_NAME, SLEEP, TwoMachines
+
+pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 # The modification time of /mnt/started tells when it was started on that machine.
 WRITER = ["--shutdown", "1s", "--", "sh", "-c"] + [
@@ -25,8 +29,9 @@ def start_stuck_child(cluster, *options):
     return child
 
 
-@scenario(seconds=900, kind=TwoMachines, agent={"watchdog": "/dev/watchdog"})
-def the_watchdog_resets_a_cut_off_machine_whose_child_survived_an_earlier_kill(cluster):
+@pytest.mark.timeout(900)
+@pytest.mark.cluster(kind=TwoMachines, agent={"watchdog": "/dev/watchdog"})
+def test_the_watchdog_resets_a_cut_off_machine_whose_child_survived_an_earlier_kill(cluster):
     guest = cluster.guest
     child = start_stuck_child(cluster, *cluster.PREFER_GUEST)
     cluster.cli("restart", "stuck", "--no-wait")
@@ -59,8 +64,8 @@ def the_watchdog_resets_a_cut_off_machine_whose_child_survived_an_earlier_kill(c
     cluster.wait("the guest's node is ready again", cluster.ready)
 
 
-@scenario(seconds=600)
-def the_agent_unit_starts_again_beside_an_unkillable_process(cluster):
+@pytest.mark.timeout(600)
+def test_the_agent_unit_starts_again_beside_an_unkillable_process(cluster):
     guest = cluster.guest
     other = cluster.start_child("other", *SLEEP)
     child = start_stuck_child(cluster)

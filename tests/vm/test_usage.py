@@ -1,11 +1,14 @@
 """Resource usage on cgroup v2 with controllers (docs/guides/monitoring.md)."""
 
-import known_load
-from harness import scenario
+import pytest
+
+from tests.lib import known_load
+
+pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
 
-@scenario(seconds=400)
-def usage_is_read_from_the_cgroup(cluster):
+@pytest.mark.timeout(400)
+def test_usage_is_read_from_the_cgroup(cluster):
     cluster.put(known_load.spec("load"), seconds=120)
     cluster.put(known_load.limited_spec("limited"), seconds=120)
     known_load.expect_measured(cluster, "load", "cgroup", seconds=120)

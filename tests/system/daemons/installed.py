@@ -4,9 +4,9 @@ import fcntl
 import os
 import subprocess
 
-from distribution import mirror
-from harness import call, expect
-from machine import Machine, libc
+from tests.lib.distribution import mirror
+from tests.lib.harness import call, expect
+from tests.system.fresh.machine import Machine, libc
 
 # Each conflicts with another of them, so it is installed only on the machine that tries it.
 RIVALS = ["exim4-base", "ntpsec", "openntpd", "proftpd-core", "syslog-ng-core"]

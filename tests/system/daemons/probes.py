@@ -4,7 +4,7 @@ raises an exception unless the response matches its pattern."""
 import re
 import socket
 
-from harness import Failure, expect
+from tests.lib.harness import Failure, expect
 
 
 def tcp(port, request, pattern, kind=socket.SOCK_STREAM):

@@ -7,9 +7,9 @@ import shutil
 import socket
 import time
 
-from harness import expect, expect_equal, wait_until
-from probes import answers, http, shell, tcp
-from trial import PATIENCE_S
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.system.daemons.probes import answers, http, shell, tcp
+from tests.system.daemons.trial import PATIENCE_S
 
 RECIPES = pathlib.Path(__file__).resolve().parents[3] / "examples/daemons"
 HEADINGS = [

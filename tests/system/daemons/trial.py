@@ -7,8 +7,8 @@ import shutil
 import time
 import urllib.request
 
-from harness import Failure, call, expect, wait_until
-from machine import CLONE_NEWNET, libc
+from tests.lib.harness import Failure, call, expect, wait_until
+from tests.system.fresh.machine import CLONE_NEWNET, libc
 
 PATIENCE_S = 240
 # What a boot leaves: directories below /run, a network interface (which leads nowhere), and a

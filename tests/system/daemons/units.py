@@ -7,9 +7,9 @@ import os
 import textwrap
 import time
 
-from harness import expect, expect_equal
-from installed import RIVALS
-from probes import answers, http, shell, tcp, udp
+from tests.lib.harness import expect, expect_equal
+from tests.system.daemons.installed import RIVALS
+from tests.system.daemons.probes import answers, http, shell, tcp, udp
 
 HEADINGS = [
     "package",

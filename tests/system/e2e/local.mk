@@ -1,12 +1,6 @@
-# tests/system/e2e: real programs, real processes, kill -9. Run by tests/system/e2e/run, and by `make e2e`.
+# tests/system/e2e: real programs, real processes, kill -9.
 noinst_PROGRAMS += tests/system/e2e/witness
 tests_system_e2e_witness_SOURCES = tests/system/e2e/witness.c
 # Never with sanitizers: hundreds of it run at once, and it gets no environment of theirs.
 tests_system_e2e_witness_CFLAGS = -std=gnu11 $(WARNING_FLAGS)
 tests_system_e2e_witness_LDFLAGS =
-
-EXTRA_DIST += tests/system/e2e/run
-
-.PHONY: e2e
-e2e: all
-	$(top_srcdir)/tests/system/e2e/run --build .

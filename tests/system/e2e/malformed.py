@@ -2,7 +2,7 @@
 
 import json
 
-from openapi import JSON
+from tests.system.e2e.openapi import JSON
 
 OTHER_TYPES = {
     "string": [7, True, ["x"], {}],

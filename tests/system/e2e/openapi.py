@@ -7,8 +7,8 @@ import urllib.parse
 
 import jsonschema
 
-from harness import expect
-from programs import connect, send_request
+from tests.lib.harness import expect
+from tests.lib.programs import connect, send_request
 
 JSON = "application/json"
 Request = collections.namedtuple("Request", "method target body headers")

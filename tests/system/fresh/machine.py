@@ -12,9 +12,9 @@ import tempfile
 import threading
 import urllib.parse
 
-from distribution import debootstrap
-from harness import call, expect
-from isolation import Cgroups
+from tests.lib.distribution import debootstrap
+from tests.lib.harness import call, expect
+from tests.lib.isolation import Cgroups
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CLONE_NEWNET, PR_SET_PDEATHSIG = 0x40000000, 1

@@ -7,8 +7,8 @@ import random
 import threading
 import time
 
-from harness import Failure
-from servers import SERVERS
+from tests.lib.harness import Failure
+from tests.system.linearizability.servers import SERVERS
 
 # So many names are in use at a time, and so many of them have processes.
 NAMES_AT_ONCE = 5

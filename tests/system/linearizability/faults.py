@@ -4,7 +4,7 @@ import signal
 import threading
 import time
 
-from servers import SERVERS
+from tests.system.linearizability.servers import SERVERS
 
 
 class Faults(threading.Thread):

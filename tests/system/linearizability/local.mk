@@ -1,5 +1,5 @@
 # tests/system/linearizability: real servers asked by many clients during faults, and a checker that looks for an order of what they were
-# answered. Run by tests/system/linearizability/run; the checker's own unit tests by `make check`.
+# answered. `make check` runs the checker's own unit tests.
 HISTORY_FILES = tests/system/linearizability/history.c tests/system/linearizability/history.h \
 	tests/system/linearizability/name_model.c tests/system/linearizability/name_model.h \
 	tests/system/linearizability/search.c tests/system/linearizability/search.h \
@@ -8,8 +8,6 @@ HISTORY_FILES = tests/system/linearizability/history.c tests/system/linearizabil
 noinst_PROGRAMS += tests/system/linearizability/check_history
 tests_system_linearizability_check_history_SOURCES = tests/system/linearizability/check_history.c $(HISTORY_FILES)
 tests_system_linearizability_check_history_LDADD = $(GLIB_LIBS)
-
-EXTRA_DIST += tests/system/linearizability/run
 
 if HAVE_CHECK
 check_PROGRAMS += tests/system/linearizability/test_checker

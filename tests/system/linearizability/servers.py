@@ -3,8 +3,8 @@ a user id of its own, so that a routing rule can tell which of them sends a pack
 
 import os
 
-from credentials import Servers
-from harness import Failure, call, isolate
+from tests.lib.credentials import Servers
+from tests.lib.harness import Failure, call, isolate
 
 SERVERS = (1, 2, 3)
 TCP = "6"  # ip knows the name only from /etc/protocols, which a minimal Debian 12 lacks

@@ -9,14 +9,13 @@ import signal
 import subprocess
 import time
 
-import harness
-import programs
-from closed import make_credentials
-from cluster import Cluster
-from credentials import Credentials
-from harness import call, expect, process_alive, wait_until
-from programs import UNREACHABLE
-from watch import Census, WitnessReader
+from tests.lib import harness, programs
+from tests.lib.closed import make_credentials
+from tests.lib.cluster import Cluster
+from tests.lib.credentials import Credentials
+from tests.lib.harness import call, expect, process_alive, wait_until
+from tests.lib.programs import UNREACHABLE
+from tests.system.partitions.watch import Census, WitnessReader
 
 NET = "10.77.0"
 HTTP_PORT, RAFT_PORT = 4700, 4701
@@ -202,7 +201,7 @@ class Machines(Cluster):
         server_flags=(),
     ):
         super().__init__(tools, directory, 0, servers, agents)
-        self.lease_ms, self.clock = lease_ms, tools.clock
+        self.lease_ms, self.clock = lease_ms, f"{self.build}/tests/system/partitions/clock.so"
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
         self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
@@ -213,7 +212,8 @@ class Machines(Cluster):
         self.front = 1  # the server that is asked when no other is named
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
         self.agents = [f"n{number}" for number in range(1, agents + 1)]
-        self.forwarder_path, self.wires, self.census = tools.forwarder, None, None
+        self.forwarder_path = f"{self.build}/tests/system/partitions/forwarder"
+        self.wires, self.census = None, None
         self.cgroup = os.path.join(cgroup_root(), os.path.basename(directory))
         self.witness_reader = WitnessReader(self.witness_dir, self.offsets)
 
@@ -462,15 +462,3 @@ def destroy(cgroup):
         return True
 
     wait_until(f"{cgroup} is empty", removed, 10)
-
-
-def scenario(short=False, seconds=60, **settings):
-    """Marks a function as a scenario; its name is the sentence that it shows. short: it belongs to
-    ./runtests. The rest: Machines'."""
-
-    def mark(function):
-        function = harness.scenario(seconds, **settings)(function)
-        harness.SCENARIOS[function.__name__]["short"] = short
-        return function
-
-    return mark

@@ -4,16 +4,11 @@ apt-get to download the proxies, which are unpacked and not installed."""
 
 import asyncio
 import contextlib
-import functools
-import os
-import pathlib
 import re
 import time
 
-import machines
-import runner
-from harness import ROOT, call, expect, wait_until
-from programs import Program, fetch
+from tests.lib.harness import ROOT, call, expect, wait_until
+from tests.lib.programs import Program, fetch
 
 WAYS = {
     8001: "HAProxy, DNS, no retry",
@@ -155,29 +150,3 @@ def serving(cluster, place, haproxy, nginx, spec):
     finally:
         for program in reversed(programs):
             program.stop()
-
-
-def main(parser, name, measure):
-    """Calls measure(options, place, haproxy, nginx, cluster). Returns the exit code."""
-    parser.add_argument("--lease", type=float, default=7.5, help="seconds")
-    parser.add_argument("--rate", type=int, default=100, help="requests a second, for each way")
-    parser.set_defaults(forwarder=None, clock=None)
-    options = parser.parse_args()
-    runner.built(options, "brood")
-    if reason := machines.why_not():
-        print(reason)
-        return 77
-
-    def run(_, directory):
-        place = pathlib.Path(directory, "proxies")
-        place.mkdir()
-        function = functools.partial(measure, options, place, *unpack(place))
-        return runner.run_scenario(
-            machines.Machines(options, directory, lease_ms=int(options.lease * 1000)), function
-        )
-
-    def clean_up(directory):
-        machines.destroy(os.path.join(machines.cgroup_root(), os.path.basename(directory)))
-
-    job = runner.Job(run, name, (240 + options.lease) * options.slow)
-    return 0 if job.finish(options.keep, clean_up) else 1

@@ -8,7 +8,7 @@ import re
 import threading
 import time
 
-from harness import expect
+from tests.lib.harness import expect
 
 START = re.compile(r"(?:fenced@)?(.+)\.\d+\.\d+$")  # a start's cgroup: name, epoch, incarnation
 Start = collections.namedtuple("Start", "ns fence pid node")

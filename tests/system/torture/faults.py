@@ -8,7 +8,7 @@ import shutil
 import struct
 import time
 
-from harness import Failure, expect
+from tests.lib.harness import Failure, expect
 
 TMPFS_BYTES = 160 * 1024 * 1024
 LIBC = ctypes.CDLL(None, use_errno=True)

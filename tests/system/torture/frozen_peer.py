@@ -3,7 +3,7 @@ it."""
 
 import time
 
-from harness import expect, wait_until
+from tests.lib.harness import expect, wait_until
 
 SAMPLE_SECONDS = 30
 STEADY_MINUTES = 2

@@ -1,12 +1,7 @@
-# tests/system/torture: three real servers under 64 writers, killed, stopped, without room, with failing disks. Run by tests/system/torture/run.
+# tests/system/torture: three real servers under 64 writers, killed, stopped, without room, with failing disks.
 noinst_PROGRAMS += tests/system/torture/failing_disk.so
 tests_system_torture_failing_disk_so_SOURCES = tests/system/torture/failing_disk.c
 # Preloaded into a program that has its sanitizers already.
 # It replaces functions by their names, which large-file support would change on a 32-bit system.
 tests_system_torture_failing_disk_so_CFLAGS = -std=gnu11 $(WARNING_FLAGS) -fPIC -U_FILE_OFFSET_BITS
 tests_system_torture_failing_disk_so_LDFLAGS = -shared
-EXTRA_DIST += tests/system/torture/run
-
-.PHONY: torture
-torture: all
-	$(top_srcdir)/tests/system/torture/run --build .

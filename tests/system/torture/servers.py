@@ -7,9 +7,9 @@ import signal
 import subprocess
 import time
 
-from cluster import Cluster
-from harness import Failure, expect, wait_until
-from programs import UNREACHABLE, Server
+from tests.lib.cluster import Cluster
+from tests.lib.harness import Failure, expect, free_port, wait_until
+from tests.lib.programs import UNREACHABLE, Server
 
 TEMPORARY = 75  # the exit code of a server whose disk failed and works again
 SNAPSHOT_THRESHOLD = 1024
@@ -84,7 +84,7 @@ class RestartingServer(Server):
 
 class RestartingServers(Cluster):
     def __init__(self, tools, directory):
-        super().__init__(tools, directory, tools.port)
+        super().__init__(tools, directory, free_port())
         self.all = [RestartingServer(self, number) for number in self.numbers()]
         self.compared = 0
 

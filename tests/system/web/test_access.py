@@ -5,8 +5,13 @@ import http.server
 import re
 import threading
 
-from harness import expect, expect_equal, wait_until
-from webdriver import Browser
+import pytest
+
+from tests.lib.cluster import Cluster
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.system.web.webdriver import Browser
+
+pytestmark = pytest.mark.needs("chromedriver")
 
 # Each way in which a page can cause a request.
 FORM = """const frame = document.createElement('iframe'), form = document.createElement('form');
@@ -50,7 +55,9 @@ def open_other_site(browser, port):
     return site
 
 
-def foreign_page(cluster):
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_page_of_another_origin_cannot_use_the_api(cluster):
     """`cluster` is open, and has one server."""
 
     def refusals():
@@ -118,10 +125,11 @@ def foreign_page(cluster):
             what="a link opens the dashboard",
         )
         expect(status("POST", stop) < 300, "the dashboard's own page cannot stop the child")
-    print(f"ok     a foreign page does nothing, in {2 * len(WAYS) + 2} ways", flush=True)
 
 
-def signing_in(cluster, screenshot=None):
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(closed=True, servers=1, agents=1)
+def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
     """`cluster` is closed."""
 
     def shows(selector, text):
@@ -164,8 +172,8 @@ def signing_in(cluster, screenshot=None):
         browser.open(cluster.url())
         sign_in(reader[:-1])
         shows(".dialog-refusal", "token")
-        if screenshot:
-            browser.screenshot(screenshot)
+        if screenshots:
+            browser.screenshot(f"{screenshots}/token.png")
         sign_in(reader)
         shows("#account", "ann (read-only)")
         shows("#live", "Live")
@@ -202,4 +210,3 @@ def signing_in(cluster, screenshot=None):
         expect_equal(
             actions("mail"), ["Drain", "Stop", "Restart", "Move", "Remove"], "an admin's buttons"
         )
-    print("ok     the dashboard asks for a token, and offers what that allows", flush=True)

@@ -1,42 +1,25 @@
-#!/usr/bin/env python3
-"""The dashboard in a real browser against a real cluster; prints one line a check, exits 1 when one
-fails.
-  test_dashboard.py [--server URL] [--screenshots DIRECTORY]
-It creates its own children (dash-…) and removes them afterwards. The cluster's nodes must be on
-this machine, because the test kills children."""
+"""The dashboard in a real browser against a real cluster. The tests share both, and later ones use
+the children of earlier ones, so run the whole file."""
 
-import argparse
 import json
 import os
 import re
 import signal
-import sys
+import tempfile
 import time
 import urllib.error
 import urllib.request
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from webdriver import Browser, WebDriverError  # noqa: E402
+import pytest
+
+from tests.lib.cluster import DevCluster
+from tests.lib.harness import Failure, expect, free_port
+from tests.system.web.webdriver import Browser
+
+pytestmark = [pytest.mark.needs("chromedriver"), pytest.mark.shared_process("dashboard")]
 
 MARKUP = '<img src=x onerror="window.attacked=1"><script>window.attacked=1</script>'
 TICKER = "i=0; echo '%s'; while :; do echo tick-$i; i=$((i+1)); sleep 0.2; done" % MARKUP
-CHECKS = []
-
-
-class Failure(Exception):
-    pass
-
-
-def check(function):
-    """Marks a check; its name is the sentence that is printed."""
-    CHECKS.append(function)
-    return function
-
-
-def expect(condition, what):
-    if not condition:
-        raise Failure(what)
 
 
 class Api:
@@ -141,8 +124,15 @@ class Trial:
 # ---------------------------------------------------------------- the checks, in order
 
 
-@check
-def the_page_is_served_with_a_strict_policy(trial):
+@pytest.fixture(scope="module")
+def trial(pytestconfig, screenshots):
+    cluster = DevCluster(pytestconfig.option, tempfile.mkdtemp(prefix="brood-"), free_port())
+    with cluster.started_and_checked(), Browser() as browser:
+        browser.size(1440, 900)
+        yield Trial(Api(cluster.url()), browser, screenshots)
+
+
+def test_the_page_is_served_with_a_strict_policy(trial):
     with urllib.request.urlopen(trial.api.server + "/", timeout=10) as answer:
         policy, etag = answer.headers["Content-Security-Policy"], answer.headers["ETag"]
         expect(policy and "default-src 'none'" in policy, f"the policy is {policy}")
@@ -157,16 +147,14 @@ def the_page_is_served_with_a_strict_policy(trial):
         expect(error.code == 304, f"If-None-Match was answered with {error.code}")
 
 
-@check
-def the_page_renders_and_goes_live(trial):
+def test_the_page_renders_and_goes_live(trial):
     trial.browser.open(trial.api.server + "/")
     trial.wait_text("#live-text", "Live")
     trial.wait_text("#health-facts", "children running")
     expect(trial.browser.run("return typeof window.attacked;") == "undefined", "markup was run")
 
 
-@check
-def a_node_that_somebody_took_away_is_not_missing(trial):
+def test_a_node_that_somebody_took_away_is_not_missing(trial):
     trial.browser.run(
         "import('/problems.js').then((module) => { window.nodesFact = module.nodesFact; });"
     )
@@ -178,8 +166,7 @@ def a_node_that_somebody_took_away_is_not_missing(trial):
     )
 
 
-@check
-def it_shows_every_node_and_server_and_marks_the_leader(trial):
+def test_it_shows_every_node_and_server_and_marks_the_leader(trial):
     nodes = sorted(node["name"] for node in trial.api.ask("GET", "/v1/nodes")["items"])
     trial.browser.wait(
         "const shown = [...document.querySelectorAll('#node-list .card-name')].map((name) => "
@@ -200,8 +187,7 @@ def it_shows_every_node_and_server_and_marks_the_leader(trial):
     )
 
 
-@check
-def it_says_what_the_cluster_survives_and_warns_of_maintenance(trial):
+def test_it_says_what_the_cluster_survives_and_warns_of_maintenance(trial):
     trial.wait_text("#tolerance", "would survive an outage")
     trial.wait_text("#node-list", "witness")
     trial.api.ask("PATCH", "/v1/cluster", {"maintenance_ms": 60000})
@@ -215,8 +201,7 @@ def it_says_what_the_cluster_survives_and_warns_of_maintenance(trial):
     )
 
 
-@check
-def a_new_child_appears_without_a_reload(trial):
+def test_a_new_child_appears_without_a_reload(trial):
     trial.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], description=MARKUP, groups=["dash"])
     trial.api.put("dash-sleeper", ["/bin/sleep", "100000"])
     trial.go("#/children?q=dash-")
@@ -227,8 +212,7 @@ def a_new_child_appears_without_a_reload(trial):
     trial.wait_cell("dash-ticker", "node", child["node"])
 
 
-@check
-def search_and_filters_narrow_the_table(trial):
+def test_search_and_filters_narrow_the_table(trial):
     browser = trial.browser
     trial.go("#/children")
     browser.press("/")
@@ -256,8 +240,7 @@ def search_and_filters_narrow_the_table(trial):
     trial.go("#/children")
 
 
-@check
-def a_crash_shows_up_live(trial):
+def test_a_crash_shows_up_live(trial):
     before = trial.api.child("dash-sleeper")
     trial.go("#/children?q=dash-")
     trial.wait_cell("dash-sleeper", "pid", str(before["pid"]))
@@ -273,8 +256,7 @@ def a_crash_shows_up_live(trial):
     )
 
 
-@check
-def what_fails_is_named_first_with_its_reason(trial):
+def test_what_fails_is_named_first_with_its_reason(trial):
     trial.api.put("dash-broken", ["/no/such/<b>program</b>"], wait=None, description=MARKUP)
     reason = trial.api.wait_state("dash-broken", "failed")["reason"]
     trial.wait_text('#problem-list [data-key="child/dash-broken"]', reason)
@@ -290,8 +272,7 @@ def what_fails_is_named_first_with_its_reason(trial):
     trial.shot("problems")
 
 
-@check
-def markup_stays_text_everywhere(trial):
+def test_markup_stays_text_everywhere(trial):
     browser = trial.browser
     for tab in ("", "/spec", "/timeline"):
         trial.go(f"#/child/dash-broken{tab}")
@@ -311,8 +292,7 @@ def markup_stays_text_everywhere(trial):
     )
 
 
-@check
-def the_drawer_shows_fields_spec_and_timeline(trial):
+def test_the_drawer_shows_fields_spec_and_timeline(trial):
     browser = trial.browser
     trial.go("#/children?q=dash-ticker")
     trial.wait_cell("dash-ticker", "state", "running")
@@ -330,8 +310,7 @@ def the_drawer_shows_fields_spec_and_timeline(trial):
     trial.wait_text("#drawer .events", "running")
 
 
-@check
-def the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
+def test_the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
     command = ["/bin/sh", "-c", "echo disk full; exit 3"]
     trial.api.put("dash-job", command, wait="stopped", restart="temporary")
     trial.go("#/child/dash-job/runs")
@@ -344,8 +323,7 @@ def the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
     expect(trial.api.child("dash-job")["failed_run"] is None, "the failure is still open")
 
 
-@check
-def a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(trial):
+def test_a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(trial):
     schedule = {"cron": "17 4 29 2 *", "time_zone": "Europe/Berlin"}
     trial.api.put("dash-cron", ["/bin/echo", "leap day"], schedule=schedule)
     trial.go("#/child/dash-cron")
@@ -377,8 +355,7 @@ def a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(trial):
     trial.api.remove("/v1/children/dash-cron?wait&timeout_ms=20000")
 
 
-@check
-def the_log_is_shown_and_followed(trial):
+def test_the_log_is_shown_and_followed(trial):
     browser = trial.browser
     trial.go("#/child/dash-ticker/logs")
     trial.wait_text("#drawer .log", "tick-")
@@ -401,8 +378,7 @@ def log_lines(trial):
     return trial.browser.run("return document.querySelector('.log').innerText;").splitlines()
 
 
-@check
-def the_log_has_times_a_search_and_marks_between_starts(trial):
+def test_the_log_has_times_a_search_and_marks_between_starts(trial):
     browser = trial.browser
     script = 'echo "listening on $BROOD_NODE"; echo Cache is cold; exec sleep 1000'
     first = trial.api.put("dash-daemon", ["/bin/sh", "-c", script])
@@ -440,8 +416,7 @@ def wait_graphs(trial):
     )
 
 
-@check
-def a_child_has_graphs_that_are_polled_only_while_they_are_shown(trial):
+def test_a_child_has_graphs_that_are_polled_only_while_they_are_shown(trial):
     browser = trial.browser
     trial.go("#/child/dash-ticker")
     wait_graphs(trial)
@@ -472,8 +447,7 @@ def a_child_has_graphs_that_are_polled_only_while_they_are_shown(trial):
     expect(polls == [0, 1], f"polls while hidden, and then visible: {polls}")
 
 
-@check
-def a_node_has_a_page_with_its_usage_children_and_events(trial):
+def test_a_node_has_a_page_with_its_usage_children_and_events(trial):
     node = trial.api.child("dash-ticker")["node"]
     trial.go("#/nodes")
     trial.click(f'#node-list [data-key="{node}"] .card-name')
@@ -496,8 +470,7 @@ def a_node_has_a_page_with_its_usage_children_and_events(trial):
     trial.wait_text(".drawer-reason", "Node not found")
 
 
-@check
-def stop_start_and_restart_work_from_the_drawer(trial):
+def test_stop_start_and_restart_work_from_the_drawer(trial):
     browser = trial.browser
     trial.go("#/child/dash-sleeper")
     trial.wait_text("#drawer-title", "dash-sleeper")
@@ -533,8 +506,7 @@ def stop_start_and_restart_work_from_the_drawer(trial):
     )
 
 
-@check
-def hooks_are_shown_and_a_reload_tells_its_outcome(trial):
+def test_hooks_are_shown_and_a_reload_tells_its_outcome(trial):
     trial.api.put(
         "dash-daemon",
         ["/bin/sleep", "1000"],
@@ -549,8 +521,7 @@ def hooks_are_shown_and_a_reload_tells_its_outcome(trial):
     trial.wait_text("#drawer-panel", "/nowhere: No such file")
 
 
-@check
-def a_refused_action_shows_the_servers_words(trial):
+def test_a_refused_action_shows_the_servers_words(trial):
     browser = trial.browser
     trial.go("#/child/dash-sleeper")
     trial.wait_text("#drawer .drawer-state", "running")
@@ -564,8 +535,7 @@ def a_refused_action_shows_the_servers_words(trial):
     trial.wait_text("#toasts .toast[data-level=bad]", "no-such-node")
 
 
-@check
-def the_keyboard_walks_the_table(trial):
+def test_the_keyboard_walks_the_table(trial):
     browser = trial.browser
     trial.go("#/children?q=dash-")
     browser.wait("return document.getElementById('drawer').hidden;")
@@ -584,8 +554,7 @@ def the_keyboard_walks_the_table(trial):
     expect("q=dash-" in browser.run("return location.hash;"), "the search was forgotten")
 
 
-@check
-def remove_takes_a_child_off_the_table(trial):
+def test_remove_takes_a_child_off_the_table(trial):
     trial.go("#/child/dash-broken")
     trial.wait_text("#drawer-title", "dash-broken")
     trial.browser.click('#drawer [data-action="remove"]')
@@ -618,8 +587,7 @@ def roll_out(trial, script, **update):
     return deployment, f'#deployment-list [data-id="{deployment}"]'
 
 
-@check
-def a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
+def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
     trial.go("#/children")
     trial.wait_text(roll_out(trial, "echo 1", stable_ms=0)[1], "succeeded", seconds=30)
     deployment, card = roll_out(trial, "echo 2", stable_ms=100000)
@@ -642,8 +610,7 @@ def a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
     )
 
 
-@check
-def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
+def test_a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
     crash = (
         f"if [ $BROOD_NAME = dash-web-1 ]; then echo '{MARKUP}'; echo no such column: price; "
         "exit 3; fi"
@@ -665,8 +632,7 @@ def a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
     trial.shot("rollout-failing")
 
 
-@check
-def events_are_filtered_and_leave_out_the_progress_of_rollouts(trial):
+def test_events_are_filtered_and_leave_out_the_progress_of_rollouts(trial):
     browser = trial.browser
 
     def shown():
@@ -698,8 +664,7 @@ def scripts_of_replicas(trial):
     return [replica["spec"]["command"][2].split(";")[0] for replica in replicas]
 
 
-@check
-def a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
+def test_a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
     trial.click("#deployment-list [data-action=abort]")
     trial.confirm()
     problem = '#problem-list [data-key="service/dash-web"]'
@@ -714,8 +679,7 @@ def a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
     trial.browser.wait("return !document.querySelector(arguments[0]);", problem, what="it ends")
 
 
-@check
-def canaries_that_have_passed_are_a_warning_whose_button_promotes_them(trial):
+def test_canaries_that_have_passed_are_a_warning_whose_button_promotes_them(trial):
     deployment, card = roll_out(trial, "echo 3", stable_ms=0, canary=1)
     problem = f'#problem-list [data-key="promotion/{deployment}"]'
     trial.wait_text(problem, "awaits promotion", seconds=30)
@@ -728,8 +692,7 @@ def canaries_that_have_passed_are_a_warning_whose_button_promotes_them(trial):
     expect(scripts_of_replicas(trial) == ["echo 3"] * 3, f"{scripts_of_replicas(trial)}")
 
 
-@check
-def a_replica_leads_to_its_service_and_cannot_be_removed(trial):
+def test_a_replica_leads_to_its_service_and_cannot_be_removed(trial):
     trial.go("#/child/dash-web-0")
     trial.wait_text("#drawer-panel", "Replica of")
     buttons = trial.browser.texts("#drawer .drawer-buttons button")
@@ -743,8 +706,7 @@ def a_replica_leads_to_its_service_and_cannot_be_removed(trial):
     trial.shot("service")
 
 
-@check
-def a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
+def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
     def press(action, within=".service-buttons"):
         trial.click(f"{SERVICE} {within} [data-action={action}]")
 
@@ -773,8 +735,7 @@ def a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
     wait_service(trial, "ready", "2/2")
 
 
-@check
-def it_fits_a_phone_and_both_schemes(trial):
+def test_it_fits_a_phone_and_both_schemes(trial):
     browser = trial.browser
     for scheme in ("light", "dark"):
         browser.scheme(scheme)
@@ -807,8 +768,7 @@ def it_fits_a_phone_and_both_schemes(trial):
     trial.go("#/children")
 
 
-@check
-def nothing_was_written_to_the_console(trial):
+def test_nothing_was_written_to_the_console(trial):
     # Chromium also writes down each refused request; those that the checks above provoked are in
     # order.
     provoked = (
@@ -827,8 +787,7 @@ def nothing_was_written_to_the_console(trial):
     expect(not messages, "; ".join(messages[:5]))
 
 
-@check
-def a_lost_connection_is_said_and_comes_back(trial):
+def test_a_lost_connection_is_said_and_comes_back(trial):
     browser = trial.browser
     trial.go("#/children?q=dash-")
     browser.devtools("Network.enable")
@@ -844,8 +803,7 @@ def a_lost_connection_is_said_and_comes_back(trial):
     browser.console()  # the failed requests of this check
 
 
-@check
-def many_rows_cost_a_window_of_them(trial):
+def test_many_rows_cost_a_window_of_them(trial):
     browser = trial.browser
     trial.go("#/children")
     names = [f"dash-bulk-{number:03}" for number in range(200)]
@@ -889,48 +847,3 @@ def many_rows_cost_a_window_of_them(trial):
         seconds=30,
         what="removed children leave the table",
     )
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument(
-        "--server", default=os.environ.get("BROOD_ADDR", "http://127.0.0.1:4700").split(",")[0]
-    )
-    parser.add_argument("--screenshots", help="a directory for pictures")
-    options = parser.parse_args()
-    server = options.server if "//" in options.server else f"http://{options.server}"
-    api = Api(server.rstrip("/"))
-    if options.screenshots:
-        os.makedirs(options.screenshots, exist_ok=True)
-    failed = 0
-    try:
-        with Browser() as browser:
-            browser.size(1440, 900)
-            trial = Trial(api, browser, options.screenshots)
-            for function in CHECKS:
-                name = function.__name__.replace("_", " ")
-                try:
-                    function(trial)
-                    print(f"ok     {name}", flush=True)
-                except (Failure, WebDriverError, OSError) as error:
-                    failed += 1
-                    print(f"FAILED {name}: {error}", flush=True)
-                    trial.shot("failed-" + function.__name__)
-    finally:
-        for name in (
-            "dash-ticker",
-            "dash-sleeper",
-            "dash-broken",
-            "dash-later",
-            "dash-daemon",
-            "dash-job",
-            "dash-cron",
-        ):
-            api.remove(f"/v1/children/{name}?wait&timeout_ms=20000")
-        api.remove("/v1/services/dash-web")
-    print(f"# detail: {len(CHECKS) - failed} of {len(CHECKS)} checks hold")
-    return 1 if failed else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,13 +1,16 @@
 """In Chromium: what the dashboard says when a node is lost, and then the only server."""
 
-from harness import expect
-from test_dashboard import Trial
-from webdriver import Browser
+import pytest
+
+from tests.lib.harness import expect
+from tests.system.web.test_dashboard import Trial
+from tests.system.web.webdriver import Browser
 
 
-def outage(cluster, screenshots=None):
-    """`cluster` is a DevCluster with one server and one agent, which it does not restart."""
-
+@pytest.mark.needs("chromedriver")
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshots):
     def shows(selector, text):
         trial.wait_text(selector, text, seconds=30 * cluster.slow)
 
@@ -48,4 +51,3 @@ def outage(cluster, screenshots=None):
         shows("#server-list .state", "unknown")
         shows("#node-list .state", "unknown")
         trial.shot("server-down")
-    print("ok     a lost node and a lost server are reported truthfully", flush=True)

@@ -2,7 +2,7 @@
  * with disks and messages that a test can hold back or let fail below the guard.
  *
  * Every test of a hazard asserts that no harm is done. What it is worth shows when the guard is
- * taken out: it must fail then (tests/integration/guard_removed). */
+ * taken out: it must fail then (tests/integration/test_guard_removed.py). */
 #ifndef BROOD_TESTS_UNIT_CONTROLPLANE_GUARD_RIG_H
 #define BROOD_TESTS_UNIT_CONTROLPLANE_GUARD_RIG_H
 

@@ -1,0 +1,159 @@
+"""The options and fixtures of all tests, and the order in which they run. pyproject.toml describes
+the markers."""
+
+import argparse
+import json
+import os
+import random
+import re
+import shutil
+import signal
+import sys
+import tempfile
+
+import pytest
+
+from tests.lib import forked, harness
+from tests.lib.closed import ClosedCluster
+from tests.lib.cluster import DevCluster
+
+TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 3600  # of a test without the marker `timeout`
+GRACE_S = 60  # added, so that a test's own deadline, which has a better message, expires first
+
+
+def pytest_addoption(parser):
+    add, path = parser.getgroup("brood").addoption, os.path.abspath
+    add("--build", type=path, default=str(harness.ROOT / "build"), help="the build directory")
+    add("--slow", type=float, default=1.0, help="the factor by which time limits are multiplied")
+    add("--seed", type=int, help="the seed of randomized tests (default: a random one)")
+    add("--keep", action="store_true", help="keep the logs and data of tests that pass")
+    add("--screenshots", type=path, help="a directory for pictures of the dashboard")
+    add("--package", type=path, help="the package for tests/vm (default: run `make deb`)")
+    add(
+        "--set",
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        help="change a value of the marker `parameters`, and remove the time limit of its test",
+    )
+
+
+def pytest_configure(config):
+    config.pluginmanager.register(forked)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if hasattr(config, "workerinput"):  # a worker of xdist inherits the environment
+        return
+    shared = os.environ["TEST_RUN_DIRECTORY"] = tempfile.mkdtemp(prefix="brood-run.")
+    config.add_cleanup(lambda: shutil.rmtree(shared))
+    # Scripts and children get this interpreter. The first python3 in PATH may lack the modules
+    # that the tests need, or be a version manager's slow wrapper.
+    os.chmod(shared, 0o755)
+    os.symlink(sys.executable, f"{shared}/python3")
+    os.environ["PATH"] = shared + os.pathsep + os.environ["PATH"]
+
+
+def marker_settings(item, name):
+    mark = item.get_closest_marker(name)
+    return dict(mark.kwargs) if mark else {}
+
+
+def changed_parameters(item):
+    """The values from --set that concern this test."""
+    defaults, changed = marker_settings(item, "parameters"), {}
+    for name, _, text in (word.partition("=") for word in item.config.option.set):
+        if name in defaults:
+            try:
+                changed[name] = text if isinstance(defaults[name], str) else json.loads(text)
+            except ValueError:
+                raise pytest.UsageError(f"--set {name}: expected a number, true or false") from None
+    return changed
+
+
+def time_limit(item):
+    """In seconds; 0 means none."""
+    if changed_parameters(item):
+        return 0
+    default = BACKGROUND_TIMEOUT_S if item.get_closest_marker("background") else TIMEOUT_S
+    mark = item.get_closest_marker("timeout")
+    return (mark.args[0] if mark else default) * item.config.option.slow + GRACE_S
+
+
+@pytest.hookimpl(tryfirst=True)  # before xdist reads the groups
+def pytest_collection_modifyitems(config, items):
+    known = {name for item in items for name in changed_parameters(item)}
+    if unknown := {word.partition("=")[0] for word in config.option.set} - known:
+        raise pytest.UsageError(f"--set: no test has the parameter {', '.join(unknown)}")
+
+    def position(item):
+        """Long tests start first. Those that need the machine for themselves come last."""
+        marks = {mark.name for mark in item.iter_markers()}
+        return "heavy" in marks, "timed" in marks, "shared_process" not in marks, -time_limit(item)
+
+    items.sort(key=position)
+    for item in items:
+        item.add_marker(pytest.mark.timeout(time_limit(item), func_only=True), append=False)
+        if mark := item.get_closest_marker("shared_process"):
+            item.add_marker(pytest.mark.xdist_group(*mark.args))
+        elif item.get_closest_marker("background"):
+            item.add_marker(pytest.mark.xdist_group("background"))
+        elif item.get_closest_marker("busy"):
+            item.add_marker(pytest.mark.xdist_group("busy"))
+
+
+def pytest_runtest_setup(item):
+    if item.get_closest_marker("root") and os.geteuid() != 0:
+        pytest.skip("needs root")
+    for mark in item.iter_markers("needs"):
+        for program in mark.args:
+            if shutil.which(program) is None:
+                pytest.skip(f"{program} is not installed")
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Shows what passed tests have reported with harness.remark and harness.table."""
+    for report in terminalreporter.getreports("passed"):
+        if lines := re.findall(r"^(?:REMARK|TABLE) (.*)", report.capstdout, re.M):
+            terminalreporter.write_line("\n    ".join([report.nodeid, *lines]))
+
+
+@pytest.fixture
+def options(request):
+    """Has `build`, `slow`, `keep`, `seed`, and the values of the marker `parameters`."""
+    given = request.config.option
+    seed = random.randrange(1 << 30) if given.seed is None else given.seed
+    print(f"--seed={seed}")
+    values = marker_settings(request.node, "parameters") | changed_parameters(request.node)
+    return argparse.Namespace(
+        build=given.build, slow=given.slow, keep=given.keep, seed=seed, **values
+    )
+
+
+@pytest.fixture
+def directory(request):
+    """An empty directory. If the test fails, it is kept, and the ends of its logs are shown."""
+    path = tempfile.mkdtemp(prefix="brood-")
+    if request.config.option.keep:
+        harness.remark(f"logs and data are in {path}")
+    return path
+
+
+@pytest.fixture
+def network():
+    """Moves the test into a new network namespace, where that is permitted."""
+    harness.isolate()
+
+
+@pytest.fixture
+def cluster_settings(request):
+    return marker_settings(request.node, "cluster")
+
+
+@pytest.fixture
+def cluster(options, directory, network, cluster_settings):
+    """A running cluster. The marker `cluster` gives its class as `kind` (default: DevCluster), and
+    the arguments of that class. `closed=True` selects a cluster with TLS and tokens."""
+    default = ClosedCluster if cluster_settings.pop("closed", False) else DevCluster
+    kind = cluster_settings.pop("kind", default)
+    cluster = kind(options, directory, harness.free_port(), **cluster_settings)
+    with cluster.started_and_checked():
+        yield cluster

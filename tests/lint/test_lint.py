@@ -1,0 +1,60 @@
+"""Runs the formatters, the linters and the scripts in this directory."""
+
+import os
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+from tests.lib.harness import ROOT, expect, expect_equal, run
+
+pytestmark = pytest.mark.background
+
+SHELL_SCRIPTS = """
+    .ci/run autogen.sh build-aux/format build-aux/libraft build-aux/needs build-aux/packages.sh
+    examples/ci/install-brood.sh packaging/archive quickstart runtests tests/bench/run
+    tests/coverage tests/lint/check_rebuild tests/system/archive/check tests/system/fresh/boot
+""".split()
+
+
+@pytest.mark.parametrize("language", ["c", "python"])
+def test_the_source_is_formatted(language):
+    status = subprocess.call([ROOT / "build-aux/format", "--check", language])
+    if status == 77:
+        pytest.skip(f"the required release of the formatter for {language} is not installed")
+    expect_equal(status, 0, "exit code of build-aux/format --check")
+
+
+@pytest.mark.parametrize(
+    "check", ["argument_order", "arrows", "python", "rebuild", "references", "sizes"]
+)
+def test_the_source_passes(check):
+    run(f"tests/lint/check_{check}")
+
+
+@pytest.mark.parametrize("check", ["manual", "purity", "spec_page"])
+def test_the_build_passes(options, check):
+    run(f"tests/lint/check_{check}", options.build)
+
+
+def test_shellcheck_finds_nothing():
+    run("shellcheck", "-x", "-e", "SC2046,SC2086,SC2317,SC2329", *SHELL_SCRIPTS)
+
+
+def test_the_examples_of_the_benchmarks_verdict_hold():
+    run(sys.executable, "-B", "-m", "doctest", "tests/bench/verdict.py")
+
+
+@pytest.mark.extended
+def test_the_analyzer_finds_a_null_dereference(directory):
+    source = pathlib.Path(directory, "fault.c")
+    source.write_text("int fault(int *pointer) { return pointer ? 0 : *pointer; }\n")
+    command = ["clang-tidy-19", f"--config-file={ROOT}/.clang-tidy", source, "--"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    expect(done.returncode != 0 and "NullDereference" in done.stdout, str(done))
+
+
+@pytest.mark.extended
+def test_the_analyzer_finds_nothing_in_the_product(options):
+    run("make", "-C", options.build, f"-j{os.cpu_count()}", "analyze")

@@ -1,0 +1,572 @@
+"""Agent and warden, killed one by one and together."""
+
+import os
+import pathlib
+import resource
+import signal
+import socket
+import subprocess
+import time
+
+import pytest
+
+from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.programs import Program
+
+
+def witnesses(cluster, count, *options, **fields):
+    """A witness runs once it is executed, and has set up its signals once it has said that it
+    started."""
+    cluster.apply([cluster.witness_spec("w", *options, count=count, **fields)])
+    children = cluster.wait_all_running(count)
+    wait_until(
+        "all have said that they started",
+        lambda: all(cluster.starts(child["spec"]["name"]) for child in children),
+        10 * cluster.slow,
+    )
+    return children
+
+
+def by_name(children, field):
+    return {child["spec"]["name"]: child[field] for child in children}
+
+
+@pytest.mark.timed
+@pytest.mark.cluster(lease_ms=6000)
+def test_killing_an_agent_changes_no_child(cluster):
+    before = by_name(witnesses(cluster, 12, "beat=100"), "pid")
+    nodes = by_name(cluster.children(), "node")
+    for round_number in range(3):
+        for node in ("n1", "n2", "n3"):
+            dead = cluster.kill(f"agent-{node}")
+            if round_number == 0 and node == "n1":
+                # What dies while the agent is away is started again under its name once it is back.
+                victim = next(name for name, place in nodes.items() if place == "n1")
+                os.kill(before[victim], signal.SIGKILL)
+                was = before.pop(victim)
+                wait_until(
+                    "the one that died meanwhile runs again",
+                    lambda: (lambda child: child["state"] == "running" and child["pid"] != was)(
+                        cluster.child(victim)
+                    ),
+                    10 * cluster.slow,
+                )
+            wait_until(
+                f"the agent of {node} is back",
+                lambda n=node, d=dead: cluster.pid(f"agent-{n}") not in (None, d),
+                10 * cluster.slow,
+            )
+    assert_stays(
+        "children that have ended",
+        lambda: [name for name, pid in before.items() if not process_alive(pid)],
+        cluster.lease_ms / 1000 + 1,
+        equal_to=[],
+    )
+    after = by_name(cluster.wait_all_running(12), "pid")
+    for name, pid in before.items():
+        expect_equal(after[name], pid, f"the pid of {name}")
+        expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")
+    expect(
+        all(node["state"] == "ready" for node in cluster.nodes()),
+        f"a node is not ready: {cluster.nodes()}",
+    )
+
+
+@pytest.mark.timed
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=30000)
+def test_a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
+    warden = cluster.kill("warden-n1", signal.SIGSTOP)
+    try:
+        cluster.apply([cluster.witness_spec("w", "beat=0", count=150)])
+        wait_until(
+            "all are assigned",
+            lambda: len(cluster.children("state=starting")) == 150,
+            10 * cluster.slow,
+        )
+        log = pathlib.Path(cluster.data, "agent-n1.log")
+        wait_until(
+            "the burst has begun", lambda: "start name=w-" in log.read_text(), 10 * cluster.slow
+        )
+        cluster.put(cluster.witness_spec("z", "beat=0"), wait=None)
+        cluster.wait_state("z", "starting")
+        cluster.api("POST", "/v1/children/z/stop", status=(200, 202))
+        cluster.wait_state("z", "stopped")
+    finally:
+        os.kill(warden, signal.SIGCONT)
+    wait_until(
+        "some have started",
+        lambda: len(os.listdir(cluster.witness_dir)) >= 40,
+        20 * cluster.slow,
+        0.002,
+    )
+    cluster.kill("agent-n1")
+    for name, pid in by_name(cluster.wait_all_running(150), "pid").items():
+        starts = wait_until(
+            f"{name} has recorded its start", lambda name=name: cluster.starts(name)
+        )
+        expect_equal([start[2] for start in starts], [pid], f"the processes of {name}")
+    expect_equal(cluster.starts("z"), [], "starts of the one that was stopped in the queue")
+
+
+@pytest.mark.timed
+def test_killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
+    children = witnesses(cluster, 12, "beat=100", "fork")
+    mine = [child for child in children if child["node"] == "n2"]
+    others = {child["spec"]["name"]: child["pid"] for child in children if child["node"] != "n2"}
+    expect(mine, "nothing runs on n2")
+    cluster.kill("warden-n2")
+    began = time.monotonic()
+    wait_until(
+        "its children are gone",
+        lambda: not any(process_alive(child["pid"]) for child in mine),
+        1 * cluster.slow,
+        0.001,
+    )
+    gone = time.monotonic() - began
+
+    def again():
+        now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
+        return len(now) == 12 and all(
+            now[child["spec"]["name"]]["fence"] > child["fence"] for child in mine
+        )
+
+    wait_until("they run again under their names", again, 20 * cluster.slow, 0.05)
+    remark(f"gone after {gone * 1000:.0f} ms, all running after {time.monotonic() - began:.1f} s")
+    for name, pid in others.items():
+        expect_equal(cluster.child(name)["pid"], pid, f"the pid of {name} on another node")
+
+
+@pytest.mark.timed
+@pytest.mark.cluster(restart=False)
+def test_the_names_of_a_dead_node_run_elsewhere_within_the_lease_and_3_s(cluster):
+    """Warden and agent of a node are killed together and not started again."""
+    children = witnesses(cluster, 30, "beat=20", "fork")
+    mine = {child["spec"]["name"]: child for child in children if child["node"] == "n3"}
+    expect(len(mine) >= 5, f"only {len(mine)} children on n3")
+    began = time.monotonic()
+    cluster.kill_node("n3")
+
+    def moved():
+        now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
+        return len(now) == 30 and all(
+            now[name]["node"] != "n3" and now[name]["epoch"] > mine[name]["epoch"] for name in mine
+        )
+
+    limit = cluster.lease_ms / 1000 + 3
+    wait_until(
+        "all of its names run on other nodes with a higher epoch",
+        moved,
+        limit * max(1, cluster.slow),
+        0.02,
+    )
+    remark(f"{len(mine)} names after {time.monotonic() - began:.1f} s of at most {limit:.0f} s")
+    expect_equal(cluster.node("n3")["state"], "lost", "the node's state")
+
+
+@pytest.mark.timed
+@pytest.mark.cluster(servers=3, agents=2, lease_ms=2000, restart=False)
+def test_a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
+    """Its agent is stopped (SIGSTOP), so that no renewal is sent; the warden keeps the lease."""
+    children = witnesses(cluster, 10, "beat=20", "stubborn", "fork", shutdown_ms=300)
+    mine = {child["spec"]["name"]: child for child in children if child["node"] == "n1"}
+    expect(mine, "nothing runs on n1")
+    agent = cluster.kill("agent-n1", signal.SIGSTOP)
+    try:
+
+        def moved():
+            now = {child["spec"]["name"]: child for child in cluster.children("state=running")}
+            return len(now) == 10 and all(child["node"] == "n2" for child in now.values())
+
+        wait_until("its names run on n2", moved, 15 * cluster.slow, 0.05)
+        for name, child in mine.items():
+            expect(not process_alive(child["pid"]), f"{name} still lives on n1")
+    finally:
+        os.kill(agent, signal.SIGCONT)
+    wait_until(
+        "the node is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.1
+    )
+    assert_stays(
+        "no old process is adopted",
+        lambda: all(child["node"] == "n2" for child in cluster.children()),
+        1,
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_an_agent_that_was_halted_ends_nothing_of_the_warden_that_came_after_its_own(cluster):
+    first = cluster.put(cluster.witness_spec("web", "beat=50"))
+    command = command_beside(cluster, "warden-n1")
+    halted = cluster.kill("agent-n1", signal.SIGSTOP)
+    cluster.kill("warden-n1")
+    with open(os.path.join(cluster.directory, "second.log"), "wb") as log:
+        second = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    try:
+        child = wait_until(
+            "it runs again",
+            lambda: (now := cluster.child("web"))["state"] == "running"
+            and now["pid"] != first["pid"]
+            and now,
+            20 * cluster.slow,
+        )
+        os.kill(halted, signal.SIGCONT)
+        wait_until("the halted one has ended", lambda: not process_alive(halted), 10 * cluster.slow)
+        expect(process_alive(child["pid"]), "it has ended what was not its own")
+        expect_equal(cluster.child("web")["pid"], child["pid"], "the child's pid")
+    finally:
+        second.terminate()
+        second.wait()
+
+
+def command_beside(cluster, unit):
+    """The command line of a unit, with another port."""
+    command = pathlib.Path(f"/proc/{cluster.pid(unit)}/cmdline").read_text().split("\0")[:-1]
+    command[command.index("--http") + 1] = "127.0.0.1:0"
+    return command
+
+
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster):
+    cluster.put(cluster.witness_spec("web", "beat=0"))
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    records = pathlib.Path(cluster.data, "agent-n1", "children.records")
+    command = command_beside(cluster, "warden-n1")
+    halted = cluster.kill("agent-n1", signal.SIGSTOP)
+    os.kill(cluster.child("web")["pid"], signal.SIGKILL)  # news that it will want to record
+    wait_until(
+        "the warden has seen the end",
+        lambda: "killed by signal 9" in log.read_text(),
+        10 * cluster.slow,
+    )
+    cluster.kill("warden-n1")
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+    ) as second:
+        try:
+            wait_until(
+                "it runs under the second warden",
+                lambda: cluster.pid("agent-n1") not in (None, halted)
+                and any(process_alive(start[2]) for start in cluster.starts("web")),
+                20 * cluster.slow,
+            )
+            successor = cluster.kill("agent-n1", signal.SIGSTOP)
+            wait_until(
+                "the successor stands",
+                lambda: all(
+                    stat.read_text().split()[2] == "T"
+                    for stat in pathlib.Path(f"/proc/{successor}/task").glob("*/stat")
+                ),
+                10 * cluster.slow,
+            )
+            before = records.read_bytes()
+            os.kill(halted, signal.SIGCONT)
+            wait_until(
+                "the halted agent ends", lambda: not process_alive(halted), 20 * cluster.slow
+            )
+            expect(records.read_bytes() == before, "the successor's records have been changed")
+        finally:
+            cluster.kill("agent-n1", signal.SIGCONT)
+            second.terminate()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_agent_whose_warden_died_before_it_began_leaves_the_pid_file_alone(cluster):
+    successor = cluster.pid("agent-n1")
+    warden, link = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    warden.close()
+    with link:
+        late = subprocess.run(
+            ["sh", "-c", 'exec "$@" 3<&0', "-", *command_beside(cluster, "agent-n1")],
+            stdin=link,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+    expect_equal(cluster.pid("agent-n1"), successor, "the pid in the file")
+    expect("the warden has exited" in late.stderr, f"it says: {late.stderr}")
+
+
+@pytest.mark.cluster(lease_ms=2000, restart=False)
+def test_a_held_child_keeps_running_when_its_node_is_silent(cluster):
+    cluster.put(cluster.witness_spec("held", "beat=50", partition="hold"))
+    cluster.put(cluster.witness_spec("fenced", "beat=50"))
+    held = cluster.child("held")
+    agent = cluster.kill(f"agent-{held['node']}", signal.SIGSTOP)
+    try:
+        assert_stays("the held child runs", lambda: process_alive(held["pid"]), 6)
+        child = cluster.child("held")
+        expect_equal(
+            (child["node"], child["epoch"], child["state"]),
+            (held["node"], held["epoch"], "unknown"),
+            "the held child",
+        )
+    finally:
+        os.kill(agent, signal.SIGCONT)
+    child = cluster.wait_state("held", "running", seconds=15)
+    expect_equal(
+        (child["pid"], child["epoch"]), (held["pid"], held["epoch"]), "the held child afterwards"
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=2, lease_ms=10000)
+def test_output_is_kept_while_the_agent_is_away(cluster):
+    cluster.put(
+        {
+            "name": "counter",
+            "command": [
+                "/bin/sh",
+                "-c",
+                "i=0; while :; do i=$((i + 1)); echo line $i; sleep 0.02; done",
+            ],
+        }
+    )
+    node = cluster.child("counter")["node"]
+    for _ in range(3):
+        time.sleep(0.5)
+        dead = cluster.kill(f"agent-{node}")
+        wait_until(
+            "the agent is back",
+            lambda d=dead: cluster.pid(f"agent-{node}") not in (None, d),
+            10 * cluster.slow,
+        )
+        wait_until(
+            "the node is ready", lambda: cluster.node(node)["state"] == "ready", 10 * cluster.slow
+        )
+    time.sleep(1)
+
+    text = cluster.get("/v1/children/counter/logs?tail=100000").text
+    numbers = [int(line.split()[1]) for line in text.splitlines() if line.startswith("line ")]
+    expect(
+        len(numbers) > 50 and numbers == sorted(set(numbers)),
+        f"{len(numbers)} lines, in disorder or twice",
+    )
+    # What an agent had read and not yet written goes with it: at a line each 20 ms one at most.
+    missing = sorted(set(range(1, numbers[-1] + 1)) - set(numbers))
+    expect(
+        len(missing) <= 3 and all(b > a + 1 for a, b in zip(missing, missing[1:])),
+        f"lines are missing: {missing[:10]}",
+    )
+    remark(f"{len(numbers)} lines")
+
+
+@pytest.mark.cluster(servers=1, agents=2, restart=False)
+def test_an_agent_that_is_asked_to_end_leaves_nothing_and_its_children_move(cluster):
+    """SIGTERM to the node's `brood agent` is a clean leave: nobody waits for its lease."""
+    children = witnesses(cluster, 8, "beat=50", "fork")
+    mine = [child for child in children if child["node"] == "n1"]
+    expect(mine, "nothing runs on n1")
+    began = time.monotonic()
+    warden = cluster.kill("warden-n1", signal.SIGTERM)
+    wait_until("the warden has ended", lambda: not process_alive(warden), 15 * cluster.slow)
+    wait_until(
+        "all run on n2",
+        lambda: len(cluster.children("state=running&node=n2")) == 8,
+        15 * cluster.slow,
+        0.05,
+    )
+    remark(f"after {time.monotonic() - began:.1f} s")
+    expect(
+        not any(process_alive(child["pid"]) for child in mine),
+        "processes of the node that left live on",
+    )
+    expect_equal(cluster.node("n1")["state"], "left", "the node's state")
+
+
+@pytest.mark.cluster(servers=1, agents=2, restart=False)
+def test_a_node_that_leaves_while_its_agent_is_restarted_tells_the_servers(cluster):
+    """n1 gets SIGTERM between two agents; the agent of n2 dies with the order unread."""
+    children = witnesses(cluster, 4, "beat=50")
+    after = cluster.events()[-1]["index"]
+    agent = cluster.kill("agent-n1", signal.SIGKILL)
+    wait_until(
+        "the agent is gone", lambda: not os.path.exists(f"/proc/{agent}"), 15 * cluster.slow, 0.001
+    )
+    wardens = [cluster.kill("warden-n1", signal.SIGTERM)]
+    agent = cluster.kill("agent-n2", signal.SIGSTOP)
+    wardens.append(cluster.kill("warden-n2", signal.SIGTERM))
+    os.kill(agent, signal.SIGKILL)
+    wait_until(
+        "the wardens have ended", lambda: not any(map(process_alive, wardens)), 15 * cluster.slow
+    )
+    expect(not any(process_alive(child["pid"]) for child in children), "a child lives on")
+    told = {
+        event["name"]
+        for event in cluster.events(after)
+        if event["topic"] == "node" and event.get("reason") == "its agent was stopped"
+    }
+    expect_equal(told, {"n1", "n2"}, "the nodes that reported their leave")
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=10000, restart=False)
+def test_a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(cluster):
+    """The leader moves the children as soon as it has the report, so the next agent must start
+    none."""
+    witnesses(cluster, 1, "beat=50")
+    agent = cluster.pid("agent-n1")
+    server = cluster.kill("server-1", signal.SIGSTOP)
+    warden = cluster.kill("warden-n1", signal.SIGTERM)
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    wait_until(
+        "the lease is given up",
+        lambda: "releasing the lease" in log.read_text(),
+        15 * cluster.slow,
+        0.005,
+    )
+    os.kill(warden, signal.SIGKILL)
+    wait_until("the agent has ended", lambda: not process_alive(agent), 15 * cluster.slow)
+    os.kill(server, signal.SIGCONT)
+    expect_equal(list(pathlib.Path(cluster.data).glob("*/lease")), [], "stored leases")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
+    """Of two ids in two files an operator takes the wrong one: his node must not be emptied. Both
+    at once, as a service manager signals a whole control group, are a leave that is told."""
+    children = witnesses(cluster, 6, "beat=50")
+    before = {child["spec"]["name"]: (child["node"], child["pid"]) for child in children}
+    expect(any(node == "n1" for node, _ in before.values()), "nothing runs on n1")
+
+    def registrations():
+        with open(os.path.join(cluster.data, "agent-n1.log"), encoding="utf-8") as log:
+            return log.read().count(" registered node=n1")
+
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        known = registrations()
+        cluster.kill("agent-n1", signal_number)
+        wait_until(
+            "another agent has registered",
+            lambda k=known: registrations() > k,
+            30 * cluster.slow,
+            0.05,
+        )
+    found = {child["spec"]["name"]: (child["node"], child["pid"]) for child in cluster.children()}
+    expect_equal(found, before, "children, after the network half has ended twice")
+    after = cluster.events()[-1]["index"]
+    agent, warden = cluster.pid("agent-n1"), cluster.pid("warden-n1")
+    os.kill(agent, signal.SIGTERM)
+    os.kill(warden, signal.SIGTERM)
+    wait_until(
+        "the leave is told",
+        lambda: any(
+            event["topic"] == "node"
+            and event["name"] == "n1"
+            and event.get("reason") == "its agent was stopped"
+            for event in cluster.events(after)
+        ),
+        15 * cluster.slow,
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_end_that_cannot_be_written_down_is_not_told(cluster):
+    """The agent's disk takes nothing more, not even in place (as one that is merely full would),
+    and a child ends. A successor that read the old record would start it here, whoever else was
+    told to run it by then: so nobody is told before that.
+    """
+    cluster.put(cluster.witness_spec("w", "beat=100"))
+    agent = cluster.pid("agent-n1")
+    _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
+    resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
+    pid = cluster.child("w")["pid"]
+    cluster.api("POST", "/v1/children/w/stop")
+    wait_until("its process is gone", lambda: not process_alive(pid), 10 * cluster.slow, 0.05)
+    cluster.wait_state("w", "stopping")
+    assert_stays(
+        "the state while its end is on no disk",
+        lambda: cluster.child("w")["state"],
+        1,
+        equal_to="stopping",
+    )
+    os.kill(agent, signal.SIGKILL)
+    wait_until(
+        "the agent's successor",
+        lambda: cluster.pid("agent-n1") not in (None, agent),
+        10 * cluster.slow,
+        0.05,
+    )
+    cluster.wait_state("w", "stopped")  # what its successor writes down is told
+    starts = len(cluster.starts("w"))
+    assert_stays(
+        "starts of a stopped child", lambda: len(cluster.starts("w")), 1.5, equal_to=starts
+    )
+    cluster.api("POST", "/v1/children/w/start?wait=running&timeout_ms=10000")
+
+
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster):
+    """Nothing else would try again once there is room."""
+    cluster.put(cluster.witness_spec("w", "beat=100"))
+    agent = cluster.pid("agent-n1")
+    _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
+    resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
+    cluster.kill("warden-n1")
+
+    def is_warden():
+        with open(f"/proc/{agent}/comm", encoding="ascii") as file:
+            return file.read().strip() == "brood-warden"
+
+    wait_until("the agent is a warden", is_warden, 10 * cluster.slow, 0.05)
+    assert_stays("the new warden runs on a full disk", lambda: process_alive(agent), 1)
+    resource.prlimit(agent, resource.RLIMIT_FSIZE, (hard, hard))
+    with open(f"/proc/{agent}/task/{agent}/children", encoding="ascii") as file:
+        for pid in file.read().split():
+            resource.prlimit(int(pid), resource.RLIMIT_FSIZE, (hard, hard))
+    cluster.wait_state("w", "running", seconds=20 * cluster.slow)
+    wait_until(
+        "it writes again", lambda: process_alive(cluster.child("w")["pid"]), 10 * cluster.slow
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=2, restart=False)
+def test_after_a_leave_that_cannot_be_written_down_the_next_agent_starts_nothing(cluster):
+    """Its records still name children that run elsewhere by then, but it inherits no lease."""
+    cluster.apply(
+        [
+            cluster.witness_spec(name, "beat=50", count=2, partition=name)
+            for name in ("fence", "hold")
+        ]
+    )
+    cluster.wait_all_running(4)
+    command = command_beside(cluster, "warden-n1")
+    agent, warden = cluster.pid("agent-n1"), cluster.pid("warden-n1")
+    _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)
+    resource.prlimit(agent, resource.RLIMIT_FSIZE, (1, hard))
+    os.kill(warden, signal.SIGTERM)
+    wait_until(
+        "warden and agent have ended",
+        lambda: not process_alive(warden) and not process_alive(agent),
+        20 * cluster.slow,
+        0.05,
+    )
+    wait_until(
+        "all run elsewhere",
+        lambda: len(cluster.children("state=running&node=n2")) == 4,
+        10 * cluster.slow,
+        0.05,
+    )
+
+    def starts_on_n1():
+        logs = cluster.witness_logs().values()
+        return [line for log in logs for line in log if (line[0], line[4]) == ("start", "n1")]
+
+    before = starts_on_n1()
+    cluster.kill("server-1")
+    successor = Program(cluster, "successor", command).start()
+    try:
+        wait_until(
+            "it has begun",
+            lambda: "connected to the warden" in successor.log_text(),
+            10 * cluster.slow,
+        )
+        assert_stays("starts on n1", starts_on_n1, 1.5, equal_to=before)
+    finally:
+        successor.stop()
+
+
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_an_agent_leaves_although_another_process_holds_the_output_of_a_child(cluster):
+    """As one does that has escaped its child, where there are no cgroups."""
+    child = cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
+    with open(f"/proc/{child['pid']}/fd/1", "wb"):
+        warden = cluster.kill("warden-n1", signal.SIGTERM)
+        # It kills a hung agent after 15 s at the earliest.
+        wait_until("the warden has left", lambda: not process_alive(warden), 12)

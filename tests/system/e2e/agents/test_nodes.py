@@ -1,0 +1,292 @@
+"""Nodes: drain, constraints, many children."""
+
+import json
+import os
+import signal
+import time
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, process_alive, remark, wait_until
+
+
+@pytest.mark.timed
+@pytest.mark.timeout(120)
+def test_a_drained_node_loses_none_of_200_children(cluster):
+    """Each is stopped before it is started elsewhere."""
+    cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=50", count=200)])
+    before = cluster.wait_all_running(200, 60)
+    mine = [child for child in before if child["node"] == "n2"]
+    expect(len(mine) >= 50, f"only {len(mine)} of 200 on n2")
+    wait_until(
+        "they take the signal",
+        lambda: all(cluster.starts(child["name"]) for child in mine),
+        10 * cluster.slow,
+    )
+    began = time.monotonic()
+    cluster.api("POST", "/v1/nodes/n2/drain", {"deadline_ms": 10000}, status=(200, 202))
+
+    def away():
+        now = cluster.children("state=running")
+        return len(now) == 200 and all(child["node"] != "n2" for child in now)
+
+    wait_until("all 200 run on other nodes", away, 60 * cluster.slow, 0.1)
+    remark(f"{len(mine)} children moved in {time.monotonic() - began:.1f} s")
+    wait_until(
+        "the node is drained", lambda: cluster.node("n2")["state"] == "drained", 10 * cluster.slow
+    )
+    expect(
+        not any(process_alive(child["pid"]) for child in mine),
+        "processes are left on the drained node",
+    )
+    now = {child["spec"]["name"]: child for child in cluster.children()}
+    for child in before:
+        if child["node"] != "n2":
+            expect_equal(
+                now[child["spec"]["name"]]["pid"],
+                child["pid"],
+                f"the pid of {child['spec']['name']}",
+            )
+    wait_until(
+        "they have recorded their next start",
+        lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
+        10 * cluster.slow,
+    )
+    witness_logs = cluster.witness_logs()
+    for child in mine:
+        words = [line[0] for line in witness_logs[child["spec"]["name"]] if line[0] != "beat"]
+        expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
+    cluster.api("POST", "/v1/nodes/n2/undrain", status=(200, 202))
+    wait_until(
+        "the node is ready", lambda: cluster.node("n2")["state"] == "ready", 10 * cluster.slow
+    )
+    cluster.put(cluster.witness_spec("new", "beat=250"))
+    expect_equal(cluster.child("new")["node"], "n2", "the node with the fewest children")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
+    """With nowhere to go it stops one replica and gives up; a deadline and --force go further."""
+
+    def drain(wanted, *arguments):
+        done = cluster.run("drain", *arguments)
+        expect_equal(done.returncode, wanted, f"the exit code of {done}")
+        return done.stderr
+
+    def nodes():
+        return [child["node"] for child in cluster.children("state=running")]
+
+    drain(0, "n2")
+    cluster.apply([{"name": "web", "count": 3, "command": ["/bin/sleep", "1000"]}])
+    cluster.wait_all_running(3)
+    said = drain(5, "n1")
+    expect(all(word in said for word in ("to become ready", "no node fits", "--force")), said)
+    expect_equal(nodes(), ["n1", "n1"], "the nodes of the replicas that still run")
+    cluster.run("undrain", "n2")
+    wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3, 20 * cluster.slow)
+
+    drain(0, "n2", "--deadline", "7s", "--no-wait")
+    wait_until("the deadline has emptied the node", lambda: not nodes(), 20 * cluster.slow)
+    events = [e for e in cluster.events(query="topic=node") if e["type"] == "budget_overridden"]
+    expect_equal([("deadline" in e["reason"], e["name"]) for e in events], [(True, "n2")], "events")
+
+    cluster.run("undrain", "n1")
+    cluster.wait_all_running(3)
+    cluster.run("undrain", "n2")
+    said = drain(0, "n1", "--force")
+    expect("forced" in said and "regardless of the availability budget" in said, said)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_move_is_not_reported_as_done_while_it_waits_for_a_peer(cluster):
+    gate = os.path.join(cluster.directory, "gate")
+    check = ["/bin/sh", "-c", 'test "$BROOD_NAME" = web-1 || test -e "$0"', gate]
+    ready = {"type": "command", "command": check}
+    cluster.apply([{"name": "web", "count": 2, "command": ["/bin/sleep", "1000"], "ready": ready}])
+    before = cluster.wait_state("web-1", "running")
+    response = cluster.request("POST", "/v1/children/web-1/move?wait=running&timeout_ms=300", {})
+    expect_equal(response.status, 504, f"the response to a move that waits: {response}")
+    done = cluster.run("move", "web-1", "--timeout", "300ms")
+    expect(
+        done.returncode == 7 and "waiting for 'web-0' to become ready" in done.stderr,
+        f"the move: {done}",
+    )
+    child = cluster.child("web-1")
+    expect_equal(
+        (child["pid"], child["ready"], child["move_waits_for"]),
+        (before["pid"], True, "web-0"),
+        "the replica meanwhile",
+    )
+    with open(gate, "w", encoding="ascii"):
+        pass
+    wait_until(
+        "it has moved",
+        lambda: cluster.child("web-1")["node"] not in (None, before["node"]),
+        20 * cluster.slow,
+    )
+
+
+def test_what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
+    cluster.put(
+        cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}), wait=None
+    )
+    child = wait_until(
+        "it says why", lambda: (lambda c: c if c["reason"] else None)(cluster.child("picky"))
+    )
+    expect_equal((child["state"], child["no_node_fits"]), ("pending", True), "its state")
+    expect(
+        "disk" in child["reason"] and "3" in child["reason"],
+        f"the reason names neither the constraint nor the nodes: {child['reason']!r}",
+    )
+    answer = cluster.request(
+        "PUT",
+        "/v1/children/picky?wait=running&timeout_ms=1500",
+        cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}),
+        timeout=10,
+    )
+    expect(answer.status in (409, 504), f"waiting for it: {answer}")
+    expect("disk" in answer.text, f"the answer does not say why: {answer}")
+    cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"disk": "ssd"}})
+    child = cluster.wait_state("picky", "running")
+    expect_equal((child["node"], child["no_node_fits"]), ("n2", False), "the node that fits")
+    cluster.put(cluster.witness_spec("other", "beat=250", placement={"require": ["disk != ssd"]}))
+    expect(cluster.child("other")["node"] != "n2", "`disk != ssd` was put on an ssd")
+    cluster.api("PATCH", "/v1/nodes/n1", {"eligible": False})
+    cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
+    cluster.put(cluster.witness_spec("late", "beat=250"))
+    expect_equal(cluster.child("late")["node"], "n2", "the only eligible node")
+    spec = {"name": "nowhere", "command": ["/bin/true"], "placement": {"require": ["disk == tape"]}}
+    manifest = json.dumps({"children": [spec], "update": {}})
+    done = cluster.run(
+        "apply", "-f", "-", "--wait", "--timeout", f"{cluster.slow:.0f}s", stdin=manifest
+    )
+    expect_equal(done.returncode, 5, f"a rollout that times out without a node: {done.stderr}")
+
+
+@pytest.mark.timed
+@pytest.mark.timeout(120)
+def test_a_thousand_children_in_one_apply(cluster):
+    began = time.monotonic()
+    plan = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
+    applied = time.monotonic() - began
+    expect_equal([step["count"] for step in plan["plan"]], [1000], "the counts in the plan")
+    children = cluster.wait_all_running(1000, 60)
+    took = time.monotonic() - began
+    remark(
+        f"applied in {applied * 1000:.0f} ms, all running after {took:.2f} s: "
+        f"{1000 / took:.0f} a second"
+    )
+    spread = {node: sum(child["node"] == node for child in children) for node in ("n1", "n2", "n3")}
+    expect(max(spread.values()) - min(spread.values()) <= 2, f"not spread: {spread}")
+    expect_equal(len({child["pid"] for child in children}), 1000, "distinct pids")
+    again = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
+    expect(
+        all(step["action"] == "none" for step in again["plan"]),
+        "the second apply changes something",
+    )
+    emptied = cluster.api(
+        "POST",
+        "/v1/apply",
+        {"supervisor": "default", "prune": True, "allow_empty": True, "children": []},
+    )
+    expect_equal(
+        [(step["action"], step["previous_count"]) for step in emptied["plan"]],
+        [("delete", 1000)],
+        "the steps that delete",
+    )
+    wait_until("all are gone", lambda: not cluster.children(), 60 * cluster.slow, 0.2)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_an_apply_is_all_or_nothing(cluster):
+    cluster.put({"name": "there", "command": ["/bin/sleep", "1000"]})
+    manifest = [{"name": f"good-{i}", "command": ["/bin/sleep", "1000"]} for i in range(5)]
+    problem = cluster.api(
+        "POST", "/v1/apply", {"children": manifest + [{"name": "bad", "command": []}]}, status=400
+    )
+    expect_equal(problem["field"], "/children/5/command", "field")
+    expect_equal(
+        [child["spec"]["name"] for child in cluster.children()],
+        ["there"],
+        "children after a refused apply",
+    )
+    cluster.api("PUT", "/v1/supervisors/small", {"name": "small", "max_children": 3}, status=201)
+    problem = cluster.api(
+        "POST", "/v1/apply", {"supervisor": "small", "children": manifest}, status=409
+    )
+    expect_equal(problem["code"], "limit", "code past max_children")
+    expect_equal(len(cluster.children()), 1, "children after an apply past the limit")
+    plan = cluster.api(
+        "POST", "/v1/apply?dry_run", {"supervisor": "small", "children": manifest[:3]}
+    )["plan"]
+    expect_equal([step["action"] for step in plan], ["create"] * 3, "a dry run's plan")
+    expect_equal(len(cluster.children()), 1, "children after a dry run")
+    cluster.api("POST", "/v1/apply", {"supervisor": "small", "children": manifest[:3]})
+    problem = cluster.api(
+        "POST",
+        "/v1/supervisors/small/children",
+        {"name": "one-more", "command": ["/bin/sleep", "1000"]},
+        status=409,
+    )
+    expect_equal(problem["code"], "limit", "code of start_child past max_children")
+    # A child makes room when it goes.
+    cluster.api("DELETE", "/v1/children/good-0?wait=stopped&timeout_ms=10000", status=204)
+    cluster.api(
+        "POST",
+        "/v1/supervisors/small/children",
+        {"name": "one-more", "command": ["/bin/sleep", "1000"]},
+        status=201,
+    )
+    problem = cluster.api(
+        "POST",
+        "/v1/supervisors/default/children",
+        {"name": "one-more", "command": ["/bin/true"]},
+        status=409,
+    )
+    expect_equal(problem["code"], "exists", "code of a name that is taken")
+    cluster.wait_state("good-1", "running")
+    plan = cluster.api(
+        "POST", "/v1/apply", {"supervisor": "small", "prune": True, "children": manifest[1:2]}
+    )["plan"]
+    expect_equal(
+        {step["name"]: step["action"] for step in plan},
+        {"good-1": "none", "good-2": "delete", "one-more": "delete"},
+        "the plan of a pruning apply",
+    )
+    counts = wait_until(
+        "pruned",
+        lambda: (lambda c: c if c["specs"] == 1 else None)(
+            cluster.api("GET", "/v1/supervisors/small")["counts"]
+        ),
+    )
+    expect_equal((counts["specs"], counts["active"]), (1, 1), "counts of the supervisor")
+    cluster.api("DELETE", "/v1/supervisors/small", status=(200, 202, 204))
+    wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/small").status == 404)
+    expect_equal(
+        [child["spec"]["name"] for child in cluster.children()], ["there"], "children in the end"
+    )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=2, lease_ms=2000)
+def test_a_node_that_is_lost_repeatedly_is_chosen_last_until_it_is_taken_back(cluster):
+    def wait_node(condition):
+        wait_until("the state of n1", lambda: condition(cluster.node("n1")), 20 * cluster.slow)
+
+    while not cluster.node("n1")["set_aside"]:
+        agent = cluster.kill("agent-n1", signal.SIGSTOP)
+        wait_node(lambda node: node["state"] == "lost")
+        flapping = cluster.node("n1")["set_aside"]
+        os.kill(agent, signal.SIGCONT)
+        wait_node(lambda node: node["state"] == "ready" and node["set_aside"] == flapping)
+    expect("lost 3 times" in cluster.node("n1")["reason"], f"the reason: {cluster.node('n1')}")
+    expect("brood uncordon n1" in cluster.run("status").stdout, "status is silent")
+    for name in ("a", "b"):
+        cluster.put(cluster.witness_spec(name))
+        expect_equal(cluster.child(name)["node"], "n2", f"the node of {name}")
+    cluster.put(cluster.witness_spec("apart", placement={"apart_from": ["a"]}))
+    expect_equal(cluster.child("apart")["node"], "n1", "the only node that fits")
+    expect_equal(cluster.run("uncordon", "n1").returncode, 0, "the exit code")
+    cluster.put(cluster.witness_spec("c"))
+    expect_equal(cluster.child("c")["node"], "n1", "the node with the fewest children")

@@ -1,0 +1,225 @@
+"""A reload replaces the agent, or fails with a reason. Children are unaffected in both cases."""
+
+import contextlib
+import errno
+import os
+import pathlib
+import signal
+import subprocess
+
+import pytest
+
+from tests.lib.closed import Authority, ClosedCluster
+from tests.lib.cluster import Cluster
+from tests.lib.harness import (
+    call,
+    expect,
+    expect_equal,
+    isolate_mounts,
+    process_alive,
+    remark,
+    wait_until,
+)
+
+
+class Installed(ClosedCluster):
+    """Runs copies of the programs, and its agent reads the time of day through `clock_step`."""
+
+    def __init__(self, *arguments, **settings):
+        super().__init__(*arguments, **settings)
+        self.install(self.build)
+        self.clock_step = pathlib.Path(self.directory, "step")
+        self.clock_step.write_text("0")
+
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.environment = {
+            "LD_PRELOAD": f"{self.build}/tests/system/partitions/clock.so",
+            "BROOD_CLOCK_STEP": str(self.clock_step),
+        }
+        return agent
+
+
+def reload(cluster, *options):
+    options = options or ("--data-dir", os.path.join(cluster.data, "agent-n1"))
+    command = [f"{cluster.build}/brood", "agent", "reload", *options]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def expect_failure(cluster, words, *options):
+    done = reload(cluster, *options)
+    expect(done.returncode != 0 and words in done.stderr, f"expected '{words}', got {done}")
+
+
+def expect_new_session(cluster, action):
+    session = cluster.node("n1")["session"]
+    action()
+    wait_until("an agent registers", lambda: cluster.node("n1")["session"] != session, 30)
+
+
+def expect_success(cluster):
+    session = cluster.node("n1")["session"]
+    done = reload(cluster)
+    expect_equal(done.returncode, 0, f"the reload: {done}")
+    expect(cluster.node("n1")["session"] != session, "it returned before the new agent served")
+
+
+@contextlib.contextmanager
+def replaced(path, text):
+    """`text` None: the file is missing."""
+    os.rename(path, path + ".good")
+    if text is not None:
+        pathlib.Path(path).write_text(text, encoding="ascii")
+        os.chmod(path, 0o700)
+    try:
+        yield
+    finally:
+        os.rename(path + ".good", path)
+
+
+def passes_check_then(command):
+    return f'#!/bin/sh\ncase "$*" in *--check) exit 80;; esac\n{command}\n'
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=60000)
+def test_a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
+    child, agent = cluster.put(cluster.witness_spec("web"))["pid"], cluster.pid("agent-n1")
+    for text, words in (
+        (None, "No such file"),
+        ("#!/bin/sh\necho cannot load a library >&2; exit 127\n", "cannot load a library"),
+        ("#!/bin/sh\n", "failed its check (exited with code 0)"),
+    ):
+        with replaced(cluster.brood, text):
+            expect_failure(cluster, words)
+    for name in ("brood-runner", "brood-unpack"):
+        path = os.path.join(os.path.dirname(cluster.brood), name)
+        for text in (None, "#!/bin/sh\nexit 127\n"):
+            with replaced(path, text):
+                expect_failure(cluster, f"cannot run the installed program {path}")
+    certificate, _ = cluster.authority.files("agent", "n1")
+    with replaced(certificate, "nonsense"):
+        expect_failure(cluster, "contains no usable certificate")
+    cluster.clock_step.write_text("-86400")
+    expect_failure(cluster, "cannot use certificate")
+    cluster.clock_step.write_text("0")
+    settings = pathlib.Path(cluster.directory, "agent.conf")
+    settings.write_text(f"data-dir = {cluster.data}/agent-n1\nwieght = 2\n")
+    expect_failure(cluster, "wieght", "--config", str(settings))
+    expect(process_alive(agent), "a failed reload has ended the agent")
+
+    with replaced(cluster.brood, passes_check_then("exit 1")):
+        expect_new_session(
+            cluster, lambda: expect_failure(cluster, "new agent failed (exited with code 1)")
+        )
+        expect_new_session(cluster, lambda: cluster.kill("agent-n1"))
+    cluster.install(cluster.build)
+    expect_success(cluster)
+    expect_equal(os.readlink(f"/proc/{cluster.pid('agent-n1')}/exe"), cluster.brood, "its program")
+    expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=60000)
+def test_a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(cluster):
+    """The files fit each other, but are those of another authority."""
+    agent = cluster.pid("agent-n1")
+    other = Authority(cluster.brood, os.path.join(cluster.directory, "other"))
+    own = [cluster.authority.ca, *cluster.authority.files("agent", "n1")]
+    with contextlib.ExitStack() as stack:
+        for path, source in zip(own, [other.ca, *other.issue("agent", "n1")]):
+            stack.enter_context(replaced(path, pathlib.Path(source).read_text(encoding="ascii")))
+        expect_failure(cluster, "could not register")
+    expect(process_alive(agent), "a failed reload has ended the agent")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=20000)
+def test_a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
+    child = cluster.put(cluster.witness_spec("web"))["pid"]
+    with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
+        expect_new_session(cluster, lambda: expect_failure(cluster, "did not renew the lease"))
+    expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=4000)
+def test_a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(cluster):
+    cluster.put(cluster.witness_spec("web"))
+    cluster.wait_settled()
+    status = [cluster.brood, "agent", "status", "--data-dir", f"{cluster.data}/agent-n1"]
+    server = cluster.kill("server-1", signal.SIGSTOP)
+    try:
+        wait_until("an outage", lambda: b"by witnesses" in subprocess.check_output(status), 60)
+        with replaced(cluster.brood, passes_check_then(f'exec {cluster.brood}.good "$@"')):
+            expect_failure(cluster, "did not renew the lease")
+    finally:
+        os.kill(server, signal.SIGCONT)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1)
+def test_a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(cluster):
+    cluster.put(cluster.witness_spec("web"))
+    agent = cluster.pid("agent-n1")
+    with replaced(cluster.brood, f"#!/bin/sh\nsleep {min(cluster.lease_ms / 2500, 14)}; exit 80\n"):
+        expect_failure(cluster, "too slow")
+    expect(process_alive(agent), "a failed reload has ended the agent")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=["--lease-ms", "60000"])
+def test_on_a_full_disk_an_agent_is_reloaded_and_restarted_and_keeps_its_children(cluster):
+    data = os.path.join(cluster.data, "agent-n1")
+    os.mkdir(data)
+    if not isolate_mounts():
+        remark("not tried: it needs the right to mount")
+        return
+    call("mount", "-t", "tmpfs", "-o", "size=1m", "small", data)
+    try:
+        cluster.programs["agent-n1"] = cluster.new_agent("n1").start()
+        child = cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})["pid"]
+
+        def fill():
+            with open(os.path.join(data, "fill"), "ab", buffering=0) as file:
+                try:
+                    while True:
+                        file.write(bytes(4096))
+                except OSError as error:
+                    expect_equal(error.errno, errno.ENOSPC, "filling the disk")
+
+        fill()
+        expect_new_session(cluster, lambda: cluster.kill("agent-n1/agent"))
+        for _ in range(2):
+            fill()
+            expect_success(cluster)
+        expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
+        cluster.programs["agent-n1"].stop()
+    finally:
+        call("umount", "-l", data)
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=["--lease-ms", "60000"])
+def test_a_reload_needs_every_key_that_has_sealed_a_stored_secret(cluster):
+    old, new = (pathlib.Path(cluster.directory, name) for name in ("old.key", "new.key"))
+    for path in (old, new):
+        cluster.run("secret", "key", str(path))
+    old_key, new_key = old.read_text(), new.read_text()
+    agent = cluster.programs["agent-n1"] = cluster.new_agent("n1")
+    agent.flags += ["--secrets-key-file", str(old)]
+    agent.start()
+    spec = {"name": "web", "command": ["/bin/sleep", "1000"], "secrets": {"KEY": "one"}}
+    cluster.put(spec)
+    old.write_text(new_key)
+    expect_failure(cluster, "stored secrets of 'web'")
+
+    cluster.put({**spec, "hooks": {"after_stop": [{"command": ["/bin/true"]}]}})
+    os.unlink(os.path.join(cluster.data, "agent-n1/secrets/web.secrets"))
+    expect_failure(cluster, "stored secrets of 'web'")  # those of its clean-up
+
+    old.write_text(new_key + old_key)
+    expect_success(cluster)
+    cluster.put({**spec, "secrets": {"KEY": "two"}})
+    old.write_text(new_key)
+    expect_success(cluster)

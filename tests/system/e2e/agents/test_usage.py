@@ -1,0 +1,149 @@
+"""Resource usage in the API, the CLI and the agent's metrics (docs/guides/monitoring.md)."""
+
+import contextlib
+import http.client
+import json
+import os
+import re
+import shutil
+import signal
+import ssl
+import subprocess
+import sys
+
+import pytest
+
+from tests.lib import known_load
+from tests.lib.closed import ClosedCluster
+from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.programs import send_request
+
+HIDE_CGROUPS = ["unshare", "--mount", "sh", "-c", 'umount -R /sys/fs/cgroup && exec "$@"', "-"]
+
+
+class MixedCluster(ClosedCluster):
+    """Node n2 has no cgroups, if this process may hide them."""
+
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        probe = subprocess.run([*HIDE_CGROUPS, "true"], capture_output=True, check=False)
+        if node == "n2" and probe.returncode == 0:
+            agent.wrapper = HIDE_CGROUPS
+        return agent
+
+
+def output_of(cluster, *arguments):
+    done = cluster.run(*arguments)
+    expect(done.returncode == 0, f"brood {' '.join(arguments)}: {done.stderr}")
+    return done.stdout
+
+
+def expect_printed(cluster, pattern, *arguments):
+    """These commands wait only briefly for agents, which a busy machine can exceed."""
+
+    def printed():
+        output = output_of(cluster, *arguments)
+        expect(re.search(pattern, output, re.M), output)
+        return True
+
+    wait_until(f"brood {' '.join(arguments)} prints {pattern}", printed, 20 * cluster.slow, 0.2)
+
+
+def check_commands(cluster):
+    top = ["top", "--timeout", "10s"]
+    expect_printed(cluster, r"^load-n1 +n1 +\d+\.\d% +- +1\d\dMiB +- +[45] ", *top)
+    names = output_of(cluster, *top, "--sort", "memory", "--node", "n1", "-o", "name").split()
+    expect_equal(names[0], "load-n1", "the largest child of n1")
+    expect("load-n2" not in names, f"top --node n1 lists {names}")
+    names = output_of(cluster, *top, "--service", "idle", "-o", "name").split()
+    expect_equal(names, ["idle-0"], "top --service")
+    for option in ("--node", "--service"):
+        expect_equal(cluster.run("top", option, "nosuch").returncode, 3, f"top {option} nosuch")
+    expect_equal(
+        cluster.run("top", "--sort", "size").returncode, 2, "the exit code of a bad --sort"
+    )
+    expect_printed(cluster, r"^load-n2 .* \d+\.\d% +1\d\dMiB ", "ps", "-o", "wide")
+    expect_printed(cluster, r"^memory +1\d\dMiB$", "show", "load-n1")
+    expect_printed(cluster, r"^idle-0 .* \d+\.\d% +[\d.]+[KM]iB ", "show", "idle")
+
+
+def check_scope(cluster):
+    rules = [{"right": "read", "scope": "supervisor:quiet"}]
+    token = cluster.api("POST", "/v1/tokens", {"name": "narrow", "rules": rules}, (201,))["secret"]
+    for query, names in (("", ["idle-0"]), ("&name=load-n1", [])):
+        report = cluster.api(
+            "GET",
+            f"/v1/usage?timeout_ms=10000{query}",
+            headers={"Authorization": f"Bearer {token}"},
+        )
+        expect_equal([child["name"] for child in report["children"]], names, "a narrow token sees")
+
+
+def check_metrics(cluster):
+    def get(path, files):
+        context = cluster.authority.context(*files)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        address = cluster.node("n1")["http"]
+        connection = http.client.HTTPSConnection(address, timeout=60, context=context)
+        return send_request(connection, "GET", path)
+
+    scraper = cluster.authority.issue("client", "metrics")
+    for path, files, status in (
+        ("/metrics", (), 401),
+        ("/metrics", cluster.authority.issue("client", "ann"), 403),
+        ("/metrics", cluster.authority.issue("agent", "metrics"), 403),
+        ("/v1/usage", scraper, 403),
+        ("/v1/children/load-n1/logs", scraper, 403),
+    ):
+        expect_equal(get(path, files).status, status, f"the status of {path} for {files}")
+    text = get("/metrics", scraper).text
+    line = 'brood_child_processes{name="idle-0",service="idle",supervisor="quiet"} 1\n'
+    expect(line in text, f"the metrics: {text}")
+    if shutil.which("promtool") is None:
+        remark("without promtool")
+        return
+    command = ["promtool", "check", "metrics"]
+    done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
+    expect(done.returncode == 0, f"promtool: {done.stdout}{done.stderr}")
+
+
+def check_stalled_agent(cluster):
+    pid = cluster.pid("agent-n2")
+    timeout = f"{min(int(2000 * cluster.slow), 10000)}ms"  # n1 has to respond within it
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        with contextlib.suppress(TimeoutError):  # the server has to cancel its call to n2
+            cluster.get("/v1/usage?timeout_ms=10000", timeout=0.5)
+        report = json.loads(output_of(cluster, "top", "--timeout", timeout, "-o", "json"))
+        wide = cluster.run("ps", "-o", "wide")
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    first, second = report["nodes"]
+    expect(first["error"] is None and first["memory_bytes"] > 0, f"n1: {first}")
+    expect("did not respond" in second["error"] and second["memory_bytes"] is None, f"n2: {second}")
+    expect_equal({child["node"] for child in report["children"]}, {"n1"}, "nodes with children")
+    expect(wide.returncode == 0 and "usage of node n2" in wide.stderr, f"ps -o wide: {wide}")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=MixedCluster, servers=1, agents=2, lease_ms=30000)
+def test_usage_is_measured_with_and_without_cgroups(cluster):
+    def on(node):
+        return {"placement": {"require": [f"node == {node}"]}, "user": str(os.getuid())}
+
+    for node in ("n1", "n2"):
+        cluster.put(known_load.spec(f"load-{node}", sys.executable, **on(node)))
+    cluster.put(known_load.limited_spec("limited", **on("n1")))
+    cluster.api("PUT", "/v1/supervisors/quiet", {}, (201,))
+    idle = {"name": "idle", "count": 1, "command": ["/bin/sleep", "1000"], "supervisor": "quiet"}
+    cluster.apply([idle | on("n1")])
+
+    for node in cluster.nodes():
+        source = "proc" if node["containment"] == "weak" else "cgroup"
+        known_load.expect_measured(cluster, f"load-{node['name']}", source)
+    if {"cpu:cgroup1", "cpu:cgroup2"} & set(cluster.child("limited")["limits_in_force"]):
+        known_load.expect_throttled(cluster, "limited")
+    check_commands(cluster)
+    check_scope(cluster)
+    check_metrics(cluster)
+    check_stalled_agent(cluster)

@@ -1,0 +1,375 @@
+"""Details of the API conventions, tested through both the leader and a follower."""
+
+import concurrent.futures
+import http.client
+import json
+import os
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+SLEEP = ["/bin/sleep", "100000"]
+HEADERS = ("X-Brood-Index", "X-Brood-Leader", "X-Brood-Last-Contact-Ms", "X-Request-Id")
+
+
+def both(cluster):
+    leader = cluster.leader()
+    return (leader, 1 + leader % 3)
+
+
+@pytest.mark.cluster(agents=1)
+def test_every_answer_carries_the_headers_and_conditions_hold_for_every_kind_of_object(cluster):
+    cluster.put({"name": "c", "command": SLEEP})
+    for server in both(cluster):
+        for path in (
+            "/",
+            "/app.js",
+            "/openapi.json",
+            "/livez",
+            "/readyz",
+            "/metrics",
+            "/v1/nodes",
+            "/v1/children/nobody",
+            "/v1/nothing",
+            "/v1/cluster/self",
+        ):
+            answer = cluster.get(path, server=server)
+            for header in HEADERS:
+                expect(header in answer.headers, f"{path} has no {header}: {answer}")
+        for path, body in (
+            ("/v1/children/c", {"command": SLEEP}),
+            ("/v1/supervisors/default", {}),
+            ("/v1/nodes/n1", {"eligible": True}),
+        ):
+            write = "PATCH" if "nodes" in path else "PUT"
+            tag = cluster.get(path, server=server).headers["ETag"]
+            expect(tag, f"{path} has no ETag")
+            for known in (tag, "W/" + tag, f'"0", {tag}', "*"):
+                expect_equal(
+                    cluster.get(path, server=server, headers={"If-None-Match": known}).status,
+                    304,
+                    f"GET {path} with If-None-Match: {known}",
+                )
+            expect_equal(
+                cluster.get(path, server=server, headers={"If-None-Match": '"0"'}).status,
+                200,
+                f"GET {path} with another tag",
+            )
+            for condition in ({"If-Match": '"999999"'}, {"If-None-Match": "*"}):
+                answer = cluster.request(write, path, body, server=server, headers=condition)
+                expect_equal(
+                    (answer.status, answer.json["code"]),
+                    (412, "precondition"),
+                    f"{write} {path} with {condition}",
+                )
+                kept = [
+                    answer.json[kind]
+                    for kind in ("child", "supervisor", "node")
+                    if kind in answer.json
+                ]
+                expect_equal(len(kept), 1, f"{write} {path}: the present object in the 412")
+                expect_equal(answer.headers["ETag"], f'"{kept[0]["modify_index"]}"', "its tag")
+            for condition in ({"If-Match": tag}, {"If-Match": "*"}):
+                answer = cluster.request(
+                    write, path + "?dry_run", body, server=server, headers=condition
+                )
+                expect_equal(answer.status, 200, f"{write} {path} with {condition}: {answer}")
+
+
+@pytest.mark.cluster(agents=1)
+def test_unknown_and_unfit_fields_are_named_by_routes_with_a_body_of_their_own(cluster):
+    fence = cluster.put({"name": "c", "command": SLEEP})["fence"]
+    for server in both(cluster):
+        expect_equal(
+            cluster.api("POST", "/v1/names/c/check", {"fence": fence}, server=server),
+            {"current": True, "fence": fence},
+            "check",
+        )
+        expect_equal(
+            cluster.api("POST", "/v1/names/c/check", {"fence": fence - 1}, server=server)[
+                "current"
+            ],
+            False,
+            "check of an old fence",
+        )
+        for body, field in (
+            ({}, "/fence"),
+            ({"fenc": 1}, "/fenc"),
+            ({"fence": "1"}, "/fence"),
+            ({"fence": -1}, "/fence"),
+            ({"fence": 1.5}, "/fence"),
+            ({"fence": fence, "x": 1}, "/x"),
+            ([], ""),
+        ):
+            problem = cluster.api("POST", "/v1/names/c/check", body, status=400, server=server)
+            expect_equal(
+                (problem["code"], problem["field"]), ("invalid", field), f"check with {body}"
+            )
+        cluster.api("POST", "/v1/names/nobody/check", {"fence": 1}, status=404, server=server)
+        expect_equal(
+            cluster.api("POST", "/v1/cluster/transfer", {"to": 3}, status=400, server=server)[
+                "code"
+            ],
+            "invalid",
+            "transfer with a body",
+        )
+        for labels, field in (
+            ({"BAD KEY": "x"}, "/labels/BAD KEY"),
+            ({"": "x"}, "/labels/"),
+            ({"a": "x" * 256}, "/labels/a"),
+            ({f"l{i}": "" for i in range(65)}, "/labels"),
+        ):
+            problem = cluster.api(
+                "PATCH", "/v1/nodes/n1", {"labels": labels}, status=400, server=server
+            )
+            expect_equal(
+                (problem["code"], problem["field"]),
+                ("invalid", field),
+                f"labels {str(labels)[:40]}",
+            )
+        for topic, status in (
+            ("deployment", 200),
+            ("child,node,cluster,deployment", 200),
+            ("", 200),
+            ("weather", 400),
+        ):
+            expect_equal(
+                cluster.get(f"/v1/events?follow=false&topic={topic}", server=server).status,
+                status,
+                f"topic={topic}",
+            )
+
+
+@pytest.mark.cluster(agents=1)
+def test_an_answer_to_head_is_its_headers_alone(cluster):
+    """So that the next answer on the connection is not taken for the body that was not to come."""
+    cluster.put({"name": "c", "command": ["/bin/sh", "-c", "echo hello; exec sleep 100000"]})
+    wait_until("it has output", lambda: "hello" in cluster.get("/v1/children/c/logs").text)
+    for server in both(cluster):
+        host, port = cluster.address(server).split(":")
+        for path in (
+            "/v1/events?follow=false",
+            "/v1/events",
+            "/v1/children/c/logs",
+            "/v1/children/c/logs?follow",
+            "/v1/children",
+            "/v1/children/nobody",
+            "/livez",
+            "/",
+        ):
+            connection = http.client.HTTPConnection(host, int(port), timeout=5)
+            try:
+                for method in ("HEAD", "GET"):
+                    connection.request(method, path if method == "HEAD" else "/livez")
+                    response = connection.getresponse()
+                    body = response.read()
+                    expect_equal(
+                        (response.status, body),
+                        ((404 if "nobody" in path else 200), b"")
+                        if method == "HEAD"
+                        else (200, b"ok\n"),
+                        f"{method} after HEAD {path}",
+                    )
+                    expect(
+                        "X-Request-Id" in response.headers, f"{method} {path} has no X-Request-Id"
+                    )
+            finally:
+                connection.close()
+
+
+@pytest.mark.cluster(agents=1)
+def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
+    manifest = {"supervisor": "shop", "children": [{"name": "web", "count": 2, "command": SLEEP}]}
+    for server in both(cluster):
+        cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
+        plan = cluster.api("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
+        expect_equal(
+            [(step["name"], step["action"]) for step in plan],
+            [("web", "create")],
+            "the plan",
+        )
+        cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
+        cluster.api("POST", "/v1/apply", manifest, server=server)
+        cluster.api("PUT", "/v1/supervisors/shop", {"max_children": 3}, server=server)
+        cluster.api("POST", "/v1/apply", manifest, server=server)
+        expect_equal(
+            cluster.api("GET", "/v1/supervisors/shop", server=server)["max_children"],
+            3,
+            "a manifest without settings leaves those that are there",
+        )
+        problem = cluster.api(
+            "POST",
+            "/v1/apply",
+            dict(manifest, children=[{"name": "web", "count": 4, "command": SLEEP}]),
+            status=409,
+            server=server,
+        )
+        expect_equal(problem["code"], "limit", "past max_children")
+        cluster.wait_all_running(2, query="supervisor=shop")
+        cluster.api("DELETE", "/v1/supervisors/shop", status=202, server=server)
+        wait_until(
+            "it is gone with its children",
+            lambda s=server: cluster.get("/v1/supervisors/shop", server=s).status == 404
+            and not cluster.children(),
+        )
+    once = {"Idempotency-Key": "release-7"}
+    first, again = (cluster.api("POST", "/v1/apply", manifest, headers=once) for _ in range(2))
+    expect_equal(
+        [(step["name"], step["action"]) for step in first["plan"]],
+        [("web", "create")],
+        "the plan",
+    )
+    expect_equal(
+        [(step["name"], step["action"]) for step in again["plan"]],
+        [("web", "none")],
+        "the plan of the same request again",
+    )
+    problem = cluster.api(
+        "PUT", "/v1/children/x", {"command": SLEEP, "supervisor": "nobody"}, status=404
+    )
+    expect_equal(problem["field"], "/supervisor", "a child alone makes no supervisor")
+
+
+@pytest.mark.cluster(agents=1)
+def test_waiting_for_the_end_of_what_ends_by_itself(cluster):
+    job = {"name": "job", "restart": "transient", "command": ["/bin/sh", "-c", "sleep 0.5"]}
+    for server in both(cluster):
+        ended = cluster.api(
+            "PUT", "/v1/children/job?wait=stopped&timeout_ms=10000", job, status=201, server=server
+        )
+        expect_equal(ended["state"], "completed", "state after ?wait=stopped")
+        cluster.api("DELETE", "/v1/children/job?wait=stopped", status=204, server=server)
+    for_ever = cluster.api(
+        "PUT", "/v1/children/job?wait=stopped&timeout_ms=10000", {"command": SLEEP}, status=409
+    )
+    expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
+
+
+def test_a_child_is_moved_to_the_node_named_after_it(cluster):
+    before = cluster.put({"name": "c", "command": SLEEP})
+    target = next(node for node in ("n1", "n2", "n3") if node != before["node"])
+    done = cluster.run("move", "c", target)
+    expect_equal(done.returncode, 0, f"move c {target}: {done.stderr}")
+    expect_equal(cluster.child("c")["node"], target, "where it is")
+    epoch = cluster.child("c")["epoch"]
+    done = cluster.run("move", "c", "nowhere")
+    expect(done.returncode == 3 and "nowhere" in done.stderr, f"move to an unknown node: {done}")
+    expect_equal(cluster.child("c")["epoch"], epoch, "it stays where it is")
+    expect_equal(cluster.run("move", "c", "n1", "--to", "n2").returncode, 2, "two nodes")
+    done = cluster.run("-o", "json", "rm", "c")
+    expect_equal(
+        (done.returncode, json.loads(done.stdout)),
+        (0, {"name": "c", "action": "delete"}),
+        f"rm -o json: {done}",
+    )
+    done = cluster.run("help", "move")
+    expect(done.returncode == 0 and "NODE" in done.stdout, f"help move: {done}")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(agents=2)
+def test_a_child_that_is_moved_during_its_back_off_is_waited_for(cluster):
+    good = os.path.join(cluster.directory, "good")
+    spec = {
+        "name": "c",
+        "command": ["/bin/sh", "-c", f"[ -e {good} ] || exit 1; exec sleep 100000"],
+        "backoff": {"initial_ms": 4000, "jitter": 0},
+    }
+    for way in ("command", "request"):
+        cluster.put(spec, wait=None)
+        wait_until(
+            "it waits where it ran, as it did not before its first restart",
+            lambda: cluster.child("c")["state"] == "backoff"
+            and cluster.child("c")["fence"] % 65536 >= 2,
+        )
+        before = cluster.child("c")
+        with open(good, "w", encoding="utf-8"):
+            pass
+        if way == "command":
+            done = cluster.run("move", "c")
+            expect_equal(done.returncode, 0, f"move: {done.stdout}{done.stderr}")
+        else:
+            answer = cluster.request("POST", "/v1/children/c/move?wait=running")
+            expect_equal(answer.status, 200, f"move?wait=running: {answer}")
+        after = cluster.child("c")
+        expect(
+            after["state"] == "running" and after["node"] != before["node"],
+            f"after the move: {after}",
+        )
+        os.remove(good)
+        cluster.api("DELETE", "/v1/children/c?wait", status=204)
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_what_runs_already_is_not_waited_for_one_after_the_other(cluster):
+    names = [f"c-{i}" for i in range(20)]
+    for name in names:
+        cluster.put({"name": name, "command": SLEEP}, wait=None)
+    cluster.wait_all_running(len(names))
+    done = cluster.run("start", *names, "--timeout", "12s")
+    expect_equal(done.returncode, 0, f"start of {len(names)} that run: {done.stderr}")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(agents=1, restart=False)
+def test_without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
+    cluster.put({"name": "c", "command": SLEEP})
+    leader = cluster.leader()
+    left = 1 + leader % 3
+    # It knows the child, too.
+    cluster.api(
+        "GET", f"/v1/children/c?stale&min_index={cluster.get('/v1/children/c').index}", server=left
+    )
+    for server in (leader, 1 + left % 3):
+        cluster.kill(f"server-{server}")
+    wait_until(
+        "it knows that there is no leader",
+        lambda: cluster.get("/v1/cluster?stale", server=left).json["leader"] is None,
+    )
+    spec = {"command": SLEEP}
+    for method, path, body in (
+        ("PUT", "/v1/children/c", spec),
+        ("GET", "/v1/children/c", None),
+        ("GET", "/v1/names/c?consistent", None),
+        ("GET", "/v1/cluster", None),
+        ("GET", "/v1/children?redirect", None),
+        ("POST", "/v1/names/c/check", {"fence": 1}),
+        ("POST", "/v1/apply", {"children": [dict(spec, name="d")]}),
+        ("POST", "/v1/nodes/n1/drain", None),
+        ("DELETE", "/v1/children/c", None),
+    ):
+        answer = cluster.request(method, path, body, server=left, again=False)
+        expect_equal(
+            (answer.status, answer.json["code"], answer.json["retryable"]),
+            (503, "no_leader", True),
+            f"{method} {path}: {answer}",
+        )
+        expect(int(answer.headers["Retry-After"]) >= 1, f"{method} {path} has no Retry-After")
+        expect_equal(answer.headers["X-Brood-Leader"].strip(), "", "X-Brood-Leader")
+        expect(int(answer.headers["X-Brood-Last-Contact-Ms"]) > 0, "X-Brood-Last-Contact-Ms")
+    for path in (
+        "/v1/children/c?stale",
+        "/v1/names/c?stale",
+        "/v1/cluster?stale",
+        "/v1/events?follow=false",
+        "/v1/children/c/logs",
+        "/livez",
+        "/readyz?noleader",
+    ):
+        expect_equal(cluster.get(path, server=left).status, 200, path)
+    ready = cluster.get("/readyz", server=left)
+    expect(
+        ready.status == 503 and "[-] leader" in ready.text and "Retry-After" in ready.headers,
+        f"readyz: {ready}",
+    )
+    commands = (("ps",), ("stop", "c"), ("cluster",), ("-o", "json", "cluster"))
+    # Each hopes for a leader for some seconds.
+    with concurrent.futures.ThreadPoolExecutor(len(commands)) as pool:
+        done = list(pool.map(lambda arguments: cluster.run(*arguments, server=left), commands))
+    for arguments, one in zip(commands, done):
+        expect(one.returncode == 8 and "leader" in one.stderr, f"{arguments}: {one}")
+    expect("alarm: no leader is known" in done[2].stdout, "cluster shows what it knows")
+    shown = json.loads(done[3].stdout)
+    expect_equal((shown["leader"], shown["answered_by"]), (None, left), "cluster -o json")

@@ -1,0 +1,558 @@
+"""docs/openapi.yaml against running servers. tests/system/openapi has the linter and the generated
+client."""
+
+import os
+import signal
+import sys
+
+import pytest
+
+from tests.lib.cluster import Cluster
+from tests.lib.harness import ROOT, expect, expect_equal, remark, wait_until
+from tests.lib.programs import send_request
+from tests.system.e2e import malformed
+from tests.system.e2e.agents.test_stalls import has_sanitizer
+from tests.system.e2e.openapi import JSON, Api, mismatches
+
+SLEEP = {"command": ["/bin/sleep", "100000"]}
+NOWHERE = SLEEP | {"placement": {"require": ["zone == nowhere"]}}
+SPEAKER = [sys.executable, str(ROOT / "tests/system/e2e/speaker.py")]
+RUNNING = {"wait": "running", "stable_ms": 0}
+TOO_SOON = {"wait": "running", "stable_ms": 600000, "timeout_ms": 1}
+SUCCESS = (200, 201, 202, 204)
+ABSENT = {"name": "77", "group": "nobody", "id": "d-99999", "sha256": "0" * 64, "file": "none.js"}
+# Described answers that the first scenario does not provoke, and what each would take. Any other
+# that it misses is a failure.
+NOT_PROVOKED = {
+    (204, "a recovery from a copy that lacks a witness"): "confirmNodeDead",
+    (409, "a full disk"): "pushBlob copyBlob",
+    (409, "a leader without another voter"): "transferLeadership",
+    (409, "servers with different secrets keys"): "resealSecrets",
+    (410, "more events than are kept"): "streamEvents",
+    (
+        429,
+        "many stalled transfers or messages",
+    ): "pushBlob copyBlob getBlobContent getAgentBlob sendMessage callChild",
+    (429, "many requests that wait for a stalled agent"): "getUsage",
+    (503, "a server in its first moments"): "getOwnServer",
+}
+
+
+def service_manifest(version, **update):
+    entry = {"name": "api", "count": 2, "reload": {"signal": "SIGCONT"}, "env": {"V": version}}
+    return {"owner": "git:api", "children": [SLEEP | entry], "update": {"stable_ms": 0, **update}}
+
+
+def furnish(api, cluster):
+    """Creates what the examples speak of, and gives them the ids that the server has chosen."""
+    wait_until(
+        "each server has reported its release",
+        lambda: all(server["version"] for server in cluster.api("GET", "/v1/cluster")["servers"]),
+    )
+    blob = api("pushBlob", 201).json["sha256"]
+    api("putSupervisor", 201)
+    api(
+        "putChild",
+        201,
+        {
+            "command": SPEAKER,
+            "channel": True,
+            "handoff_timeout_ms": 0,
+            "groups": ["web"],
+            "reload": {"signal": "SIGCONT"},
+            "artifacts": [{"blob": blob, "to": "hello"}],
+            "secrets": {"PASSWORD": "correct horse"},
+        },
+        **RUNNING,
+    )
+    api("callChild", 200)
+    wait_until(
+        "it has output",
+        lambda: "heard" in cluster.get("/v1/children/web/logs").text,
+        10 * cluster.slow,
+    )
+    api("applyManifest", 200, service_manifest("1"), **RUNNING)
+    api("beginRun", 201, NOWHERE | {"restart": "temporary"})
+    api("putChild", 201, SLEEP | {"schedule": {"cron": "17 4 29 2 *"}}, name="nightly")
+    api("joinGroup", 201)
+    api("registerName", 201, {"address": "10.0.0.9", "ttl_ms": 3600000})
+    ids = {
+        "d-17": api(
+            "applyManifest", 200, {"children": [NOWHERE | {"name": "unplaced"}], "update": {}}
+        ).json["deployment"],
+        "t-17": api("createToken", 201).json["id"],
+    }
+    for operation in api.operations.values():
+        operation.usual = {name: ids.get(value, value) for name, value in operation.usual.items()}
+    api.operations["joinNode"].usual_headers["Authorization"] = (
+        "Bearer " + api("createToken", 201, {"name": "n1", "kind": "join"}).json["secret"]
+    )
+    wait_until(
+        "the leader has found no node", lambda: "zone" in cluster.child("unplaced")["reason"]
+    )
+
+
+def exercise(api, operation_id, status, body=None, **given):
+    """Sends the example with each value of each query parameter, a write as a dry run. Then as it
+    is given, in earnest."""
+    operation = api.operations[operation_id]
+    trial = given | ({"dry_run": True} if "dry_run" in operation.query else {})
+    for name, parameter in operation.query.items():
+        schema = parameter["schema"]
+        values = (
+            schema.get("enum")
+            or [schema[key] for key in ("example", "default", "maximum") if key in schema]
+            or [malformed.sample(schema)]
+        )
+        if name == "cursor":
+            values = [api(operation.id, 200, limit=1).json["next_cursor"]]
+        for value in [] if name in trial or name in operation.usual else values:
+            extra = {"index": {"wait_ms": 0}}.get(name, {})
+            api(
+                operation.id,
+                307 if name == "redirect" else SUCCESS,
+                body,
+                **trial,
+                **{name: value},
+                **extra,
+            )
+    return api(operation.id, status, body, **given)
+
+
+def refusals_that_all_share(api):
+    for number, operation in enumerate(api.operations.values(), 1):
+        api.come_from(f"127.0.1.{number}")
+        api(operation.id, 400, unheard_of=1)
+        api(operation.id, 403, headers={"Origin": "http://other.example"})
+        if (
+            "404" in operation.responses
+            and operation.arguments
+            and operation.id not in ("putChild", "beginRun", "pushBlob")
+        ):
+            api(operation.id, 404, **{name: ABSENT[name] for name in operation.arguments})
+        if "304" in operation.responses:
+            api(
+                operation.id, 304, headers={"If-None-Match": api(operation.id, 200).headers["ETag"]}
+            )
+        for name, value in (("If-Match", '"99999"'), ("If-None-Match", "*")):
+            if name in operation.headers and operation.method != "GET":
+                api(operation.id, 412, headers={name: value})
+        if "index" in operation.query and "409" in operation.responses:
+            api(operation.id, 409, index=99999)
+        if operation.type:
+            api(operation.id, 413, b"", {"Content-Length": str(5 << 30), "Expect": "100-continue"})
+    api.come_from("127.0.0.1")
+
+
+def field_examples_and_defaults(api):
+    for operation in api.operations.values():
+        if operation.type == JSON:
+            for what in mismatches(operation.media, operation.example):
+                api.fault(operation, f"its example: {what}")
+    for operation in map(api.operations.get, ("putChild", "applyManifest")):
+        for _, schema, _, whole in malformed.places(operation.media["schema"], operation.example):
+            if "example" in schema:
+                api(operation.id, 200, whole(schema["example"]), dry_run=True)
+
+    def compare(schema, sent, shown):
+        for name, inner in schema.get("properties", {}).items():
+            if name not in sent and "x-default" in inner:
+                expect_equal(shown[name], inner["x-default"], f"the default of {name}")
+            if isinstance(shown[name], dict):
+                compare(inner, sent.get(name, {}), shown[name])
+            elif "items" in inner and name in sent:
+                compare(inner["items"], sent[name][0], shown[name][0])
+
+    schema = api.operations["putChild"].media["schema"]
+    sent = NOWHERE | {
+        "health": {"port": 80},
+        "process": {"nice": 1},
+        "sandbox": {"private_tmp": True},
+        "limits": {"pids": 9},
+        "hooks": {"stop": [SLEEP]},
+        "directories": [{"path": "x"}],
+    }
+    compare(schema, sent, api("putChild", 201, sent, name="defaults").json["spec"])
+    api("deleteChild", 202, name="defaults")
+
+
+def reads(api):
+    child = api("getChild", 200).json
+    for operation in api.operations.values():
+        if operation.method == "GET" and operation.id not in ("getLogs", "getSnapshot"):
+            exercise(api, operation.id, 200)
+    exercise(api, "getLogs", 200, follow=False, epoch=None)
+    api("getLogs", 200, epoch=child["epoch"])
+    api("getLogs", 409, name="unplaced")
+    exercise(api, "getSnapshot", 200, plain_secrets=True)
+    api("getSnapshot", 409)
+    api("getSnapshot", 504, min_index=99999, wait_ms=1)
+    for name in ("listChildren", "listServices"):
+        api(name, 404, supervisor="nobody")
+    api("lookUpName", 504, **TOO_SOON)
+    for name in ("getLogs", "streamEvents"):
+        api(name, 200, headers={"Accept": "text/event-stream"})
+    for name in ("getBlobContent", "getAgentBlob"):
+        api(name, 206, headers={"Range": "bytes=3-"})
+    api("getDashboardFile", 200, file="style.css")
+    exercise(api, "checkFence", 200)
+
+
+def messages(api):
+    for name, status in (
+        ("sendMessage", 202),
+        ("callChild", 200),
+        ("publishToGroup", 202),
+        ("callGroup", 200),
+    ):
+        exercise(api, name, status)
+    api("callChild", 504, {"do": "silent"}, timeout_ms=1)
+    api("callGroup", 200, {"do": "silent"}, timeout_ms=1)
+    api("putChild", 201, NOWHERE | {"channel": True, "groups": ["web"]}, name="absent")
+    api("publishToGroup", 202)
+    for name in ("sendMessage", "callChild"):
+        api(name, 409, name="unplaced")
+        api(name, 503, name="absent")
+    api("putChild", 201, SLEEP | {"channel": True, "handoff_timeout_ms": 0}, name="deaf", **RUNNING)
+    wait_until(
+        "its socket is full",
+        lambda: api("sendMessage", (202, 504), ["x" * 60000], name="deaf", timeout_ms=100).status
+        == 504,
+    )
+
+
+def names_and_groups(api):
+    exercise(api, "registerName", 200)
+    exercise(api, "unregisterName", 204)
+    api("registerName", 409, name="web")
+    api("unregisterName", 409, name="web")
+    exercise(api, "joinGroup", 200)
+    exercise(api, "leaveGroup", 204)
+    api("leaveGroup", 409, group="web")
+
+
+def deployments(api):
+    for name in ("pauseDeployment", "resumeDeployment", "abortDeployment"):
+        exercise(api, name, 200)
+    api("putChild", 200, NOWHERE | {"description": "changed since"}, name="unplaced")
+    api("rollbackDeployment", 409)
+    plan = api("applyManifest", 200, dry_run=True).json
+    done = exercise(
+        api, "applyManifest", 200, if_plan=plan["plan_id"], if_index=plan["index"], **RUNNING
+    ).json["deployment"]
+    for name in ("pauseDeployment", "resumeDeployment", "abortDeployment"):
+        api(name, 409, id=done)
+    api("applyManifest", 412, if_plan=plan["plan_id"])
+    api("applyManifest", 404, {"children": [SLEEP | {"name": "x", "supervisor": "nobody"}]})
+    api(
+        "applyManifest",
+        409,
+        {"children": [{"name": "broken", "command": ["/bin/false"]}], "update": {}},
+        wait="running",
+    )
+
+
+def follow(api, response, state="succeeded"):
+    """Waits until the deployment that a response names is in that state, and returns its id."""
+    number = response.json.get("deployment") or response.json["id"]
+    wait_until(
+        f"{number} is {state}",
+        lambda: api("getDeployment", 200, id=number).json["state"] == state,
+        30,
+    )
+    return number
+
+
+def releases(api):
+    api("rollbackService", 409)
+    second = follow(api, api("applyManifest", 200, service_manifest("2", canary=1)), "paused")
+    api("restartService", 409)
+    for name in ("resumeDeployment", "restoreDeployment"):
+        api(name, 409, id=second)
+    follow(api, exercise(api, "promoteDeployment", 200, id=second))
+    follow(api, exercise(api, "rollbackDeployment", 200, id=second))
+    follow(api, exercise(api, "restoreDeployment", 200, id=second))
+    follow(api, exercise(api, "rollbackService", 200))
+    mixed = follow(api, api("applyManifest", 200, service_manifest("3", canary=1)), "paused")
+    api("abortDeployment", 200, id=mixed)
+    api("promoteDeployment", 409, id=mixed)
+    api("updateService", 409)
+    api("applyManifest", 200, service_manifest("3"), **RUNNING)
+    api("rollbackChild", 409, name="api-0")
+    for description in ("one", "two"):
+        entry = SLEEP | {"name": "plain", "description": description}
+        api("applyManifest", 200, {"children": [entry]}, **RUNNING)
+    follow(api, exercise(api, "rollbackChild", 200, name="plain"))
+
+
+def services(api):
+    api("deleteChild", 409, name="api-0")
+    api("putChild", 201, NOWHERE, name="api-2")
+    api("scaleService", 409, {"count": 3})
+    follow(api, exercise(api, "scaleService", 200, {"count": 1}))
+    for name in ("updateService", "restartService"):
+        follow(api, exercise(api, name, 200))
+    for name in ("reloadService", "signalService", "stopService"):
+        exercise(api, name, 200)
+    for name in ("reloadService", "signalService"):
+        api(name, 409)
+    exercise(api, "startService", 200)
+    exercise(api, "deleteService", 202)
+
+
+def schedules(api):
+    for name in ("pauseChild", "resumeChild", "triggerChild"):
+        exercise(api, name, 200)
+        api(name, 409, name="web")
+    api("triggerChild", 409)
+
+
+def children(api):
+    exercise(api, "reloadChild", 200)
+    exercise(api, "signalChild", 200)
+    exercise(api, "stopChild", 200, wait="stopped")
+    for name in ("reloadChild", "signalChild"):
+        api(name, 409)
+    api("lookUpName", 409, wait="running")
+    for name in ("startChild", "restartChild", "moveChild", "putChild"):
+        exercise(api, name, 200, **RUNNING)
+    api("moveChild", 409, {})
+    api("putChild", 404, SLEEP | {"supervisor": "nobody"})
+    api("beginRun", 409, NOWHERE | {"restart": "temporary"})
+    api("stopChild", 200, name="backup")
+    api("beginRun", 404, SLEEP | {"restart": "temporary", "supervisor": "nobody"})
+    exercise(api, "beginRun", 200)
+    exercise(api, "dismissFailure", 200)
+    exercise(api, "createChild", 201)
+    api("createChild", 409)
+    for name in ("startChild", "moveChild", "putChild", "restartChild"):
+        api(name, 504, **TOO_SOON)
+    api("createChild", 504, SLEEP | {"name": "late"}, **TOO_SOON)
+
+
+def removals(api):
+    """A child that ignores its stop signal holds itself and its supervisor in the middle of their
+    removal."""
+    exercise(api, "putSupervisor", 200)
+    stubborn = SLEEP | {"supervisor": "shop", "stop_signal": "SIGCONT", "shutdown_ms": -1}
+    pid = api("putChild", 201, stubborn, name="stubborn", **RUNNING).json["pid"]
+    for name in ("stopChild", "deleteChild"):
+        api(name, 504, name="stubborn", wait="stopped", timeout_ms=1)
+    exercise(api, "deleteSupervisor", 202)
+    for name in ("startChild", "stopChild", "restartChild", "dismissFailure", "joinGroup"):
+        api(name, 409, name="stubborn")
+    api("putSupervisor", 409)
+    api("putChild", 409, stubborn, name="another")
+    os.kill(pid, signal.SIGKILL)
+    api("deleteSupervisor", 409, name="default")
+    exercise(api, "pushBlob", 200)
+    exercise(api, "copyBlob", 204)
+    api("deleteBlob", 409)
+    exercise(api, "deleteChild", 204, wait="stopped")
+    exercise(api, "deleteBlob", 204)
+    api("pushBlob", 404, b"")
+
+
+def nodes(api):
+    """This test is the agent of n2."""
+    for name, status in (
+        ("updateNode", 200),
+        ("rebalance", 202),
+        ("cordonNode", 200),
+        ("uncordonNode", 200),
+        ("drainNode", 200),
+        ("undrainNode", 200),
+    ):
+        exercise(api, name, status)
+    for name in ("registerAgent", "deleteNode", "confirmNodeDead"):
+        api(name, 409)
+    session = {"session": exercise(api, "registerAgent", 200, name="n2").json["session"]}
+    exercise(api, "renewLease", 200, session, name="n2")
+    exercise(
+        api,
+        "reportChildren",
+        200,
+        api.operations["reportChildren"].example | session | {"leaving": True},
+        name="n2",
+    )
+    for name in ("renewLease", "reportChildren"):
+        api(name, 409, name="n2")
+    for name, status in (("confirmNodeDead", 200), ("revokeNode", 204), ("deleteNode", 204)):
+        exercise(api, name, status, name="n2")
+
+
+def tokens(api):
+    taken = {"sha256": "1" * 64}
+    exercise(api, "bootstrapToken", 201, taken)
+    api("bootstrapToken", 409)
+    exercise(api, "recoverToken", 201)
+    api("recoverToken", 409, taken)
+    exercise(api, "revokeToken", 204)
+    exercise(api, "createToken", 201)
+    api("createToken", 409, api.operations["createToken"].example | taken)
+    api("joinNode", 409, taken)
+    exercise(api, "joinNode", 201)
+
+
+def servers(api):
+    exercise(api, "updateCluster", 200)
+    exercise(api, "resealSecrets", 200)
+    exercise(api, "reportRelease", 204)
+    api("updateCluster", 409, {"format": 99})
+    api("reportRelease", 409, {"version": "0.0.1", "format": 0})
+    exercise(api, "addServer", 201)
+    api("addServer", 200)
+    api("addServer", 409, api.operations["addServer"].example | {"id": 1})
+    exercise(api, "removeServer", 202)
+    api("streamEvents", 200)  # by now there are events of every topic
+
+
+def crowds(api):
+    # And `absent`.
+    api(
+        "applyManifest",
+        200,
+        {"children": [NOWHERE | {"name": "many", "count": 1000, "groups": ["web"]}]},
+    )
+    for name in ("publishToGroup", "callGroup"):
+        api(name, 409)
+
+
+def outages(api, cluster, own):
+    """Ends every program but the server that is asked."""
+    leader = cluster.wait_leader()
+    cluster.programs["agent-n1"].end(signal.SIGTERM)
+    api("getLogs", 503, name="deaf")
+    (third,) = set(cluster.numbers()) - {own, leader}
+    cluster.server(third).end(signal.SIGKILL)
+    wait_until(
+        "the leader misses it",
+        lambda: api("getCluster", 200).json["servers"][third - 1]["reachable"] is False,
+        10 * cluster.slow,
+    )
+    api("removeServer", 409, name=own)
+    exercise(api, "transferLeadership", 202)
+    wait_until(
+        "it leads",
+        lambda: api("streamEvents", (503, 409), after=99999).status == 409,
+        10 * cluster.slow,
+    )
+    cluster.server(leader).end(signal.SIGKILL)
+    wait_until(
+        "it has no leader", lambda: api("getReadiness", (200, 503)).status == 503, 10 * cluster.slow
+    )
+    for name in ("pushBlob", "getSnapshot"):
+        api(name, 503)
+    api("copyBlob", 503, sha256=ABSENT["sha256"])
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, agents=1)
+def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
+    """Through a follower, so that each answer has also been forwarded."""
+    # So that a transfer must pass over the dead server.
+    follower = max(set(cluster.numbers()) - {cluster.wait_leader()})
+    with Api(cluster, follower) as api:
+        furnish(api, cluster)
+        for part in (
+            refusals_that_all_share,
+            field_examples_and_defaults,
+            reads,
+            messages,
+            names_and_groups,
+            deployments,
+            releases,
+            services,
+            children,
+            schedules,
+            removals,
+            nodes,
+            tokens,
+            servers,
+            crowds,
+        ):
+            part(api)
+        outages(api, cluster, follower)
+        # 401: the next scenario
+        described = {
+            (name, int(status))
+            for name, operation in api.operations.items()
+            for status in operation.responses
+            if status not in ("default", "401")
+        }
+        excused = {
+            (name, status) for (status, _), names in NOT_PROVOKED.items() for name in names.split()
+        }
+        for name, status in sorted((described - api.seen) ^ excused):
+            why = "needlessly in NOT_PROVOKED" if (name, status) in excused else "never answered"
+            api.fault(api.operations[name], f"{status} is {why}")
+    remark(
+        f"{len(api.operations)} operations, {len(described & api.seen)} of {len(described)} "
+        "described answers seen"
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
+    with Api(cluster, 1) as api:
+        for number, operation in enumerate(api.operations.values(), 1):
+            api.come_from(f"127.0.1.{number}")
+            expect(
+                operation.public != ("401" in operation.responses),
+                f"{operation.id}: `security` and `responses` disagree",
+            )
+            status = 403 if operation.id == "bootstrapToken" else 200 if operation.public else 401
+            api(operation.id, status, headers={"Authorization": None})
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
+    """The first round fills the allocator's pools; memory is compared over the others, of which
+    there are BROOD_MALFORMED_ROUNDS."""
+    server = cluster.server(1)
+    with Api(cluster, 1) as api:
+        furnish(api, cluster)
+        cases = [
+            (operation, *case)
+            for operation in api.operations.values()
+            for case in malformed.requests(operation)
+        ]
+        expect(len(cases) >= 3000, f"only {len(cases)} requests")
+        before = cluster.get("/v1/cluster").index
+        for operation, request, statuses, field in cases:
+            answer = api.send(operation, request, statuses)
+            if answer.status == 400:
+                problem = answer.json
+                unknown = (
+                    "unknown field" in problem["detail"]
+                    and field
+                    and not field.endswith("unheard_of")
+                )
+                if unknown or not problem["field"].startswith(field):
+                    api.fault(
+                        operation,
+                        f"the fault is in {field}",
+                        f"{problem['field']}: {problem['detail']}",
+                    )
+    resident_kib, warm = [server.rss_kib()], cluster.get("/v1/cluster").index
+    for _ in range(int(os.environ.get("BROOD_MALFORMED_ROUNDS", "1"))):
+        for _, request, statuses, _ in cases:
+            expect(
+                send_request(api.connection, *request).status in statuses,
+                f"another answer to {request.target}",
+            )
+        resident_kib.append(server.rss_kib())
+    expect_equal(cluster.events(before), [], "what has happened")
+    # A write to a name that does not exist is refused by a log entry, which stays in memory until a
+    # snapshot.
+    entries = cluster.get("/v1/cluster").index - warm
+    # A sanitizer keeps what is freed, and reports leaks itself.
+    expect(
+        resident_kib[-1] - resident_kib[0] <= 128 + entries or has_sanitizer(server.process.pid),
+        f"the server grows: {resident_kib} KiB",
+    )
+    remark(
+        f"{len(cases)} requests; KiB after each round: {resident_kib}, "
+        f"with {entries} more log entries"
+    )

@@ -1,0 +1,38 @@
+"""What Prometheus reads: scrape targets, and which server has which metrics.
+tests/system/partitions/test_alerts.py tries the same with a real Prometheus."""
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal
+
+SLEEP = {"command": ["/bin/sleep", "1000"]}
+
+
+@pytest.mark.cluster(agents=1)
+def test_targets_are_ready_children_and_only_the_leader_has_their_metrics(cluster):
+    ports = {"http": 0, "metrics": 0}
+    web = cluster.put(
+        SLEEP | {"name": "web", "ports": ports, "groups": ["g"], "meta": {"a.b": "c"}}
+    )
+    cluster.put(SLEEP | {"name": "unready", "ports": ports, "ready": {"type": "notify"}}, wait=None)
+    leader = cluster.wait_leader()
+    follower = min(set(cluster.numbers()) - {leader})
+
+    def targets(path):
+        return cluster.api("GET", f"/v1/targets/{path}", server=follower)
+
+    (found,) = targets("children?port=metrics")
+    expect_equal(found["targets"], [f"{web['address']}:{web['ports']['metrics']}"], "its address")
+    labels = {"child": "web", "node": "n1", "port": "metrics", "groups": ",g,", "meta_a_b": "c"}
+    for name, value in labels.items():
+        expect_equal(found["labels"][f"__meta_brood_{name}"], value, f"the label {name}")
+    for query, count in (("group=g", 2), ("group=h", 0), ("service=web", 0), ("supervisor=x", 0)):
+        expect_equal(len(targets(f"children?{query}")), count, f"targets for {query}")
+    expect_equal(
+        [one["targets"] for one in targets("agents")], [[cluster.node("n1")["http"]]], "agents"
+    )
+
+    for server in (leader, follower):
+        text = cluster.get("/metrics?children", server=server).text
+        for name in ("brood_problem", "brood_child_up", "brood_children", "brood_deployments"):
+            expect((f"# TYPE {name} " in text) == (server == leader), f"{name} on server {server}")

@@ -1,0 +1,692 @@
+"""Readiness, health and self-reported status of real daemons, checked through NOTIFY_SOCKET, HTTP,
+TCP and commands."""
+
+import os
+import shutil
+import signal
+import socket
+import time
+
+import pytest
+
+from tests.lib.harness import (
+    Failure,
+    assert_stays,
+    expect,
+    expect_equal,
+    free_port,
+    process_alive,
+    remark,
+    wait_until,
+)
+
+# A daemon in systemd's manner, told what to do by files in its directory: ready, fail, mute.
+DAEMON = r"""
+import os, signal, socket, sys, threading, time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+told = sys.argv[1]
+words = dict(word.split("=", 1) for word in sys.argv[2:])
+
+def is_there(name):
+    return os.path.exists(os.path.join(told, os.environ["BROOD_NAME"] + "." + name))
+
+def notify(text):
+    path = os.environ["NOTIFY_SOCKET"]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as end:
+        end.sendto(text.encode(), "\0" + path[1:] if path[0] == "@" else path)
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        if is_there("hang"):
+            time.sleep(600)
+        self.send_response(503 if is_there("fail") or self.path != "/healthz" else 204)
+        self.end_headers()
+    def log_message(self, *words):
+        pass
+
+signal.signal(signal.SIGTERM, lambda *ignored: os._exit(0))
+if "notify" in words:
+    notify("STATUS=loading")
+while words.get("wait") and not is_there("ready"):
+    time.sleep(0.02)
+if "http" in words:
+    server = ThreadingHTTPServer(("127.0.0.1", int(os.environ["BROOD_PORT_HTTP"])), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+if "notify" in words:
+    notify("READY=1\nSTATUS=serving")
+while True:
+    if "notify" in words and "WATCHDOG_USEC" in os.environ and not is_there("mute"):
+        notify("WATCHDOG=1")
+    time.sleep(0.1)
+"""
+
+
+def daemon(cluster, name, *words, **fields):
+    path = os.path.join(cluster.directory, "daemon.py")
+    if not os.path.exists(path):
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(DAEMON)
+    spec = {
+        "name": name,
+        "command": ["/usr/bin/python3", path, cluster.directory, *words],
+        "shutdown_ms": 1000,
+        "backoff": {"initial_ms": 10, "max_ms": 100},
+        "restart_limit": {"max": 100, "within_ms": 60000},
+    }
+    if "http=1" in words:
+        spec["ports"] = {"http": 0}
+    return dict(spec, **fields)
+
+
+def tell(cluster, name, word):
+    with open(os.path.join(cluster.directory, f"{name}.{word}"), "w", encoding="ascii"):
+        pass
+
+
+def untell(cluster, name, word):
+    os.unlink(os.path.join(cluster.directory, f"{name}.{word}"))
+
+
+def another_pid(cluster, before, seconds=20):
+    def other():
+        child = cluster.child(before["spec"]["name"])
+        return child if child["state"] == "running" and child["pid"] != before["pid"] else None
+
+    return wait_until("another process under the same name runs", other, seconds * cluster.slow)
+
+
+def reasons(cluster, name):
+    return [
+        event.get("reason") or ""
+        for event in cluster.events(query="topic=child")
+        if event["name"] == name
+    ]
+
+
+@pytest.mark.cluster(agents=2)
+def test_a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
+    cluster.put(daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify"}), wait=None)
+    loading = wait_until(
+        "it says what it does",
+        lambda: (lambda child: child if child["status_text"] == "loading" else None)(
+            cluster.child("web")
+        ),
+        20 * cluster.slow,
+    )
+    expect_equal(
+        (loading["state"], loading["ready"], loading["reason"]),
+        ("starting", False, "started, but not ready yet"),
+        "before it is ready",
+    )
+    answer = cluster.get("/v1/names/web?wait=running&timeout_ms=300")
+    expect_equal(answer.status, 504, "waiting for it while it is not ready")
+    tell(cluster, "web", "ready")
+    ready = cluster.wait_state("web", "running", seconds=20)
+    expect_equal((ready["ready"], ready["pid"]), (True, loading["pid"]), "once it is ready")
+    wait_until(
+        "its new status",
+        lambda: cluster.child("web")["status_text"] == "serving",
+        20 * cluster.slow,
+    )
+    expect("serving" in cluster.run("show", "web").stdout, "brood show does not say what it says")
+    cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=15000")
+    stopped = cluster.child("web")
+    expect_equal((stopped["ready"], stopped["status_text"]), (False, ""), "once it is stopped")
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=10000)
+def test_what_a_daemon_says_while_there_is_no_agent_is_heard_by_the_next_one(cluster):
+    """READY=1 waits in the socket, which the warden holds; and who was ready stays so."""
+    health = {"type": "notify", "interval_ms": 2000, "failures": 5}
+    cluster.put(
+        daemon(cluster, "late", "notify=1", "wait=1", ready={"type": "notify"}, health=health),
+        wait=None,
+    )
+    tell(cluster, "early", "ready")
+    cluster.put(
+        daemon(cluster, "early", "notify=1", "wait=1", ready={"type": "notify"}, health=health)
+    )
+    late = wait_until(
+        "it is started",
+        lambda: (lambda child: child if child["status_text"] == "loading" else None)(
+            cluster.child("late")
+        ),
+        20 * cluster.slow,
+    )
+    early = cluster.child("early")
+    agent = cluster.pid("agent-n1")
+    os.kill(agent, signal.SIGSTOP)
+    tell(cluster, "late", "ready")
+    time.sleep(0.5)
+    os.kill(agent, signal.SIGKILL)
+    after = cluster.wait_state("late", "running", seconds=30)
+    expect_equal(
+        (after["pid"], after["ready"]), (late["pid"], True), "the one that became ready in between"
+    )
+    assert_stays(
+        "the one that was ready",
+        lambda: [cluster.child("early")[field] for field in ("pid", "ready", "state")],
+        1,
+        equal_to=[early["pid"], True, "running"],
+    )
+    tell(cluster, "early", "mute")
+    another_pid(cluster, early, 40)
+    expect(
+        any("watchdog" in reason for reason in reasons(cluster, "early")),
+        "its watchdog is not named",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_who_is_not_ready_in_time_is_stopped_with_that_reason_and_started_again(cluster):
+    cluster.put(
+        daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify", "timeout_ms": 700}),
+        wait=None,
+    )
+    wait_until(
+        "it is started anew",
+        lambda: (cluster.child("web")["incarnation"] or 0) > 2,
+        30 * cluster.slow,
+    )
+    expect(
+        any(
+            "not ready within 700 ms: READY=1 was not received" in reason
+            for reason in reasons(cluster, "web")
+        ),
+        "the reason",
+    )
+    tell(cluster, "web", "ready")
+    cluster.wait_state("web", "running", seconds=20)
+    once = daemon(
+        cluster,
+        "once",
+        "wait=1",
+        "http=1",
+        restart="temporary",
+        ready={"type": "http", "port": "http", "timeout_ms": 600},
+    )
+    cluster.put(once, wait=None)
+    failed = cluster.wait_state("once", "failed", seconds=20)
+    expect(
+        "not ready within 600 ms: GET :" in failed["reason"] and "refused" in failed["reason"],
+        failed["reason"],
+    )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(cluster):
+    for name, ready in (
+        ("page", {"type": "http", "port": "http", "path": "/healthz", "timeout_ms": 60000}),
+        ("port", {"type": "tcp", "port": "http", "timeout_ms": 60000, "stable_ms": 300}),
+    ):
+        cluster.put(daemon(cluster, name, "http=1", "wait=1", ready=ready), wait=None)
+    tell(cluster, "page", "fail")
+    before = {
+        name: wait_until(
+            "it is started", lambda name=name: cluster.child(name)["pid"], 20 * cluster.slow
+        )
+        for name in ("page", "port")
+    }
+
+    def states():
+        return [cluster.child(name)["state"] for name in ("page", "port")]
+
+    assert_stays("before they listen", states, 1, equal_to=["starting"] * 2)
+    tell(cluster, "page", "ready")
+    assert_stays("while the page fails", states, 0.5, equal_to=["starting"] * 2)
+    untell(cluster, "page", "fail")
+    tell(cluster, "port", "ready")
+    for name, pid in before.items():
+        child = cluster.wait_state(name, "running", seconds=30)
+        expect_equal((child["pid"], child["ready"], child["incarnation"]), (pid, True, 1), name)
+    # A number instead of a label.
+    number = free_port()
+    cluster.put(
+        daemon(
+            cluster,
+            "beside",
+            "http=1",
+            ports={"http": number},
+            ready={"type": "tcp", "port": number},
+        )
+    )
+    expect_equal(
+        cluster.child("beside")["spec"]["ready"]["port"], str(number), "the number as it is shown"
+    )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
+    quick = {"interval_ms": 200, "timeout_ms": 500, "failures": 3}
+    page = dict(quick, type="http", port="http", path="/healthz")
+    script = os.path.join(cluster.directory, "check")
+    with open(script, "w", encoding="ascii") as file:
+        file.write(
+            f'#!/bin/sh\ntest -n "$BROOD_FENCE" && test ! -e {cluster.directory}/ill && : '
+            f">{script}.passed.$BROOD_FENCE\n"
+        )
+    os.chmod(script, 0o755)
+    specs = {
+        "status": daemon(
+            cluster, "status", "http=1", health=page, ready={"type": "tcp", "port": "http"}
+        ),
+        "hanging": daemon(
+            cluster, "hanging", "http=1", health=page, ready={"type": "tcp", "port": "http"}
+        ),
+        "muted": daemon(
+            cluster,
+            "muted",
+            "notify=1",
+            ready={"type": "notify"},
+            health={"type": "notify", "interval_ms": 300, "failures": 3},
+        ),
+        # It ends well when it is told to, which a transient child is not started again for, unless
+        # a check has failed.
+        "command": daemon(
+            cluster,
+            "command",
+            restart="transient",
+            health=dict(quick, type="exec", command=[script]),
+        ),
+    }
+    for spec in specs.values():
+        cluster.put(spec)
+    assert_stays(
+        "incarnations of the healthy children",
+        lambda: {name: cluster.child(name)["incarnation"] for name in specs},
+        2,
+        equal_to=dict.fromkeys(specs, 1),
+    )
+    before = {name: cluster.child(name) for name in specs}
+    tell(cluster, "status", "fail")
+    tell(cluster, "hanging", "hang")
+    tell(cluster, "muted", "mute")
+    open(os.path.join(cluster.directory, "ill"), "w", encoding="ascii").close()
+
+    def again(name):
+        return (cluster.child(name)["incarnation"] or 0) > 1
+
+    for name in specs:
+        wait_until(f"'{name}' is started again", lambda name=name: again(name), 30 * cluster.slow)
+    for name, words in (
+        ("status", "failed 3 times in a row; last error: GET :"),
+        ("hanging", "no response within 500 ms"),
+        ("muted", "watchdog timeout: WATCHDOG=1 was not received for 900 ms"),
+        ("command", "exited with code 1"),
+    ):
+        found = reasons(cluster, name)
+        expect(
+            any(words in reason for reason in found), f"'{name}': no reason has {words!r}: {found}"
+        )
+    for name, word in (("status", "fail"), ("hanging", "hang"), ("muted", "mute")):
+        untell(cluster, name, word)
+    os.unlink(os.path.join(cluster.directory, "ill"))
+    for name in specs:
+        wait_until(
+            f"'{name}' is well again",
+            lambda name=name: cluster.child(name)["state"] == "running",
+            30 * cluster.slow,
+        )
+    expect(
+        not process_alive(before["status"]["pid"]),
+        "the process that was not healthy is still there",
+    )
+    # Without the check nothing more is asked of it, and its process stays.
+    now = wait_until(
+        "a process of it has passed a check",
+        lambda: (lambda child: os.path.exists(f"{script}.passed.{child['fence']}") and child)(
+            cluster.child("command")
+        ),
+        30 * cluster.slow,
+    )
+    cluster.put({key: value for key, value in specs["command"].items() if key != "health"})
+    open(os.path.join(cluster.directory, "ill"), "w", encoding="ascii").close()
+    assert_stays(
+        "the pid once it is not checked any more",
+        lambda: cluster.child("command")["pid"],
+        1.5,
+        equal_to=now["pid"],
+    )
+
+
+# Waits for a port until it is free, then serves it from a process of its own session, as another
+# user where that is possible.
+LATE_SERVER = r"""
+import os, socket, sys, time
+server = socket.socket()
+server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+while True:
+    try:
+        server.bind((sys.argv[1], int(sys.argv[2])))
+        break
+    except OSError:
+        time.sleep(0.05)
+if os.fork() > 0:
+    server.close()
+    os.wait()
+os.setsid()
+if os.geteuid() == 0:
+    os.setgid(1)
+    os.setuid(1)
+server.listen()
+while True:
+    server.accept()[0].close()
+"""
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_port_counts_once_the_child_itself_listens_there(cluster):
+    """A server that somebody forgot to stop answers for no child; nor does what it has at one
+    address keep a child from another."""
+    forgotten = socket.create_server(("127.0.0.1", 0))
+    port = forgotten.getsockname()[1]
+    # Only a cgroup finds it in another session.
+    server = LATE_SERVER if cluster.has_cgroups() else LATE_SERVER.replace("os.setsid()", "")
+    spec = {
+        "name": "web",
+        "command": ["/usr/bin/python3", "-c", server, "127.0.0.1", str(port)],
+        "shutdown_ms": 1000,
+    }
+    cluster.put(dict(spec, ready={"type": "tcp", "port": port, "timeout_ms": 60000}), wait=None)
+    again = dict(
+        spec,
+        name="again",
+        ready={"type": "tcp", "port": port, "timeout_ms": 5000},
+        restart="temporary",
+    )
+    cluster.put(again, wait=None)
+    failed = cluster.wait_state("again", "failed", seconds=30)
+    expect(
+        f"port {port}: the port is in use by pid {os.getpid()} (" in failed["reason"]
+        and ", not by this child" in failed["reason"],
+        failed["reason"],
+    )
+    started = cluster.child("web")
+    expect_equal(
+        (started["state"], started["ready"]),
+        ("starting", False),
+        "while another program has its port",
+    )
+    forgotten.close()
+    ready = cluster.wait_state("web", "running", seconds=30)
+    expect_equal(
+        (ready["pid"], ready["incarnation"]), (started["pid"], 1), "once it has the port itself"
+    )
+    with socket.create_server(("127.0.0.53", 0)) as resolver:
+        port = resolver.getsockname()[1]
+        beside = dict(
+            spec,
+            name="beside",
+            command=[*spec["command"][:-1], str(port)],
+            ports={"dns": port},
+            ready={"type": "tcp", "port": "dns"},
+        )
+        expect_equal(
+            cluster.put(beside, seconds=30)["incarnation"], 1, "beside a program at another address"
+        )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_who_has_a_port_at_one_address_is_told_when_a_child_ends_without_it(cluster):
+    """Before its start nobody knows which address it wants."""
+    code = (
+        "import socket,sys; socket.create_server((sys.argv[1], int(sys.argv[2])), "
+        "family=int(sys.argv[3])).accept()"
+    )
+    for host, family in (("127.0.0.1", socket.AF_INET), ("::1", socket.AF_INET6)):
+        with socket.create_server((host, 0), family=family) as other:
+            port = other.getsockname()[1]
+            name = f"at-{family.value}"
+            cluster.put(
+                {
+                    "name": name,
+                    "command": ["/usr/bin/python3", "-c", code, host, str(port), str(family.value)],
+                    "ports": {"http": port},
+                    "restart": "temporary",
+                },
+                wait=None,
+            )
+            failed = cluster.wait_state(name, "failed", seconds=20)
+            expect_equal(failed["failure"], "port_taken", failed["reason"])
+            expect(
+                f"port {port} ('http') is in use by pid {os.getpid()} (" in failed["reason"],
+                failed["reason"],
+            )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
+    """What it prints is told, and what it starts ends with it."""
+    helpers = os.path.join(cluster.directory, "helpers")
+    open(helpers, "w", encoding="ascii").close()
+    script = os.path.join(cluster.directory, "check")
+    # Without #!, as the command of a child may be.
+    with open(script, "w", encoding="ascii") as file:
+        file.write(
+            f"setsid sh -c 'echo $$ >>{helpers}; touch {helpers}.$0; exec sleep 600' $$ &\n"
+            f"until test -e {helpers}.$$; do sleep 0.01; done\n"
+            f"echo 'the replica is 300 s behind'; test -e {cluster.directory}/well\n"
+        )
+    os.chmod(script, 0o755)
+    check = {
+        "type": "exec",
+        "command": [script],
+        "interval_ms": 100,
+        "timeout_ms": 10000,
+        "failures": 3,
+    }
+    spec = {
+        "name": "db",
+        "command": ["/bin/sleep", "600"],
+        "shutdown_ms": 1000,
+        "backoff": {"initial_ms": 10, "max_ms": 100},
+    }
+    cluster.put(
+        dict(
+            spec, ready={"type": "command", "command": [script], "timeout_ms": 60000}, health=check
+        ),
+        wait=None,
+    )
+    patient = dict(spec, name="patient", health=dict(check, start_period_ms=600000))
+    cluster.put(patient)
+
+    def started():
+        with open(helpers, encoding="ascii") as file:
+            return [int(line) for line in file]
+
+    wait_until("some checks were made", lambda: len(started()) > 12, 60 * cluster.slow)
+    expect_equal(
+        [cluster.child(name)["state"] for name in ("db", "patient")],
+        ["starting", "running"],
+        "before they are well",
+    )
+    open(os.path.join(cluster.directory, "well"), "w", encoding="ascii").close()
+    ready = cluster.wait_state("db", "running", seconds=30)
+    expect_equal(
+        (ready["incarnation"], cluster.child("patient")["incarnation"]), (1, 1), "incarnations"
+    )
+    count = len(started())
+    wait_until("both are checked again", lambda: len(started()) > count + 4, 60 * cluster.slow)
+    os.unlink(os.path.join(cluster.directory, "well"))
+    for name in ("db", "patient"):
+        wait_until(
+            f"'{name}' is started again",
+            lambda name=name: (cluster.child(name)["incarnation"] or 0) > 1,
+            30 * cluster.slow,
+        )
+        expect(
+            any(
+                "exited with code 1: the replica is 300 s behind" in reason
+                for reason in reasons(cluster, name)
+            ),
+            f"the reason of '{name}'",
+        )
+        cluster.api("DELETE", f"/v1/children/{name}?wait=stopped&timeout_ms=15000", status=(204,))
+    wait_until(
+        "nothing of a check is left",
+        lambda: not any(process_alive(pid) for pid in started()),
+        20 * cluster.slow,
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_one_that_is_no_process_of_the_child_is_not_believed(cluster):
+    cluster.put(
+        daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify", "timeout_ms": 60000}),
+        wait=None,
+    )
+    child = wait_until(
+        "it is started",
+        lambda: (lambda child: child if child["status_text"] == "loading" else None)(
+            cluster.child("web")
+        ),
+        20 * cluster.slow,
+    )
+    with open(f"/proc/{child['pid']}/environ", "rb") as file:
+        path = next(
+            entry for entry in file.read().split(b"\0") if entry.startswith(b"NOTIFY_SOCKET=")
+        ).split(b"=", 1)[1]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as end:
+        for _ in range(40):  # nor does it fill the socket
+            end.sendto(b"READY=1\nSTATUS=a lie", b"\0" + path[1:])
+    assert_stays(
+        "after a notification from another process",
+        lambda: [cluster.child("web")[field] for field in ("state", "status_text")],
+        1,
+        equal_to=["starting", "loading"],
+    )
+    tell(cluster, "web", "ready")
+    cluster.wait_state("web", "running", seconds=20)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_programs_that_know_systemd_need_no_change(cluster):
+    """Those that are there: dbus-daemon, and systemd-notify in a script, which waits until it was
+    heard."""
+    tried = []
+    if shutil.which("dbus-daemon"):
+        tried.append("bus")
+        cluster.put(
+            {
+                "name": "bus",
+                "ready": {"type": "notify", "timeout_ms": 10000},
+                "shutdown_ms": 1000,
+                "command": [
+                    "dbus-daemon",
+                    "--session",
+                    "--nofork",
+                    "--nopidfile",
+                    f"--address=unix:path={cluster.directory}/bus",
+                ],
+            },
+            seconds=20,
+        )
+    if shutil.which("systemd-notify"):
+        tried.append("script")
+        cluster.put(
+            {
+                "name": "script",
+                "ready": {"type": "notify", "timeout_ms": 20000},
+                "shutdown_ms": 1000,
+                "command": [
+                    "/bin/sh",
+                    "-c",
+                    "systemd-notify --ready --status='up and well'; exec sleep 600",
+                ],
+            },
+            seconds=20,
+        )
+        wait_until(
+            "its status",
+            lambda: cluster.child("script")["status_text"] == "up and well",
+            20 * cluster.slow,
+        )
+    remark(", ".join(tried) if tried else "none is there")
+    for name in tried:
+        expect_equal(cluster.child(name)["incarnation"], 1, f"incarnation of '{name}'")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_hundred_checked_children_write_nothing_while_nothing_changes(cluster):
+    """The revision stands still; and one whose checks hang delays no other."""
+    children = []
+    for number in range(100):
+        children.append(
+            {
+                "name": f"c{number}",
+                "command": ["/bin/sleep", "600"],
+                "shutdown_ms": 1000,
+                "health": {
+                    "type": "exec",
+                    "command": ["/bin/true"],
+                    "interval_ms": 1000,
+                    "timeout_ms": 5000,
+                },
+            }
+        )
+    children.append(
+        {
+            "name": "slow",
+            "command": ["/bin/sleep", "600"],
+            "shutdown_ms": 1000,
+            "health": {
+                "type": "exec",
+                "command": ["/bin/sleep", "600"],
+                "interval_ms": 500,
+                "timeout_ms": 60000,
+            },
+        }
+    )
+    # Its deployment writes until it has ended.
+    cluster.api("POST", "/v1/apply?wait=running", {"children": children}, timeout=60)
+    cluster.wait_all_running(101, seconds=60)
+    before = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
+
+    def index():
+        return cluster.get("/v1/children/c1").index
+
+    wait_until(
+        "all is told",
+        lambda: (lambda first: (time.sleep(1), index() == first)[1])(index()),
+        30 * cluster.slow,
+    )
+    assert_stays("the revision while checks pass", index, 5, equal_to=index())
+    expect_equal(
+        {child["spec"]["name"]: child["pid"] for child in cluster.children()}, before, "pids"
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_chatty_status_is_told_now_and_then(cluster):
+    code = (
+        "import os,socket,time\nend=socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\n"
+        "end.connect(chr(0)+os.environ['NOTIFY_SOCKET'][1:])\nend.send(b'READY=1')\nn=0\n"
+        "while True:\n n+=1; end.send(b'STATUS=request %d \\xff' % n); time.sleep(0.01)\n"
+    )
+    cluster.put(
+        {
+            "name": "chatty",
+            "command": ["/usr/bin/python3", "-c", code],
+            "ready": {"type": "notify"},
+            "shutdown_ms": 500,
+        }
+    )
+    cluster.put(daemon(cluster, "calm", "notify=1", ready={"type": "notify"}))
+    wait_until(
+        "its status",
+        lambda: cluster.child("chatty")["status_text"].startswith("request"),
+        20 * cluster.slow,
+    )
+    time.sleep(3)
+    cluster.wait_settled()
+    first = cluster.get("/v1/children/chatty").index
+    time.sleep(5)
+    grown = cluster.get("/v1/children/chatty").index - first
+    expect(grown <= 3, f"the revision grew by {grown} in 5 s")
+    if grown < 0:
+        raise Failure("the revision went back")

@@ -1,0 +1,180 @@
+"""Children that are bound to their data, and what unbound ones leave behind."""
+
+import json
+import os
+import pathlib
+import shutil
+import signal
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+# Notes each start in its state directory, and says where that is.
+SCRIPT = (
+    'echo start >>"$STATE_DIRECTORY/starts"; echo "$STATE_DIRECTORY" >"$0"; exec /bin/sleep 1000'
+)
+
+
+def brood(cluster, *arguments, exits=0):
+    done = cluster.run(*arguments)
+    expect_equal(done.returncode, exits, f"brood {' '.join(arguments)}: {done.stderr}")
+    return done.stdout + done.stderr
+
+
+def waits_for_data(cluster, words):
+    def waiting():
+        child = cluster.child("db")
+        return child["binding"]["waits"] and words in child["reason"] and child
+
+    child = wait_until(f"db waits: {words}", waiting, 20 * cluster.slow)
+    problems = json.loads(cluster.run("status", "-o", "json").stdout)["problems"]
+    expect(any(words in problem["detail"] for problem in problems), problems)
+    alarms = cluster.api("GET", "/v1/cluster")["alarms"]
+    expect("data_unavailable" in [alarm["code"] for alarm in alarms], alarms)
+    return child
+
+
+def runs_again(cluster, before):
+    def running():
+        child = cluster.child("db")
+        return child["state"] == "running" and child["fence"] != before["fence"] and child
+
+    return wait_until("db runs again", running, 20 * cluster.slow)
+
+
+def lose_and_restore(cluster, state, away):
+    def starts():
+        return len((state / "starts").read_text().splitlines())
+
+    db = cluster.child("db")
+    accept = f"'brood move db {db['node']} --rebind'"
+    state.rename(away)
+    os.kill(db["pid"], signal.SIGKILL)
+    expect(accept in waits_for_data(cluster, "does not exist")["reason"], "the command is named")
+    expect(not state.exists(), "an empty directory was made")
+    state.mkdir()  # a mount point, without its disk
+    waits_for_data(cluster, "is not the directory")
+    cluster.kill(f"agent-{db['node']}")
+    away.rename(state)
+    db = runs_again(cluster, db)
+    wait_until("its second start is noted", lambda: starts() == 2, 10 * cluster.slow)
+
+    brood(cluster, "stop", "db")
+    (state / "starts").unlink()
+    brood(cluster, "start", "db", "--no-wait")
+    waits_for_data(cluster, "has been emptied")
+    brood(cluster, "move", "db", db["node"], "--rebind")
+    expect_equal(starts(), 1, "its starts in the emptied directory")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_bound_child_starts_only_with_its_own_state_directory(cluster):
+    path, note = f"brood-test-{os.getpid()}", pathlib.Path(cluster.directory, "where")
+    spec = {
+        "name": "db",
+        "command": ["/bin/sh", "-c", SCRIPT, str(note)],
+        "directories": [{"type": "state", "path": f"{path}/db"}],
+        "ready": {"type": "command", "command": ["test", "-s", str(note)]},
+    }
+    try:
+        cluster.put(spec)
+        state, home = pathlib.Path(note.read_text().strip()), cluster.child("db")["node"]
+        expect(f"its data on {home}" in brood(cluster, "show", "db"), "show names the binding")
+        expect("--rebind" in brood(cluster, "move", "db", exits=4), "move says how")
+        lose_and_restore(cluster, state, state.with_name("away"))
+        said = brood(cluster, "drain", home, "--no-wait")
+        expect("db is bound to its data" in said, said)
+        waits_for_data(cluster, f"'brood undrain {home}'")
+        brood(cluster, "move", "db", "--rebind")
+        db = cluster.child("db")
+        expect(db["binding"]["node"] == db["node"] != home, db)
+    finally:
+        shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_rollback_waits_for_the_former_state_directory(cluster):
+    path, note = f"brood-test-{os.getpid()}-former", pathlib.Path(cluster.directory, "where")
+    spec = {
+        "name": "db",
+        "command": ["/bin/sh", "-c", SCRIPT, str(note)],
+        "ready": {"type": "command", "command": ["test", "-s", str(note)]},
+    }
+    try:
+        cluster.put({**spec, "directories": [{"type": "state", "path": f"{path}/v1"}]})
+        first = pathlib.Path(note.read_text().strip())
+        cluster.put({**spec, "directories": [{"type": "state", "path": f"{path}/v2"}]})
+        db = cluster.child("db")
+        first.rename(first.with_name("away"))
+        brood(cluster, "rollback", "db", "--no-wait")
+        waits_for_data(cluster, "v1' does not exist")
+        first.with_name("away").rename(first)
+        runs_again(cluster, db)
+    finally:
+        shutil.rmtree(f"/var/lib/{path}", ignore_errors=True)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
+    note = pathlib.Path(cluster.directory, "where")
+    spec = {
+        "name": "db",
+        "command": ["/bin/sh", "-c", 'echo "$BROOD_DATA_DIR" >"$0"; exec sleep 1000', str(note)],
+        "ready": {"type": "command", "command": ["test", "-s", str(note)]},
+    }
+    cluster.put(spec)
+    data, pid = pathlib.Path(note.read_text().strip()), cluster.child("db")["pid"]
+    cluster.put({**spec, "placement": {"bind_to_data": True}})
+    expect_equal(cluster.child("db")["pid"], pid, "its process after it was bound")
+    brood(cluster, "restart", "db")
+    brood(cluster, "stop", "db")
+    data.rmdir()  # it has never had files
+    brood(cluster, "start", "db")
+
+    (data / "rows").touch()
+    db = cluster.child("db")
+    brood(cluster, "stop", "db")
+    data.rename(data.with_name("away"))
+    brood(cluster, "start", "db", "--no-wait")
+    waits_for_data(cluster, "is not the directory")
+    data.with_name("away").rename(data)
+    runs_again(cluster, db)
+
+    brood(cluster, "stop", "db")
+    (data / "rows").unlink()
+    brood(cluster, "start", "db", "--no-wait")
+    waits_for_data(cluster, "has been emptied")
+    brood(cluster, "move", "db", db["node"], "--rebind")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_directory_is_not_taken_from_a_running_child(cluster):
+    if os.geteuid() != 0:
+        return
+    os.chmod(cluster.directory, 0o711)
+    state = pathlib.Path(f"/var/lib/brood-test-{os.getpid()}-shared")
+    spec = {"command": ["sleep", "1000"], "directories": [{"type": "state", "path": state.name}]}
+    try:
+        for name, user in (("backup", None), ("first", "nobody"), ("same", "nobody")):
+            cluster.put({**spec, "name": name, "user": user})
+        cluster.api("PUT", "/v1/children/other", {**spec, "user": "daemon"}, status=201)
+        other = cluster.wait_state("other", "failed")
+        expect_equal(other["failure"], "bad_directory", other["reason"])
+        expect("in use by a child that runs as another user" in other["reason"], other["reason"])
+        expect_equal(state.owner(), "nobody", "the owner while it is in use")
+        brood(cluster, "stop", "backup", "first", "same")
+        brood(cluster, "restart", "other")
+        expect_equal(state.owner(), "daemon", "the owner afterwards")
+    finally:
+        shutil.rmtree(state, ignore_errors=True)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_an_event_says_that_a_child_has_left_files_behind(cluster):
+    for name, script in (("writer", ': >"$BROOD_DATA_DIR/file"'), ("other", ":")):
+        cluster.put({"name": name, "command": ["/bin/sh", "-c", f"{script}; exec sleep 1000"]})
+        node = cluster.child(name)["node"]
+        brood(cluster, "move", name)
+        events = brood(cluster, "events", "--name", name)
+        expect_equal(f"BROOD_DATA_DIR stay on '{node}'" in events, name == "writer", events)

@@ -1,0 +1,90 @@
+"""The runs of a job: their records, time limit and retries, and what waits for them."""
+
+import json
+import pathlib
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+
+def runs_of(cluster, name):
+    return json.loads(cluster.run("runs", name, "-o", "json").stdout)["items"]
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
+    def run(script, *options):
+        return cluster.run("run", "job", "--attach", *options, "--", "/bin/sh", "-c", script)
+
+    expect_equal(run("echo first").returncode, 0, "exit code of the first run")
+    hangs = "trap 'exit 0' TERM; echo second; sleep 1000 & wait"
+    done = run(hangs, "--time-limit", "300ms", "--retries", "1", "--retain", "0")
+    expect(done.returncode != 0 and "time limit" in done.stderr, f"over its limit: {done}")
+    expect_equal(
+        [(r["number"], r["state"], r["attempts"], r["failure"]) for r in runs_of(cluster, "job")],
+        [(2, "failed", 2, "time_limit"), (1, "succeeded", 1, None)],
+        "its runs",
+    )
+    expect_equal(cluster.run("logs", "job", "--run", "1").stdout, "first\n", "output of run 1")
+    expect_equal(cluster.run("logs", "job", "--run", "3").returncode, 3, "a run that is to come")
+    expect("brood logs job --run 2" in cluster.run("status").stdout, "status is silent")
+    metrics = cluster.get("/metrics?children").text
+    expect('brood_job_failed{name="job",supervisor="default"} 1' in metrics, metrics)
+    expect('brood_child_up{name="job"' not in metrics, "the job looks like a daemon that is down")
+    expect_equal(cluster.run("dismiss", "job").returncode, 0, "exit code of dismiss")
+    wait_until(
+        "it has expired", lambda: cluster.get("/v1/children/job").status == 404, 10 * cluster.slow
+    )
+    fails = {"name": "job", "command": ["/bin/false"], "restart": "temporary", "retries": 1}
+    answer = cluster.request("PUT", "/v1/children/job?wait=completed", fails)
+    expect(answer.status == 409 and "run 1 of 'job' failed" in answer.text, f"waited for: {answer}")
+    expiring = {"name": "job", "command": ["/bin/true"], "restart": "temporary", "retain_ms": 1}
+    cluster.api("POST", "/v1/apply", {"children": [expiring]})
+    expect_equal(cluster.child("job")["spec"]["retain_ms"], None, "retain_ms after an apply")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_time_limit_holds_while_a_runner_waits_for_readiness(cluster):
+    job = {
+        "name": "job",
+        "restart": "temporary",
+        "command": ["/bin/sleep", "1000"],
+        "process": {"expand_variables": True},
+        "ready": {"type": "notify", "timeout_ms": 1000000},
+        "time_limit_ms": 200,
+    }
+    response = cluster.request("PUT", "/v1/children/job?wait=completed", job)
+    expect(response.status == 409 and "time limit" in response.text, f"waited for: {response}")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_the_output_of_a_run_is_read_from_the_node_where_it_ran(cluster):
+    for node, other in (("n1", "n2"), ("n2", "n1")):
+        cluster.run("uncordon", node)
+        cluster.run("cordon", other)
+        cluster.run("run", "job", "--attach", "--", "/bin/echo", node)
+    expect_equal([run["node"] for run in runs_of(cluster, "job")], ["n2", "n1"], "their nodes")
+    for number in (1, 2):
+        done = cluster.run("logs", "job", "--run", str(number))
+        expect_equal(done.stdout, f"n{number}\n", f"output of run {number}")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_drain_waits_for_a_job_until_its_deadline(cluster):
+    go = pathlib.Path(cluster.directory, "go")
+    script = f"until [ -e {go} ]; do sleep 0.05; done"
+    cluster.put({"name": "job", "restart": "temporary", "command": ["/bin/sh", "-c", script]})
+    expect_equal(cluster.run("cordon", "n1").returncode, 0, "exit code of cordon")
+    expect_equal(cluster.get("/v1/nodes/n1").json["eligible"], False, "eligible")
+    expect_equal(cluster.run("uncordon", "n1").returncode, 0, "exit code of uncordon")
+    done = cluster.run("drain", "n1", "--timeout", "300ms")
+    expect(done.returncode == 7 and "for job job to finish" in done.stderr, f"it waits: {done}")
+    go.touch()
+    expect_equal(cluster.run("drain", "n1").returncode, 0, "exit code after the job's end")
+    go.unlink()
+    cluster.run("undrain", "n1")
+    cluster.api("POST", "/v1/children/job/start?wait=running&stable_ms=0")
+    done = cluster.run("drain", "n1", "--deadline", "1500ms")
+    expect(done.returncode == 1 and "'job' was stopped" in done.stderr, f"at the deadline: {done}")
+    expect_equal([run["state"] for run in runs_of(cluster, "job")], ["failed", "succeeded"], "runs")

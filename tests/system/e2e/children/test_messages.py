@@ -1,0 +1,460 @@
+"""Messages and calls by name and to groups, over the channels of real children."""
+
+import concurrent.futures
+import json
+import os
+import shutil
+import signal
+import sys
+import time
+
+import pytest
+
+from tests.lib.harness import ROOT, expect, expect_equal, process_alive, remark, wait_until
+
+SPEAKER = str(ROOT / "tests/system/e2e/speaker.py")
+EXAMPLES = ("hello-c", "hello-python", "hello-sh")
+
+
+def speaker(name, *arguments, **fields):
+    return dict(
+        {"name": name, "command": [sys.executable, SPEAKER, *arguments], "channel": True}, **fields
+    )
+
+
+def call(cluster, name, body, status=(200,), timeout_ms=5000, server=1):
+    return cluster.api(
+        "POST",
+        f"/v1/names/{name}/call?timeout_ms={int(timeout_ms * cluster.slow)}",
+        json.dumps(body),
+        status,
+        server=server,
+    )
+
+
+def call_group(cluster, group, body, timeout_ms, server=1):
+    answer = cluster.api(
+        "POST", f"/v1/groups/{group}/call?timeout_ms={timeout_ms}", json.dumps(body), server=server
+    )
+    return {reply["name"]: reply for reply in answer["replies"]}
+
+
+def resident_kib(pid):
+    with open(f"/proc/{pid}/status", encoding="ascii") as file:
+        return next(int(line.split()[1]) for line in file if line.startswith("VmRSS"))
+
+
+def answers_again(cluster, name, seconds=10):
+    """The next process of a name that has just ended may not listen yet."""
+    return wait_until(
+        f"{name} answers", lambda: call(cluster, name, "hello", server=2), seconds * cluster.slow
+    )
+
+
+def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(cluster):
+    cluster.put(speaker("web", groups=["team"]))
+    cluster.api("PUT", "/v1/groups/night/members/web", status=(201,))
+    first = cluster.child("web")
+    for server in (1, 2, 3):
+        answer = call(cluster, "web", {"n": server}, server=server)
+        expect_equal(
+            (answer["pid"], answer["body"]),
+            (first["pid"], {"n": server}),
+            f"the reply through server {server}",
+        )
+    # What is said is passed on as it was written.
+    exact = cluster.request(
+        "POST",
+        "/v1/names/web/call",
+        json.dumps({"do": "raw", "text": '{ "n": 12345678901234567890.10 }'}),
+        server=2,
+    )
+    expect_equal(
+        (exact.status, exact.text), (200, '{ "n": 12345678901234567890.10 }'), "the reply's body"
+    )
+    expect_equal(call(cluster, "web", {"do": "twice"}), 1, "the first of two replies to one call")
+    expect_equal(
+        call(cluster, "web", {"do": "noise"}),
+        "after the noise",
+        "a reply after what no agent can read",
+    )
+
+    # The agent dies, the child does not notice; what was asked before is not answered to who asks
+    # now.
+    call(cluster, "web", {"do": "late", "ms": 1500}, status=(504,), timeout_ms=200)
+    dead = cluster.kill(f"agent-{first['node']}")
+    wait_until(
+        "the agent is back",
+        lambda: cluster.pid(f"agent-{first['node']}") not in (None, dead),
+        10 * cluster.slow,
+    )
+    answer = wait_until(
+        "web answers", lambda: call(cluster, "web", "again", server=3), 10 * cluster.slow
+    )
+    expect_equal(
+        (answer["pid"], answer["body"]),
+        (first["pid"], "again"),
+        "the reply by way of the next agent",
+    )
+
+    # Crashed by a message to its name: back under its name, in its groups.
+    fence = cluster.child("web")["fence"]
+    problem = call(cluster, "web", {"do": "crash"}, status=(504,), server=2)
+    expect_equal(
+        problem["code"], "unknown_outcome", "what a call of one that crashes on it is told"
+    )
+    answer = answers_again(cluster, "web")
+    expect(
+        answer["pid"] != first["pid"] and int(answer["fence"]) > fence,
+        f"the crashed one answered: {answer}",
+    )
+    for group in ("team", "night"):
+        expect_equal(
+            list(call_group(cluster, group, 1, int(3000 * cluster.slow))),
+            ["web"],
+            f"members of '{group}' after the crash",
+        )
+
+    # Moved: the same name on another node answers.
+    moved = cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=15000")
+    expect(moved["node"] != first["node"], "it was not moved")
+    expect_equal(
+        answers_again(cluster, "web")["pid"],
+        cluster.child("web")["pid"],
+        "the pid that answers after the move",
+    )
+
+
+@pytest.mark.cluster(agents=1)
+def test_what_cannot_be_delivered_says_why_at_once(cluster):
+    cluster.put(speaker("web"))
+    cluster.put(speaker("off"))
+    cluster.put({"name": "plain", "command": ["/bin/sleep", "100000"]})
+    cluster.api("POST", "/v1/children/off/stop?wait=stopped&timeout_ms=15000")
+    large = json.dumps("x" * 65536)
+    for server in (1, 2, 3):
+        for action in ("messages", "call"):
+            for name, body, status, code in (
+                ("nobody", "1", 404, "not_found"),
+                ("plain", "1", 409, "conflict"),
+                ("off", "1", 503, "unavailable"),
+                ("web", large, 413, "too_large"),
+                ("web", "", 400, "invalid"),
+                ("web", "{", 400, "invalid"),
+            ):
+                began = time.monotonic()
+                answer = cluster.request("POST", f"/v1/names/{name}/{action}", body, server=server)
+                expect_equal(
+                    (answer.status, answer.json["code"]),
+                    (status, code),
+                    f"{action} to {name}: {answer}",
+                )
+                expect(
+                    time.monotonic() - began < 2 * cluster.slow,
+                    f"{action} to {name} took {time.monotonic() - began:.1f} s",
+                )
+    expect(
+        "stopped" in cluster.request("POST", "/v1/names/off/call", "1").json["detail"],
+        "the detail does not tell its state",
+    )
+    whole = json.dumps("x" * 65534)
+    expect_equal(
+        call(cluster, "web", "x" * 65534, status=(504,), timeout_ms=300)["code"],
+        "timeout",
+        "a reply that is too large",
+    )
+    expect_equal(
+        cluster.request("POST", "/v1/names/web/messages", whole).status, 202, "a message of 64 KiB"
+    )
+    expect_equal(
+        len(call(cluster, "web", {"do": "large", "size": 65536})), 65534, "a reply of 64 KiB"
+    )
+    # None of it is in the log, and a name may be published to that is no group.
+    cluster.wait_settled()
+    index = cluster.get("/v1/names/web").index
+    call(cluster, "web", "hello")
+    expect_equal(
+        cluster.api("POST", "/v1/groups/nobody/messages", "1", 202),
+        {"count": 0, "failed": []},
+        "a message to an empty group",
+    )
+    expect_equal(
+        cluster.api("POST", "/v1/groups/nobody/call", "1"),
+        {"replies": []},
+        "a call to an empty group",
+    )
+    expect_equal(cluster.get("/v1/names/web").index, index, "the revision after messages")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(agents=1)
+def test_a_child_that_does_not_read_costs_nobody_else(cluster):
+    cluster.put(speaker("deaf", "deaf"))
+    cluster.put(speaker("web"))
+    agent = cluster.pid("agent-n1")
+    answers_again(cluster, "web")
+    before = resident_kib(agent)
+    body = json.dumps("x" * 60000)
+
+    def send(_):
+        return cluster.request("POST", "/v1/names/deaf/messages?timeout_ms=1000", body).status
+
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        statuses = list(pool.map(send, range(160)))
+        expect(
+            set(statuses) <= {202, 429, 504},
+            f"statuses of messages to the deaf one: {set(statuses)}",
+        )
+        expect(
+            statuses.count(202) < 10 and 504 in statuses,
+            f"its socket took more than it holds: {statuses.count(202)}",
+        )
+        calls = [pool.submit(call, cluster, "deaf", 1, (504, 429), 3000) for _ in range(8)]
+        began = time.monotonic()
+        for number in range(50):
+            expect_equal(call(cluster, "web", number)["body"], number, "a call beside the deaf one")
+        expect(
+            time.monotonic() - began < 3 * cluster.slow,
+            f"50 calls beside it took {time.monotonic() - began:.1f} s",
+        )
+        for done in calls:
+            done.result()
+    expect_equal(cluster.pid("agent-n1"), agent, "the agent's pid")
+    if cluster.slow == 1:
+        grown = resident_kib(agent) - before
+        expect(grown < 16 * 1024, f"the agent has grown by {grown} KiB")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(lease_ms=10000)
+def test_each_member_of_a_group_answers_for_itself(cluster):
+    cluster.apply(
+        [
+            speaker("w", count=6, groups=["team"]),
+            speaker("deaf", "deaf", groups=["team"]),
+            speaker("off", groups=["team"]),
+            {"name": "plain", "command": ["/bin/sleep", "100000"], "groups": ["team"]},
+        ]
+    )
+    cluster.wait_all_running(9)
+    cluster.api("POST", "/v1/children/off/stop?wait=stopped&timeout_ms=15000")
+    for number in range(6):
+        answers_again(cluster, f"w-{number}")
+    limit_ms = int(1500 * cluster.slow)
+    for server in (1, 2, 3):
+        began = time.monotonic()
+        replies = call_group(cluster, "team", {"n": server}, limit_ms, server=server)
+        took_ms = (time.monotonic() - began) * 1000
+        expect_equal(list(replies), sorted(replies), "the order of the replies")
+        expect_equal(
+            {name: reply["status"] for name, reply in replies.items()},
+            dict(
+                {f"w-{number}": "ok" for number in range(6)},
+                deaf="timeout",
+                off="not_running",
+                plain="error",
+            ),
+            "the statuses",
+        )
+        for number in range(6):
+            reply = replies[f"w-{number}"]
+            expect_equal(
+                (reply["body"]["body"], reply["body"]["pid"]),
+                ({"n": server}, cluster.child(reply["name"])["pid"]),
+                "a member's reply",
+            )
+            expect(reply["ms"] < limit_ms, f"a member that answered took {reply['ms']} ms")
+        expect(
+            limit_ms * 0.9 < took_ms < limit_ms + 1000 * cluster.slow,
+            f"the whole took {took_ms:.0f} ms",
+        )
+    published = cluster.api("POST", "/v1/groups/team/messages", json.dumps("news"), 202, server=3)
+    expect_equal(
+        (published["count"], [failed["name"] for failed in published["failed"]]),
+        (7, ["off", "plain"]),
+        "what was published",
+    )
+    for number in range(6):
+        wait_until(
+            f"w-{number} has heard it",
+            lambda n=number: 'heard "news"' in cluster.get(f"/v1/children/w-{n}/logs").text,
+            10 * cluster.slow,
+        )
+
+    # A node whose agent is halted: its members time out, the others answer.
+    nodes = {f"w-{number}": cluster.child(f"w-{number}")["node"] for number in range(6)}
+    node = nodes["w-0"]
+    cluster.kill(f"agent-{node}", signal.SIGSTOP)
+    try:
+        replies = call_group(cluster, "team", 1, int(1000 * cluster.slow))
+    finally:
+        cluster.kill(f"agent-{node}", signal.SIGCONT)
+    for name, place in nodes.items():
+        expect_equal(
+            replies[name]["status"],
+            "timeout" if place == node else "ok",
+            f"the status of {name} while the agent of {node} is halted",
+        )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(lease_ms=10000)
+def test_a_message_is_heard_once_or_never_and_once_when_202_says_so_while_agents_are_killed(
+    cluster,
+):
+    child = cluster.put(speaker("web"))
+    answers_again(cluster, "web")
+    statuses = {}
+    notes = os.path.join(cluster.directory, "notes")
+    padding = "x" * 40000  # so that an agent dies in the middle of a line now and then
+    ends = time.monotonic() + 8
+
+    def send(sender):
+        number = sender
+        while time.monotonic() < ends:
+            body = {"do": "note", "n": number, "file": notes, "padding": padding}
+            try:
+                statuses[number] = cluster.request(
+                    "POST", "/v1/names/web/messages?timeout_ms=2000", body, server=1 + number % 3
+                ).status
+            except OSError as error:
+                statuses[number] = repr(error)
+            number += 4
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        senders = [pool.submit(send, sender) for sender in range(4)]
+        for _ in range(4):
+            time.sleep(1)
+            dead = cluster.kill(f"agent-{child['node']}")
+            wait_until(
+                "the agent is back",
+                lambda d=dead: cluster.pid(f"agent-{child['node']}") not in (None, d),
+                10 * cluster.slow,
+            )
+        for sender in senders:
+            sender.result()
+    answers_again(cluster, "web")  # what came before it has been heard
+    expect_equal(cluster.child("web")["pid"], child["pid"], "the child's pid")
+    with open(notes, encoding="ascii") as file:
+        heard = [int(line) for line in file]
+    expect_equal(len(heard), len(set(heard)), "how many were heard, and how many different ones")
+    sent = {number for number, status in statuses.items() if status == 202}
+    never = {number for number, status in statuses.items() if status in (429, 503)}
+    expect(not sent - set(heard), f"answered 202, and never heard: {sorted(sent - set(heard))[:5]}")
+    expect(
+        not never & set(heard), f"answered 429 or 503, and heard: {sorted(never & set(heard))[:5]}"
+    )
+    expect(len(sent) > 50 and never, f"nothing was tried: {len(sent)} sent, {len(never)} refused")
+    remark(
+        f"{len(sent)} sent, {len(never)} refused, "
+        f"{len(statuses) - len(sent) - len(never)} unknown, {len(heard)} heard, each once"
+    )
+
+
+def test_the_command_line_calls_and_sends(cluster):
+    cluster.put(speaker("web", groups=["team"]))
+    cluster.put({"name": "plain", "command": ["/bin/sleep", "100000"], "groups": ["team"]})
+    answers_again(cluster, "web")
+    done = cluster.run("call", "web", '{"a": 1}')
+    expect_equal(
+        (done.returncode, json.loads(done.stdout)["body"]),
+        (0, {"a": 1}),
+        f"brood call: {done.stderr}",
+    )
+    done = cluster.run("call", "web", "-", stdin='"from stdin"', server=2)
+    expect_equal(json.loads(done.stdout)["body"], "from stdin", "brood call -")
+    done = cluster.run("call", "--group", "team", '"all"', server=3)
+    expect(
+        done.returncode == 0
+        and "web" in done.stdout
+        and "plain" in done.stdout
+        and "no channel" in done.stdout,
+        f"brood call --group: {done}",
+    )
+    done = cluster.run("-o", "json", "call", "-g", "team", '"all"')
+    expect_equal(
+        [reply["status"] for reply in json.loads(done.stdout)["replies"]],
+        ["error", "ok"],
+        "brood -o json call -g",
+    )
+    expect("sent" in cluster.run("send", "web", '"news"').stdout, "brood send")
+    done = cluster.run("send", "--group", "team", '"news"')
+    expect("sent to 1" in done.stdout and "plain" in done.stderr, f"brood send --group: {done}")
+    for arguments, code in (
+        (("call", "nobody", "1"), 3),
+        (("call", "plain", "1"), 4),
+        (("call", "web", "{"), 1),
+        (("call", "web"), 2),
+        (("call", "web", '{"do": "silent"}', "--timeout", "300ms"), 7),
+        (("call", "web", '{"do": "crash"}'), 1),
+    ):
+        done = cluster.run(*arguments)
+        expect_equal(
+            done.returncode, code, f"exit code of brood {' '.join(arguments)}: {done.stderr}"
+        )
+        expect(done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word")
+    wait_until(
+        "its last words are stored",
+        lambda: '{"do": "crash"}' in cluster.get("/v1/children/web/logs").text,
+        10 * cluster.slow,
+    )
+    heard = cluster.run("logs", "web").stdout
+    expect_equal(
+        heard.count('{"do": "crash"}'), 1, "how often the call that crashes it was repeated"
+    )
+
+
+@pytest.mark.timeout(90)
+def test_the_examples_greet_answer_and_crash_when_told_to(cluster):
+    examples = os.path.join(os.path.dirname(os.path.abspath(cluster.brood)), "examples")
+    names = EXAMPLES + (
+        ("hello-node",) if shutil.which("node", path="/usr/local/bin:/usr/bin:/bin") else ()
+    )
+    for file in ("hello.json", "hello-node.json")[: 1 if len(names) == len(EXAMPLES) else 2]:
+        done = cluster.run("apply", "-f", os.path.join(examples, file), "--wait", timeout=60)
+        expect_equal(done.returncode, 0, f"brood apply -f {file}: {done.stdout}{done.stderr}")
+    for number, name in enumerate(names):
+        answer = wait_until(
+            f"{name} answers",
+            lambda n=name: call(cluster, n, {"type": "status"}),
+            20 * cluster.slow,
+        )
+        expect_equal(answer["name"], name, "who answers")
+        wait_until(
+            f"{name} says hi",
+            lambda n=name: f"{n} says hi!" in cluster.get(f"/v1/children/{n}/logs").text,
+            10 * cluster.slow,
+        )
+        fence = cluster.child(name)["fence"]
+        crashing = call(cluster, name, {"type": "crash"}, server=1 + number % 3)
+        expect_equal(
+            crashing.get("crashing"), True, f"the reply of {name} to a call that crashes it"
+        )
+        wait_until(
+            f"{name} has crashed",
+            lambda pid=crashing["pid"]: not process_alive(pid),
+            10 * cluster.slow,
+        )
+        answer = wait_until(
+            f"{name} answers again",
+            lambda n=name: call(cluster, n, {"type": "status"}),
+            20 * cluster.slow,
+        )
+        expect(answer["pid"] != crashing["pid"], f"{name} is not another process: {answer}")
+        child = wait_until(
+            f"the servers know of the next {name}",
+            lambda n=name, pid=answer["pid"]: (  # it answers before it is reported
+                lambda now: now if now["pid"] == pid and now["state"] == "running" else None
+            )(cluster.child(n)),
+            10 * cluster.slow,
+        )
+        expect(child["fence"] > fence, f"the fence of {name} has not grown")
+        expect_equal(
+            (child["last_exit"] or {}).get("signal"), "SIGABRT", f"the last exit of {name}"
+        )
+    replies = call_group(cluster, "hello", {"type": "status"}, int(5000 * cluster.slow), server=3)
+    expect_equal(
+        {name: reply["status"] for name, reply in replies.items()},
+        {name: "ok" for name in names},
+        "the group of the examples",
+    )

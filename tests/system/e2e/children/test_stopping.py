@@ -1,0 +1,260 @@
+"""Stopping a child: all its processes are signalled and get time to exit, and any that had to be
+killed are reported."""
+
+import concurrent.futures
+import http.client
+import http.server
+import os
+import pathlib
+import sys
+import threading
+import time
+
+import pytest
+
+from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, wait_until
+
+# A worker that needs `seconds` to save its work, and leaves a note of it.
+WORKER = (
+    "trap 'sleep {seconds}; echo saved >{note}; exit 0' TERM; "
+    "echo working; while :; do sleep 0.05; done"
+)
+
+
+def worker(cluster, name, seconds):
+    note = os.path.join(cluster.directory, f"note-{name}")
+    return WORKER.format(seconds=seconds, note=note), note
+
+
+def put_working(cluster, name, script, **fields):
+    cluster.put({"name": name, "command": ["/bin/bash", "-c", script], **fields})
+    wait_until(
+        f"{name} works",
+        lambda: "working" in cluster.get(f"/v1/children/{name}/logs").text,
+        20 * cluster.slow,
+    )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
+    """Its shell takes the signal and ends; or holds it back until the worker has ended, which is
+    asked all the same."""
+    for name, before in (("plain", ""), ("trap", "trap 'echo bye' TERM; ")):
+        script, note = worker(cluster, name, 0.3)
+        with open(f"{note}.sh", "w") as file:
+            file.write(script)
+        put_working(
+            cluster, name, f"{before}bash {note}.sh; echo the worker has ended", shutdown_ms=8000
+        )
+        cluster.api("POST", f"/v1/children/{name}/stop?wait=stopped", {})
+        expect(os.path.exists(note), f"{name}: the work was not saved")
+        expect_equal(cluster.child(name)["reason"], "stop requested", "reason")
+
+
+class ProxyWithoutEvents(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to `server.upstream`, but makes those for events invalid."""
+
+    def do_GET(self):
+        upstream = http.client.HTTPConnection(self.server.upstream)
+        upstream.request(self.command, self.path.replace("/events?", "/events?limit=0&"))
+        response = upstream.getresponse()
+        self.send_response_only(response.status)
+        for name, value in response.getheaders():
+            if name.lower() not in ("connection", "transfer-encoding"):
+                self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(response.read())
+        upstream.close()
+
+    do_POST = do_GET
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_stop_fails_if_it_cannot_check_for_a_kill(cluster):
+    put_working(cluster, "slow", worker(cluster, "slow", 60)[0], shutdown_ms=100)
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), ProxyWithoutEvents) as proxy:
+        proxy.upstream = cluster.address()
+        threading.Thread(target=proxy.serve_forever, args=(0.02,), daemon=True).start()
+        done = cluster.run("stop", "slow", "--server", f"http://127.0.0.1:{proxy.server_port}")
+        proxy.shutdown()
+    expect(
+        done.returncode == 1 and "cannot check whether a process was killed" in done.stderr,
+        f"brood stop exits with {done.returncode}: {done.stderr}",
+    )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_stop_that_had_to_kill_is_no_good_stop(cluster):
+    """The state says so, an event, a metric, and the exit code of the command that asked for it."""
+    script, _ = worker(cluster, "slow", 60)
+    for command in ("stop", "restart", "rm"):
+        put_working(cluster, f"slow-{command}", script, shutdown_ms=300)
+        done = cluster.run(command, f"slow-{command}")
+        expect_equal(done.returncode, 11, f"exit code of brood {command}")
+        expect(
+            "did not exit within 300 ms after SIGTERM" in done.stderr,
+            f"brood {command} says: {done.stderr}",
+        )
+        if command == "stop":
+            child = cluster.child("slow-stop")
+            expect_equal(
+                (child["state"], child["failure"]),
+                ("stopped", "stop_timeout"),
+                "what is shown of it",
+            )
+            expect("had to be killed" in child["reason"], child["reason"])
+    expect_equal(
+        len([event for event in cluster.events() if event["type"] == "killed"]), 3, "events"
+    )
+    expect(
+        "brood_stops_killed_total 3" in cluster.get("/metrics").text,
+        "the metric does not count them",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
+    detach = "setsid" if cluster.has_cgroups() else ""  # only a cgroup finds it in another session
+    script = (
+        f"{detach} sleep 1000 & echo $!; until grep -qx sleep /proc/$!/comm; do sleep 0.02; done"
+    )
+    cluster.put(
+        {"name": "daemon", "command": ["/bin/sh", "-c", script], "restart": "transient"}, wait=None
+    )
+    child = cluster.wait_state("daemon", "completed", seconds=20 * cluster.slow)
+    expect(
+        "must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"],
+        child["reason"],
+    )
+    pid = int(
+        wait_until(
+            "its output is read",
+            lambda: cluster.get("/v1/children/daemon/logs").text.split(),
+            10 * cluster.slow,
+        )[-1]
+    )
+    expect(not process_alive(pid), "it lives on")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluster):
+    """Longer than the 30 s that commands and ?wait have of their own; and not for ever."""
+    script, note = worker(cluster, "old", 33)
+    put_working(cluster, "old", script, shutdown_ms=100000)
+    late = ["/bin/sh", "-c", 'test $(($(date +%s) - $(stat -c %Y "$BROOD_DATA_DIR"/begun))) -ge 33']
+    slow = {
+        "command": ["/bin/sh", "-c", 'touch "$BROOD_DATA_DIR"/begun; exec sleep 100000'],
+        "ready": {"type": "command", "command": late, "timeout_ms": 90000},
+    }
+    never = {
+        "command": ["/bin/sleep", "100000"],
+        "ready": {"type": "command", "command": ["/bin/false"], "timeout_ms": 12000},
+    }
+    cluster.put({"name": "slow-1", **slow}, wait=None)
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        replaced = threads.submit(
+            cluster.run,
+            "run",
+            "old",
+            "--shutdown",
+            "100s",
+            "--",
+            "/bin/sleep",
+            "100000",
+            timeout=90,
+        )
+        restarted = threads.submit(cluster.run, "restart", "slow-1", timeout=90)
+        in_vain = threads.submit(
+            cluster.request,
+            "PUT",
+            "/v1/children/never?wait=running",
+            {"name": "never", **never},
+            timeout=90,
+        )
+        answer = cluster.request(
+            "PUT", "/v1/children/slow-2?wait=running", {"name": "slow-2", **slow}, timeout=90
+        )
+    for command, done in (("run", replaced.result()), ("restart", restarted.result())):
+        expect_equal(done.returncode, 0, f"exit code of {command}: {done.stdout}{done.stderr}")
+    expect(os.path.exists(note), "the old one was killed")
+    expect_equal((answer.status, answer.json["state"]), (201, "running"), "the answer to PUT ?wait")
+    expect_equal(in_vain.result().status, 504, "the answer about one that is never ready")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
+    """35 s by `brood stop`, whose own patience is 30 s; 13 s when the agent is asked to end, and a
+    stop delay that is longer than the warden's patience of 15 s."""
+    stopped, stopped_note = worker(cluster, "stopped", 35)
+    left, left_note = worker(cluster, "left", 13)
+    put_working(cluster, "stopped", stopped, shutdown_ms=100000)
+    put_working(cluster, "left", left, shutdown_ms=100000)
+    delayed, delayed_note = worker(cluster, "delayed", 0)
+    put_working(cluster, "delayed", delayed, stop_delay_ms=16000)
+    done = cluster.run("stop", "stopped", timeout=90)
+    expect_equal(done.returncode, 0, f"exit code: {done.stderr}")
+    expect(os.path.exists(stopped_note), "it was killed")
+    pid = cluster.child("left")["pid"]
+    began = time.monotonic()
+    cluster.kill("warden-n1", 15)
+    wait_until("the child has ended", lambda: not process_alive(pid), 60)
+    expect(os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s")
+    wait_until("the delayed child is signalled", lambda: os.path.exists(delayed_note), 60)
+    expect(time.monotonic() - began >= 16, "its delay was cut short")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_stop_delay_comes_before_hooks_and_signal_and_outlives_the_agent(cluster):
+    script, note = worker(cluster, "web", 0)
+    fields = {"hooks": {"stop": [{"command": ["touch", f"{note}.hook"]}]}}
+    put_working(cluster, "web", script, **fields)
+    pid = cluster.wait_state("web", "running")["pid"]
+    put_working(cluster, "web", script, stop_delay_ms=600000, **fields)
+    cluster.api("POST", "/v1/children/web/stop", {}, status=(200, 202))
+    expect_equal(cluster.child("web")["state"], "stopping", "its state")
+    log = pathlib.Path(cluster.data, "agent-n1.log")
+    wait_until("its agent knows", lambda: "stop delayed" in log.read_text(), 20)
+    cluster.kill("agent-n1")
+    wait_until("the next does", lambda: log.read_text().count("stop delayed") > 1, 20)
+    assert_stays(
+        "it is left alone", lambda: process_alive(pid) and not os.path.exists(f"{note}.hook"), 0.5
+    )
+    cluster.api("POST", "/v1/nodes/n1/drain", {"deadline_ms": 4000}, status=(200, 202))
+    cluster.wait_state("web", "stopped")
+    expect(os.path.exists(note) and os.path.exists(f"{note}.hook"), "the deadline left it no time")
+
+
+EXTENDER = """
+import os, signal, socket, time
+def notify(text):
+    address = os.environ["NOTIFY_SOCKET"].replace("@", chr(0))
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(text, address)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+notify(b"READY=1")
+signal.sigwait([signal.SIGTERM])
+notify(b"EXTEND_TIMEOUT_USEC=600000000")
+time.sleep(%f)
+"""
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_daemon_that_asks_for_more_time_to_stop_is_not_killed(cluster):
+    seconds = 2 * cluster.slow
+    cluster.put(
+        {
+            "name": "db",
+            "command": [sys.executable, "-c", EXTENDER % (seconds + 1)],
+            "ready": {"type": "notify"},
+            "shutdown_ms": int(seconds * 1000),
+        }
+    )
+    done = cluster.run("stop", "db")
+    expect_equal(
+        (done.returncode, cluster.child("db")["last_exit"]["code"]),
+        (0, 0),
+        "exit codes of brood stop and of the child",
+    )

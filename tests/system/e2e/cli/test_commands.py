@@ -1,0 +1,490 @@
+"""The command line: what it does, and its exit codes."""
+
+import concurrent.futures
+import json
+import os
+import signal
+import subprocess
+import time
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+DONE, FAILED, USAGE, NOT_FOUND, CONFLICT, NO_PLACE, TIMEOUT, UNREACHABLE = 0, 1, 2, 3, 4, 5, 7, 8
+
+
+def check(cluster, wanted, *arguments, **options):
+    done = cluster.run(*arguments, **options)
+    expect_equal(
+        done.returncode,
+        wanted,
+        f"exit code of brood {' '.join(arguments)}\n{done.stdout}{done.stderr}",
+    )
+    expect(
+        wanted == DONE or done.stderr.strip(), f"brood {' '.join(arguments)} fails without a word"
+    )
+    return done.stdout
+
+
+def write_json(cluster, name, value):
+    path = os.path.join(cluster.directory, name)
+    with open(path, "w", encoding="utf-8") as file:
+        json.dump(value, file)
+    return path
+
+
+@pytest.mark.timeout(90)
+def test_every_command_does_what_it_says(cluster):
+    check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
+    cluster.wait_state("web", "running")
+    expect("web" in check(cluster, DONE, "ps"), "ps does not list it")
+    items = json.loads(check(cluster, DONE, "-o", "json", "ps"))
+    items = items["items"] if isinstance(items, dict) else items
+    expect_equal([item["spec"]["name"] for item in items], ["web"], "ps -o json")
+    expect("running" in check(cluster, DONE, "show", "web"), "show does not tell its state")
+    expect_equal(
+        json.loads(check(cluster, DONE, "-o", "json", "show", "web"))["spec"]["name"],
+        "web",
+        "show -o json",
+    )
+    place = json.loads(check(cluster, DONE, "-o", "json", "whereis", "web"))
+    expect_equal(place["pid"], cluster.child("web")["pid"], "whereis -o json")
+    for command in ("stop", "start", "restart", "move"):
+        check(cluster, DONE, command, "web")
+        cluster.wait_state("web", "stopped" if command == "stop" else "running")
+        rows = [line.split() for line in check(cluster, DONE, "ps").splitlines()]
+        expect_equal(
+            rows[1][rows[0].index("SINCE")] == "-",
+            command == "stop",
+            f"SINCE after {command} is told of what runs alone: {rows[1]}",
+        )
+    check(cluster, DONE, "signal", "web", "SIGCONT")
+    check(cluster, DONE, "stop", "web")
+    hint = "web is stopped; run 'brood start web' to start it\n"
+    done = cluster.run("run", "web", "--", "/bin/sleep", "100000")
+    expect_equal(
+        (done.returncode, done.stderr),
+        (CONFLICT, "brood: " + hint),
+        "run of a child that was stopped",
+    )
+    said = check(
+        cluster,
+        DONE,
+        "apply",
+        "-f",
+        write_json(cluster, "web.json", {"name": "web", "command": ["/bin/sleep", "100000"]}),
+        "--wait",
+    )
+    expect(
+        "web remains stopped; run 'brood start web' to start it\n" in said,
+        f"apply --wait does not name the child that was stopped: {said}",
+    )
+    check(cluster, DONE, "start", "web")
+    manifest = write_json(
+        cluster,
+        "shop.json",
+        {
+            "children": [
+                {
+                    "name": "shop",
+                    "count": 3,
+                    "command": ["/bin/sh", "-c", "echo hello from $BROOD_NAME; exec sleep 100000"],
+                }
+            ]
+        },
+    )
+    check(cluster, DONE, "apply", "-f", manifest, "--dry-run")
+    expect_equal(len(cluster.children()), 1, "children after apply --dry-run")
+    check(cluster, DONE, "apply", "-f", manifest, "--wait", "--timeout", "20s")
+    expect_equal(
+        len(cluster.children("state=running&prefix=shop-")), 3, "children after apply --wait"
+    )
+    single = write_json(cluster, "one.json", {"name": "one", "command": ["/bin/sleep", "100000"]})
+    check(cluster, DONE, "apply", "-f", single, "--wait")
+    wait_until(
+        "logs tell its output",
+        lambda: "hello from shop-1" in check(cluster, DONE, "logs", "shop-1"),
+    )
+    expect(check(cluster, DONE, "nodes").count("ready") == 3, "nodes")
+    check(cluster, DONE, "drain", "n1")
+    wait_until("n1 is empty", lambda: not cluster.children("node=n1"))
+    check(cluster, DONE, "undrain", "n1")
+    expect("n1" in check(cluster, DONE, "events"), "events")
+    expect("leader" in check(cluster, DONE, "cluster").lower(), "cluster")
+    expect_equal(
+        json.loads(check(cluster, DONE, "api", "GET", "/v1/children/web"))["spec"]["name"],
+        "web",
+        "api GET",
+    )
+    check(cluster, DONE, "rm", "web")
+    wait_until("it is gone", lambda: cluster.get("/v1/children/web").status == 404)
+    # Any server will do, also when the first of the list is not there.
+    done = subprocess.run(
+        [cluster.brood, "--server", f"http://127.0.0.1:1,{cluster.url(2)}", "ps"],
+        capture_output=True,
+        text=True,
+        timeout=20,
+        check=False,
+    )
+    expect_equal(done.returncode, DONE, f"ps with one dead server in the list: {done.stderr}")
+    done = subprocess.run(
+        [cluster.brood, "ps"],
+        env=dict(os.environ, BROOD_ADDR=cluster.url(3)),
+        capture_output=True,
+        text=True,
+        timeout=20,
+        check=False,
+    )
+    expect(done.returncode == DONE and "shop-0" in done.stdout, f"BROOD_ADDR: {done.stderr}")
+
+
+@pytest.mark.cluster(agents=1)
+def test_exit_codes_say_what_went_wrong(cluster):
+    check(cluster, USAGE, "no-such-command")
+    check(cluster, USAGE, "ps", "--no-such-flag")
+    check(cluster, USAGE, "show")
+    check(cluster, USAGE, "apply")
+    key = os.path.join(cluster.directory, "secrets.key")
+    for code, command in (
+        (USAGE, 'exec "$0" server check --data-dir "$1" --index 0'),
+        (FAILED, 'trap "" XFSZ; ulimit -f 0; exec "$0" secret key "$1"'),
+        (DONE, 'exec "$0" secret key "$1"'),  # the failed write has left no file
+        (FAILED, 'exec "$0" secret key "$1"'),
+    ):
+        done = subprocess.run(
+            ["sh", "-c", command, cluster.brood, key], capture_output=True, timeout=60, check=False
+        )
+        expect_equal(done.returncode, code, f"exit code of {command}: {done.stderr}")
+    expect(os.path.getsize(key) > 0, "a refusal to overwrite the key has emptied it")
+    for command in (
+        ("show", "nobody"),
+        ("stop", "nobody"),
+        ("rm", "nobody"),
+        ("whereis", "nobody"),
+        ("logs", "nobody"),
+        ("drain", "nobody"),
+    ):
+        check(cluster, NOT_FOUND, *command)
+    check(
+        cluster,
+        FAILED,
+        "apply",
+        "-f",
+        write_json(cluster, "bad.json", {"name": "bad", "command": []}),
+    )
+    check(cluster, DONE, "run", "small", "--", "/bin/sleep", "100000")
+    cluster.api("PUT", "/v1/supervisors/full", {"name": "full", "max_children": 1}, status=201)
+    full = write_json(
+        cluster,
+        "full.json",
+        {"supervisor": "full", "children": [{"name": "f", "count": 2, "command": ["/bin/true"]}]},
+    )
+    check(cluster, CONFLICT, "apply", "-f", full)
+    nowhere = write_json(
+        cluster,
+        "nowhere.json",
+        {"name": "nowhere", "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}},
+    )
+    check(cluster, NO_PLACE, "apply", "-f", nowhere, "--wait", "--timeout", "3s")
+    slow = write_json(
+        cluster,
+        "slow.json",
+        {"name": "slow", "command": ["/bin/sleep", "100000"], "ready": {"stable_ms": 60000}},
+    )
+    check(cluster, TIMEOUT, "apply", "-f", slow, "--wait", "--timeout", "2s")
+    done = subprocess.run(
+        [cluster.brood, "--server", "http://127.0.0.1:1", "ps"],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    expect_equal(done.returncode, UNREACHABLE, f"exit code without a server: {done.stderr}")
+    for help_of in (
+        ("--help",),
+        ("run", "--help"),
+        ("server", "--help"),
+        ("agent", "--help"),
+        ("dev", "--help"),
+    ):
+        expect("usage" in check(cluster, DONE, *help_of).lower(), f"{help_of} prints no usage")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_shell_hears_what_could_come_next(cluster):
+    def offered(*words):
+        return [
+            line.split("\t")[0] for line in check(cluster, DONE, "complete", *words).splitlines()
+        ]
+
+    check(cluster, DONE, "run", "web", "--group", "shop", "--", "/bin/sleep", "100000")
+    check(cluster, DONE, "run", "db", "--", "/bin/sleep", "100000")
+    for words, wanted in (
+        (("re",), ["restart", "register", "rebalance", "reload", "resume"]),
+        (("server", ""), ["check", "recover", "recover-token"]),
+        (("server", "check", "--i"), ["--index"]),
+        (("logs", "--f"), ["--follow"]),
+        (("logs", ""), ["db", "web"]),
+        (("logs", "--tail", "5", "w"), ["web"]),
+        (("stop", "db", "w"), ["web"]),
+        (("move", "web", ""), ["n1"]),
+        (("drain", ""), ["n1"]),
+        (("groups", ""), ["shop"]),
+        (("logs", "--tail", ""), []),
+        (("apply", "-f", ""), []),
+        (("nonsense", ""), []),
+    ):
+        expect_equal(sorted(offered(*words)), sorted(wanted), f"what could come next after {words}")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_of_several_manifests_all_are_tried_before_one_is_applied(cluster):
+    def folder(name, **files):
+        os.mkdir(os.path.join(cluster.directory, name))
+        for file, manifest in files.items():
+            write_json(cluster, f"{name}/{file}.json", manifest)
+        return os.path.join(cluster.directory, name)
+
+    def refused(wanted, path, *words):
+        done = cluster.run("apply", "-f", path)
+        expect_equal(done.returncode, wanted, f"exit code of apply -f {path}: {done}")
+        expect(all(word in done.stderr for word in words), f"{words} are not in: {done.stderr}")
+
+    def manifest(supervisor, *names, **more):
+        return dict(
+            more,
+            supervisor=supervisor,
+            children=[{"name": name, "command": ["/bin/sleep", "100000"]} for name in names],
+        )
+
+    bad = {"name": "bad", "command": []}
+    refused(
+        FAILED,
+        folder(
+            "second",
+            a=manifest("one", "x"),
+            b=manifest("two", "y"),
+            c=dict(manifest("three"), children=[bad]),
+        ),
+        "c.json: child 'bad'",
+        "field /command",
+    )
+    refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json: child 'bad'")
+    expect_equal(
+        (cluster.children(), len(cluster.api("GET", "/v1/supervisors")["items"])),
+        ([], 1),
+        "what there is after manifests that were refused",
+    )
+    check(
+        cluster,
+        DONE,
+        "apply",
+        "-f",
+        folder("prune", a=manifest("one", "x"), b=manifest("one", "y", prune=True)),
+    )
+    check(cluster, DONE, "apply", "-f", os.path.join(cluster.directory, "prune"))
+    expect_equal(
+        [child["spec"]["name"] for child in cluster.children()],
+        ["x", "y"],
+        "children of a supervisor of which two files tell",
+    )
+    later = folder(
+        "later",
+        a=dict(manifest("", "z")["children"][0], supervisor="late"),
+        b=manifest("late", "w"),
+    )
+    check(cluster, DONE, "apply", "-f", later, "--wait")
+    expect_equal(
+        len(cluster.children("supervisor=late&state=running")),
+        2,
+        "children of a supervisor that comes with them",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_following_commands_tell_what_happens(cluster):
+    def begin(*arguments):
+        # A shell's background jobs ignore SIGINT, and what they start does so too.
+        return subprocess.Popen(
+            [cluster.brood, "--server", cluster.url(), *arguments],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        )
+
+    cluster.put(
+        {
+            "name": "talker",
+            "command": [
+                "/bin/sh",
+                "-c",
+                "i=0; while :; do i=$((i+1)); echo line $i; sleep 0.1; done",
+            ],
+        }
+    )
+    logs, events = begin("logs", "talker", "-f", "--tail", "1"), begin("events", "-f")
+    try:
+        lines = [logs.stdout.readline() for _ in range(4)]
+        expect(all(line.startswith("line ") for line in lines), f"logs -f: {lines}")
+        time.sleep(0.5)
+        cluster.put({"name": "fresh", "command": ["/bin/sleep", "100000"]}, wait=None)
+        for _ in range(200):
+            if "fresh" in events.stdout.readline():
+                break
+        else:
+            raise AssertionError("events -f does not tell of it")
+        for process in (logs, events):
+            process.send_signal(signal.SIGINT)
+            process.wait(5)
+    finally:
+        for process in (logs, events):
+            process.kill()
+            process.wait()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
+    stubborn = ["/bin/sh", "-c", "trap '' TERM; exec sleep 100000"]
+    cluster.api("PUT", "/v1/supervisors/shop", {"name": "shop"}, status=201)
+    for name, supervisor, removed, code, words in (
+        ("web", "default", "children/web", TIMEOUT, "waiting for the removed child"),
+        ("db", "shop", "supervisors/shop", CONFLICT, "being removed"),
+    ):
+        run = ("run", name, "--supervisor", supervisor)
+        check(cluster, DONE, *run, "--shutdown", "10m", "--", *stubborn)
+        pid = cluster.child(name)["pid"]
+        cluster.api("DELETE", f"/v1/{removed}", status=(202,))
+        began = time.monotonic()
+        refused = cluster.run(*run, "--timeout", "1s", "--", "/bin/sleep", "100000", timeout=45)
+        took = time.monotonic() - began
+        os.kill(pid, signal.SIGKILL)
+        expect_equal(refused.returncode, code, refused.stderr)
+        expect(words in refused.stderr, refused.stderr)
+        expect(1 <= took < 15, f"it gave up after {took:.1f} s")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_lower_count_removes_replicas_and_an_omitted_service_is_named(cluster):
+    def apply(*entries):
+        children = [
+            {"name": name, "command": ["/bin/sleep", "100000"], "count": count}
+            for name, count in entries
+        ]
+        path = write_json(cluster, "counted.json", {"supervisor": "shop", "children": children})
+        return check(cluster, DONE, "apply", "-f", path, "--wait", "--stable", "0")
+
+    expect("--prune" not in apply(("web", 4), ("mail", 2)), "a first manifest omits something")
+    said = apply(("web", 2))
+    expect("4 -> 2" in said and "is kept: mail (" in said, f"the plan: {said}")
+    expect_equal(
+        [child["name"] for child in cluster.children()],
+        ["mail-0", "mail-1", "web-0", "web-1"],
+        "what is left",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_wait_does_not_take_another_client_s_child_for_its_own(cluster):
+    """What is waited for never becomes ready. The child that replaces it runs at once."""
+
+    def request(spec):
+        return cluster.request("PUT", f"/v1/children/{spec['name']}?wait=running", spec).status
+
+    def apply(spec):
+        return cluster.run(
+            "apply", "--wait", "-f", write_json(cluster, "waited.json", spec)
+        ).returncode
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for wait, refusals in ((request, (404, 409)), (apply, (FAILED, NOT_FOUND, CONFLICT))):
+            for how in ("changed", "removed"):
+                name = f"{wait.__name__}-{how}"
+                waiter = pool.submit(
+                    wait,
+                    {
+                        "name": name,
+                        "command": ["/bin/sleep", "100000"],
+                        "ready": {"type": "notify"},
+                    },
+                )
+                cluster.wait_state(name, "starting")
+                if how == "removed":
+                    check(cluster, DONE, "rm", name)
+                cluster.put({"name": name, "command": ["/bin/sleep", "200000"]})
+                expect(
+                    waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}"
+                )
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_drain_names_the_child_that_fits_nowhere_else(cluster):
+    cluster.put(
+        {
+            "name": "bound",
+            "command": ["/bin/sleep", "100000"],
+            "placement": {"require": ["zone == a"]},
+        }
+    )
+    done = cluster.run("drain", "n1")
+    expect(
+        done.returncode != DONE
+        and all(word in done.stdout + done.stderr for word in ("bound", "zone")),
+        f"the drain: {done}",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_apply_says_what_its_wait_has_not_shown(cluster):
+    """That a child without a readiness check works, that a job succeeds, that a stopped child
+    runs."""
+    sleep = {"command": ["/bin/sleep", "100000"]}
+    children = [dict(sleep, name="job", restart="temporary"), dict(sleep, name="off")]
+    cluster.put(children[1])
+    check(cluster, DONE, "stop", "off")
+    said = check(
+        cluster,
+        DONE,
+        "apply",
+        "--wait",
+        "-o",
+        "json",
+        "-f",
+        write_json(cluster, "both.json", {"children": children}),
+    )
+    results = {
+        step["name"]: [step["results"][0][field] for field in ("state", "has_readiness", "goes_on")]
+        for step in json.loads(said)["plan"]
+    }
+    expect_equal(
+        results, {"job": ["running", False, True], "off": ["stopped", False, False]}, "the results"
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_next_prints_the_due_times_of_expressions_and_jobs(cluster):
+    def due_times(*arguments):
+        after = ["--after", "2027-03-27T12:00:00Z"]
+        return check(cluster, DONE, "next", *arguments, *after, "-n", "2", "-o", "name").split()
+
+    nightly = ["30 2 * * *", "--time-zone", "Europe/Berlin"]
+    around_the_gap = ["2027-03-28T01:00:00.000Z", "2027-03-29T00:30:00.000Z"]
+    expect_equal(due_times(*nightly), around_the_gap, "an expression")
+    expect(" 02:30:00 CE" in check(cluster, DONE, "next", *nightly), "no local time is shown")
+    check(cluster, DONE, "run", "nightly", "--schedule", *nightly, "--", "/bin/true")
+    expect_equal(due_times("nightly"), around_the_gap, "a job")
+    check(cluster, DONE, "run", "poll", "--every", "8h", "--", "/bin/true")
+    expect_equal(
+        due_times("poll"), ["2027-03-27T16:00:00.000Z", "2027-03-28T00:00:00.000Z"], "an interval"
+    )
+    check(cluster, DONE, "pause", "poll")
+    expect("paused" in cluster.run("next", "poll").stderr, "a paused job is not pointed out")
+    check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
+    check(cluster, FAILED, "next", "web")
+    check(cluster, NOT_FOUND, "next", "nobody")
+    check(cluster, USAGE, "next", "0 0 13 * 5")
+    check(cluster, USAGE, "next", "@daily", "--time-zone", "Mars/Base")
+    check(cluster, USAGE, "next", "@daily", "--after", "tomorrow")
+    check(cluster, USAGE, "next", "@daily", "--count", "0")
+    check(cluster, USAGE, "next", "nightly", "--time-zone", "UTC")

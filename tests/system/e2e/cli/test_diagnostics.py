@@ -1,0 +1,302 @@
+"""Diagnostic commands for operators: cluster health, past events, and explanations of terms."""
+
+import json
+import os
+import re
+import resource
+import signal
+import subprocess
+import time
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+DONE, FAILED, NOT_FOUND, CONFLICT, UNREACHABLE = 0, 1, 3, 4, 8
+
+
+def status_of(cluster, *options):
+    done = cluster.run("-o", "json", "status", *options)
+    return done.returncode, json.loads(done.stdout)
+
+
+def subjects(status):
+    return sorted(problem["subject"] for problem in status["problems"])
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=2, restart=False)
+def test_status_says_what_is_wrong_and_what_to_do(cluster):
+    """Its exit code is for monitors: 0 when all is well, 1 when not, 8 when no server answers,
+    within the time that it is given."""
+    cluster.put(cluster.witness_spec("web"))
+    done = cluster.run("status")
+    expect_equal(
+        (done.returncode, done.stdout),
+        (
+            DONE,
+            "all is well: 1 server, 2 ready nodes, 1 child\n"
+            "The cluster cannot lose any server. "
+            "Children would survive an outage of the servers.\n"
+            f"cluster id: {cluster.api('GET', '/v1/cluster')['cluster_id']}\n",
+        ),
+        "status",
+    )
+    code, status = status_of(cluster, "-s", cluster.url(1) + "/wrong")
+    expect_equal(code, 8, "status with a wrong path")
+    expect("check the URL" in status["problems"][0]["advice"], f"its advice: {status}")
+    cluster.put({"name": "crash", "command": ["/bin/false"]}, wait=None)
+    code, status = wait_until(
+        "status tells of the crashes",
+        lambda: (lambda told: told if told[0] else None)(status_of(cluster)),
+    )
+    expect_equal(
+        (code, status["ok"], subjects(status)),
+        (FAILED, False, ["child crash"]),
+        "status beside a child that crashes",
+    )
+    expect("brood logs crash" in status["problems"][0]["advice"], f"its advice: {status}")
+    cluster.api("DELETE", "/v1/children/crash?wait=stopped", status=204)
+
+    refused = cluster.run("nodes", "rm", "n2")
+    expect_equal(refused.returncode, CONFLICT, f"removing a node that lives: {refused.stderr}")
+    cluster.kill("warden-n2", signal.SIGTERM)
+    wait_until("n2 has left", lambda: cluster.node("n2")["state"] == "left")
+    code, status = status_of(cluster)
+    expect_equal((code, subjects(status)), (DONE, []), "what somebody has ordered is well")
+    expect(
+        any("n2" in note for note in status["notes"]),
+        f"no note tells of the node that has left: {status}",
+    )
+    removed = cluster.run("nodes", "rm", "n2", "-o", "json")
+    expect_equal(removed.returncode, DONE, "exit code of nodes rm")
+    expect_equal(json.loads(removed.stdout), {"name": "n2", "action": "delete"}, "its output")
+    expect_equal([node["name"] for node in cluster.nodes()], ["n1"], "nodes after one was removed")
+
+    os.kill(cluster.pid("server-1"), signal.SIGSTOP)
+    began = time.monotonic()
+    code, status = status_of(cluster, "--timeout", "2s")
+    took = time.monotonic() - began
+    os.kill(cluster.pid("server-1"), signal.SIGCONT)
+    expect_equal((code, status["ok"]), (UNREACHABLE, False), "status while the server does not run")
+    expect("brood agent status" in status["notes"][0], f"no pointer to the nodes: {status}")
+    expect(took < 2 + 8 * cluster.slow, f"it was given 2 s and took {took:.1f} s")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_who_uses_another_word_is_told_the_right_one(cluster):
+    def says(code, words, *arguments, stdin=None, environment=None):
+        done = (
+            cluster.run(*arguments, stdin=stdin)
+            if environment is None
+            else subprocess.run(
+                [cluster.brood, *arguments],
+                capture_output=True,
+                text=True,
+                timeout=60,
+                check=False,
+                env=environment,
+            )
+        )
+        expect_equal(
+            done.returncode, code, f"exit code of brood {' '.join(arguments)}: {done.stderr}"
+        )
+        expect(
+            words in done.stdout + done.stderr,
+            f"'{words}' is not in what brood {' '.join(arguments)} says: "
+            f"{done.stdout}{done.stderr}",
+        )
+
+    says(2, "did you mean 'status'?", "alerts")
+    says(2, "did you mean 'logs'?", "log", "web")
+    says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
+    says(2, "for YAML, run 'brood export'", "show", "front-0", "-o", "yaml")
+    says(2, "unexpected argument 'stop'", "agent", "stop")
+    says(
+        FAILED,
+        'write ["sleep","1000"]',
+        "apply",
+        "-f",
+        "-",
+        stdin="name: front\ncommand: sleep 1000",
+    )
+    says(
+        FAILED,
+        "did you mean 'count'?",
+        "apply",
+        "-f",
+        "-",
+        stdin="name: front\ncommand: [sleep, '1000']\nreplicas: 3",
+    )
+    says(
+        DONE,
+        "run 'brood ps'",
+        "apply",
+        "-f",
+        "-",
+        stdin="name: front\ncommand: [sleep, '1000']\ncount: 2",
+    )
+    for command in ("show", "logs", "stop", "rm"):
+        says(NOT_FOUND, "it is the name of a node", command, "n1")
+    says(NOT_FOUND, "service", "api", "GET", "/v1/children/front")
+    cluster.run("drain", "n1", "--no-wait", "--force")
+    cluster.wait_state("front-0", "pending")
+    cluster.wait_state("front-1", "pending")
+    says(DONE, "brood rebalance", "undrain", "n1")
+    nowhere = {name: value for name, value in os.environ.items() if name != "BROOD_ADDR"}
+    if (
+        subprocess.run(
+            ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/4700"], capture_output=True, check=False
+        ).returncode
+        != 0
+    ):
+        says(UNREACHABLE, "server address with -s URL or BROOD_ADDR", "ps", environment=nowhere)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_what_was_printed_can_be_applied_again(cluster):
+    def apply(text, suffix):
+        path = os.path.join(cluster.directory, "again" + suffix)
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(text)
+        return json.loads(cluster.run("-o", "json", "apply", "-f", path).stdout.splitlines()[0])[
+            "plan"
+        ]
+
+    spec = cluster.witness_spec("web", env={"ON": "yes", "TEXT": "two\nlines"}, groups=["g"])
+    cluster.apply(
+        [dict(spec, count=2)],
+        supervisor="shop",
+        strategy="one_for_all",
+        max_restarts=3,
+        max_seconds=60,
+    )
+    cluster.put(cluster.witness_spec("alone"))
+    cluster.wait_all_running(3)
+    pids = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
+    for printed, suffix in (
+        (cluster.run("-o", "json", "show", "web"), ".json"),
+        (cluster.run("-o", "json", "show", "alone"), ".json"),
+        (cluster.run("-o", "json", "ps", "--supervisor", "default"), ".json"),
+        (cluster.run("-o", "json", "export"), ".json"),
+        (cluster.run("export"), ".yaml"),
+        (cluster.run("export", "web"), ".yaml"),
+    ):
+        expect_equal(printed.returncode, DONE, f"exit code: {printed.stderr}")
+        expect_equal(
+            {step["action"] for step in apply(printed.stdout, suffix)},
+            {"none"},
+            f"what applying {printed.args[3:]} does",
+        )
+    expect_equal(
+        {child["spec"]["name"]: child["pid"] for child in cluster.children()}, pids, "processes"
+    )
+
+    whole = cluster.run("export").stdout
+    settings = cluster.api("GET", "/v1/supervisors/shop")
+    cluster.api("DELETE", "/v1/supervisors/shop", status=(202, 204))
+    wait_until(
+        "the supervisor is gone",
+        lambda: cluster.get("/v1/supervisors/shop").status == 404,
+        30 * cluster.slow,
+    )
+    apply(whole, ".yaml")
+    made = cluster.api("GET", "/v1/supervisors/shop")
+    expect_equal(
+        [made[key] for key in ("strategy", "max_restarts")],
+        [settings[key] for key in ("strategy", "max_restarts")],
+        "its settings",
+    )
+    cluster.wait_all_running(3)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
+    before = cluster.put(
+        {
+            "name": "web",
+            "command": ["/bin/sh", "-c", "echo hello from $BROOD_NODE; exec sleep 100000"],
+        }
+    )
+    wait_until(
+        "it has written",
+        lambda: "hello" in cluster.get("/v1/children/web/logs").text,
+        10 * cluster.slow,
+    )
+    expect_equal(
+        cluster.run("logs", "web").stderr, "", "what is said of one that has always been here"
+    )
+    cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=20000")
+    said = cluster.run("logs", "web").stderr
+    hint = f"brood logs web --epoch {before['epoch']}"
+    expect(f"is on node {before['node']}; run '{hint}'\n" in said, f"'{hint}' is not in: {said}")
+    wait_until(
+        "that shows it",
+        lambda: f"hello from {before['node']}" in cluster.run(*hint.split()[1:]).stdout,
+    )
+
+
+def trace_on(cluster, unit, number, log):
+    """Sends the signal, and returns the trace that the unit writes to the log."""
+    resource.prlimit(cluster.pid(unit), resource.RLIMIT_CORE, (0, 0))
+    title = (
+        f"trace of the {unit.split('-')[0]}, pid {cluster.kill(unit, number)}, on {number.name}:"
+    )
+
+    def written():
+        with open(os.path.join(cluster.data, log + ".log"), encoding="utf-8") as file:
+            return re.search(title + "(.*?)end of trace", file.read(), re.DOTALL)
+
+    return wait_until(title, written, 10 * cluster.slow).group(1)
+
+
+@pytest.mark.cluster(agents=1, restart=False, lease_ms=30000)
+def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
+    pid = cluster.put(
+        {"name": "web", "command": ["/bin/sleep", "100000"], "env": {"KEY": "hunter2"}}
+    )["pid"]
+    with open(f"/proc/{pid}/status", encoding="ascii") as file:
+        masks = re.findall(r"Sig(?:Blk|Ign|Cgt):\s+(\w+)", file.read())
+    expect_equal(
+        [int(mask, 16) for mask in masks],
+        [0, 0, 0],
+        "signals that the child blocks, ignores and catches",
+    )
+    leader = cluster.leader()
+    server = f"server-{leader}"
+    units = [
+        (server, server, " lease n1 node_ready "),
+        ("agent-n1", "agent-n1", " lease renewed "),
+        ("warden-n1", "agent-n1", " lease extended "),
+    ]
+    pids = {unit: cluster.pid(unit) for unit, _, _ in units}
+
+    def expect_trace(text, *parts):
+        expect(
+            all(part in text for part in (" child web running ", *parts)) and "hunter2" not in text,
+            f"{parts} in: {text}",
+        )
+
+    for unit, log, lease in units:
+        expect_trace(trace_on(cluster, unit, signal.SIGUSR2, log), lease)
+    for other in {1, 2, 3} - {leader}:
+        cluster.kill(f"server-{other}")
+    wait_until(
+        "there is no leader",
+        lambda: cluster.get("/v1/cluster?stale", server=leader).json["leader"] is None,
+        10 * cluster.slow,
+    )
+    text = cluster.get("/v1/cluster/trace", server=leader).text
+    expect_trace(text, " server leader term=")
+    expect(
+        " server follower " in text.rpartition(" server leader ")[2],
+        f"the end of its leadership in: {text}",
+    )
+    expect_equal({unit: cluster.pid(unit) for unit in pids}, pids, "the processes after SIGUSR2")
+    for unit, log, lease in units:
+        expect_trace(trace_on(cluster, unit, signal.SIGABRT, log), lease)
+        wait_until(
+            f"{unit} has ended",
+            lambda unit=unit: cluster.pid(unit) != pids[unit],
+            10 * cluster.slow,
+        )

@@ -1,0 +1,468 @@
+"""brood dns (queried with dig) and brood template: over TLS with a read-only token, and while the
+servers are down."""
+
+import os
+import pathlib
+import re
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import time
+
+import pytest
+
+from tests.lib.harness import call, expect, expect_equal, wait_until
+from tests.lib.programs import Program
+
+MANY = 30  # their SRV records do not fit 512 bytes
+
+
+def read_token(cluster, scope):
+    done = cluster.run("token", "create", f"reader-{len(cluster.programs)}", "--read", scope)
+    expect_equal(done.returncode, 0, done.stderr)
+    return done.stdout.strip()
+
+
+def reader(cluster, name, *arguments, scope="all"):
+    program = Program(
+        cluster, name, [cluster.brood, "--server", cluster.url(), *map(str, arguments)]
+    )
+    program.environment = dict(cluster.environment, BROOD_TOKEN=read_token(cluster, scope))
+    cluster.programs[name] = program
+    return program.start()
+
+
+def replicas(name, count, **fields):
+    return {
+        "name": name,
+        "count": count,
+        "command": ["/bin/sleep", "600"],
+        "ports": {"http": 0},
+        **fields,
+    }
+
+
+class Resolver:
+    def __init__(self, cluster, port, scope="all", options=()):
+        self.address = ("127.0.0.1", port)
+        self.program = reader(
+            cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", *options, scope=scope
+        )
+        wait_until("it listens", lambda: "serving" in self.program.log_text(), 10 * cluster.slow)
+
+    def dig(self, question):
+        said = call(
+            "dig",
+            "-r",
+            "@127.0.0.1",
+            "-p",
+            str(self.address[1]),
+            "+tries=1",
+            "+time=20",
+            *question.split(),
+        )
+        expect("malformed" not in said and "bad packet" not in said, said)
+        return said
+
+    def records(self, question):
+        return sorted(self.dig("+short " + question).splitlines())
+
+    def expect(self, question, pattern):
+        said = self.dig(question)
+        expect(re.search(pattern, said, re.S), f"{question}: no /{pattern}/ in {said}")
+
+
+def query(number, name, flags=0x0100):  # recursion desired
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    return struct.pack("!6H", number, flags, 1, 0, 0, 0) + labels + b"\0\0\1\0\1"
+
+
+def check_transport(resolver):
+    with socket.create_connection(resolver.address, 20) as connection, connection.makefile(
+        "rb"
+    ) as stream:
+        for packet in (
+            query(1, "many-7.brood"),
+            query(2, "web.brood", flags=0x8000),
+            b"",
+            query(3, "web.brood"),
+        ):
+            for part in (struct.pack("!H", len(packet)), packet[:5], packet[5:]):
+                connection.sendall(part)
+        connection.shutdown(socket.SHUT_WR)
+        answered = [
+            stream.read(int.from_bytes(length, "big"))[1]
+            for length in iter(lambda: stream.read(2), b"")
+        ]
+        expect_equal(
+            sorted(answered),
+            [1, 3],
+            "pipelined queries are answered after the client's end, and nothing else is",
+        )
+    with socket.socket(type=socket.SOCK_DGRAM) as udp:
+        udp.settimeout(20)
+        for number in range(180):  # three watches each, and it has room for 512
+            udp.sendto(query(number, f"x{number}.name.brood"), resolver.address)
+            expect_equal(udp.recv(512)[3] & 15, 3, "NXDOMAIN for more names than it can follow")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(closed=True, agents=1, lease_ms=30000)
+def test_dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
+    cluster.apply(
+        [
+            replicas("web", 2, groups=["web"]),
+            replicas("many", MANY, groups=["crowd"]),
+            replicas("slow", 1, groups=["web"], ready={"type": "notify", "timeout_ms": 600000}),
+        ]
+    )
+    for name, address in (
+        ("six", "2001:db8::1"),
+        ("outside", "localhost"),
+        ("alias", "outside.brood"),
+        ("a.b", "192.0.2.1"),
+    ):
+        cluster.api(
+            "PUT",
+            f"/v1/names/{name}",
+            {"address": address, "ports": {"sql": 5432}, "ttl_ms": 600000},
+            201,
+        )
+    resolver = Resolver(cluster, cluster.port + 53)
+    cluster.wait_all_running(2 + MANY)
+
+    def services(*names):
+        return sorted(
+            f"1 1 {cluster.child(name)['ports']['http']} {name}.name.brood." for name in names
+        )
+
+    for question, wanted in (
+        ("web.brood", ["127.0.0.1"]),
+        ("crowd.brood", ["127.0.0.1"]),
+        ("web-0.name.brood +tcp", ["127.0.0.1"]),
+        ("a.b.brood", ["192.0.2.1"]),
+        ("six.brood AAAA", ["2001:db8::1"]),
+        ("outside.brood", ["127.0.0.1"]),
+        ("alias.brood", ["127.0.0.1"]),
+        ("_http._tcp.web.group.brood SRV", services("web-0", "web-1")),
+        ("_http._tcp.web.name.brood SRV", services("web-0", "web-1")),
+        ("outside.brood SRV", ["1 1 5432 outside.name.brood."]),
+    ):
+        expect_equal(resolver.records(question), wanted, question)
+    empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
+    for question, pattern in (
+        ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+30\s+IN\s+A"),
+        ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.name.brood."),
+        ("web.brood AAAA", empty),
+        ("slow-0.brood", empty),
+        ("_tcp.web.brood", empty),
+        ("group.brood", empty),
+        ("_no._tcp.web.brood SRV", empty),
+        ("crowd.name.brood", "NXDOMAIN.*SOA"),
+        ("example.com", "REFUSED"),
+        ("web.brood +edns=1 +noednsneg", "BADVERS"),
+        ("web.brood +opcode=update", "NOTIMP"),
+        ("+header-only", "FORMERR"),
+        ("many.brood SRV +noedns +ignore", r"aa tc.*rcvd: (4..|50.|51[012])\n"),
+        ("many.brood SRV +noedns", f"ANSWER: {MANY},.*TCP"),
+        ("many.brood SRV +bufsize=1232", f"ANSWER: {MANY}, AUTHORITY: 0, ADDITIONAL: 1\n.*UDP"),
+        ("many.brood SRV +bufsize=4096", f"ADDITIONAL: {MANY + 1}\n.*UDP"),
+    ):
+        resolver.expect(question, pattern)
+    narrow = Resolver(cluster, cluster.port + 54, "group:web")
+    expect_equal(
+        narrow.records("web.brood SRV"), services("web-0", "web-1"), "with a token for one group"
+    )
+    narrow.expect("web-0.name.brood", "ANSWER: 1")
+    narrow.expect("many-0.brood", "REFUSED")
+    narrow.expect("many.name.brood", "REFUSED")
+    narrow.expect("many.group.brood", "REFUSED")
+    check_transport(resolver)
+
+    left = services("web-0")
+    resolver.expect("web.brood SRV", "ANSWER: 2")
+    cluster.server(1).end()  # the only one that it was told of
+    wait_until(
+        "web-1 is stopped",
+        lambda: cluster.api("POST", "/v1/children/web-1/stop", server=2),
+        15 * cluster.slow,
+    )
+    wait_until(
+        "DNS follows through another server",
+        lambda: resolver.records("web.brood SRV") == left,
+        15 * cluster.slow,
+        0.1,
+    )
+    cluster.server(2).end()
+    cluster.server(3).end()
+    resolver.expect("never-asked.brood", "SERVFAIL")
+    expect_equal(resolver.records("web.brood SRV"), left, "without servers")
+    cluster.start()
+    cluster.api("POST", "/v1/children/web-1/start")
+    wait_until(
+        "DNS follows again",
+        lambda: len(resolver.records("web.brood SRV")) == 2,
+        15 * cluster.slow,
+        0.1,
+    )
+    expect_equal(resolver.program.stop(), 0, "its exit code")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
+    cluster.apply([replicas("front", 1, groups=["web"])])
+    cluster.wait_all_running(1)
+    flooded = Resolver(cluster, cluster.port + 53)
+    strict = Resolver(cluster, cluster.port + 54, options=("--max-stale", "1ms"))
+    for resolver in (flooded, strict):
+        resolver.expect("web.brood", "ANSWER: 1")
+    with socket.socket(type=socket.SOCK_DGRAM) as udp:
+        udp.settimeout(20)
+        for burst in range(6):
+            for number in range(100):
+                udp.sendto(query(number, f"x{burst}-{number}.brood"), flooded.address)
+            for _ in range(100):
+                udp.recv(512)
+    cluster.server(1).end()
+    flooded.expect("web.brood", "ANSWER: 1")
+    wait_until(
+        "the stale answer goes", lambda: "SERVFAIL" in strict.dig("web.brood"), 20 * cluster.slow
+    )
+    cluster.start()
+    wait_until(
+        "it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"], 20 * cluster.slow
+    )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=4000)
+def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
+    cluster.apply([replicas("web", 2)])
+    cluster.wait_all_running(2)
+    source, file = (pathlib.Path(cluster.directory, name) for name in ("in", "out"))
+    source.write_text("{{#group web}}{{name}} {{/group}}")
+    resolver = Resolver(cluster, cluster.port + 53)
+    reader(cluster, "template", "template", source, file)
+    wait_until("it is written", lambda: file.read_text() == "web-0 web-1 ", 20 * cluster.slow)
+    services, written = resolver.records("web.brood SRV"), file.stat().st_mtime_ns
+    expect_equal(len(services), 2, "services")
+
+    def unchanged():
+        expect_equal(resolver.records("web.brood SRV"), services, "services")
+        expect_equal(file.stat().st_mtime_ns, written, "the time of the file")
+
+    cluster.server(1).end()
+    end = time.monotonic() + 1.5 * cluster.lease_ms / 1000
+    while time.monotonic() < end:
+        unchanged()
+        time.sleep(0.2)
+    cluster.start()
+    cluster.wait_settled()
+    unchanged()
+    cluster.api("POST", "/v1/children/web-1/stop")
+    wait_until("it follows again", lambda: file.read_text() == "web-0 ", 20 * cluster.slow)
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start_first(cluster):
+    def release(version):
+        fields = {"env": {"V": version}, "ready": {"stable_ms": 300}, "start_first": True}
+        child = {"name": "plain", "command": ["/bin/sleep", "600"], **fields}
+        entries = [child, replicas("web", 1, **fields)]
+        made = cluster.apply(entries, update={"stable_ms": 0, "max_parallel": 0})
+        return lambda: (
+            cluster.api("GET", f"/v1/deployments/{made['deployment']}")["state"] == "succeeded"
+        )
+
+    def resolve_both():
+        gaps.extend(name for name in ("plain", "web") if not resolver.records(f"{name}.brood"))
+        return True
+
+    wait_until("the first release has succeeded", release("1"), 30 * cluster.slow)
+    resolver, gaps = Resolver(cluster, cluster.port + 53), []
+    succeeded = release("2")
+    wait_until("the second one has too", lambda: resolve_both() and succeeded(), 30 * cluster.slow)
+    expect_equal(gaps, [], "names that had no address for a moment")
+
+
+ANNOUNCER = """
+import os, signal, socket
+def notify(text):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as to:
+        to.sendto(text, "\\0" + os.environ["NOTIFY_SOCKET"][1:])
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+for text in (b"READY=1", b"STOPPING=1"):
+    notify(text)
+    signal.sigwait([signal.SIGUSR1])
+"""
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_a_child_that_announces_its_stop_leaves_dns_and_its_srv_target_stays(cluster):
+    command = [sys.executable, "-c", ANNOUNCER]
+    cluster.apply([replicas("web", 1, command=command, ready={"type": "notify"})])
+    pid = cluster.wait_all_running(1)[0]["pid"]
+    resolver = Resolver(cluster, cluster.port + 53)
+    expect_equal(resolver.records("web.brood"), ["127.0.0.1"], "while it runs")
+    os.kill(pid, signal.SIGUSR1)
+    wait_until("it has left", lambda: not resolver.records("web.brood"), 20 * cluster.slow)
+    expect("STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason")
+    expect_equal(resolver.records("web-0.brood"), [], "its own name")
+    expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "the target")
+    os.kill(pid, signal.SIGUSR1)
+    wait_until("its successor is there", lambda: resolver.records("web.brood"), 20 * cluster.slow)
+
+
+TEMPLATE = """{{{{
+  {{#group web}}
+{{name}}@{{ node }} {{meta.weight|1}}
+  {{else}}
+nobody
+  {{/group}}
+{{#name six}}{{host}}:{{ports.sql}}{{meta.empty|}}{{/name}}
+"""
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(cluster):
+    source, file, copy, pid, gate = (
+        pathlib.Path(cluster.directory, name) for name in ("in", "out", "copy", "pid", "gate")
+    )
+    for text, sentence in (
+        ("a\n{{#group web}}", "line 2: the section is not closed"),
+        ("{{#name a}}{{adress}}", "the fields are"),
+        ("{{name}}", "must be inside a section"),
+        ("{{#group a}}{{/name}}", "does not match an open section"),
+    ):
+        source.write_text(text)
+        done = cluster.run("template", str(source))
+        expect(done.returncode == 2 and sentence in done.stderr, f"{text}: {done.stderr}")
+    source.write_text(TEMPLATE)
+    cluster.api(
+        "PUT",
+        "/v1/names/six",
+        {"address": "2001:db8::1", "ports": {"sql": 5432}, "meta": {"empty": ""}, "ttl_ms": 600000},
+        201,
+    )
+
+    def text_with(*lines):
+        return "\n".join(["{{", *lines, "[2001:db8::1]:5432", ""])
+
+    def told(*lines):
+        wait_until(
+            f"the command has seen {lines}",
+            lambda: copy.read_text() == text_with(*lines),
+            20 * cluster.slow,
+        )
+
+    expect_equal(cluster.run("template", str(source)).stdout, text_with("nobody"), "printed once")
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as proxy:
+        pid.write_text(f"{proxy.pid}\n")
+        cluster.run(
+            "template",
+            str(source),
+            str(file),
+            "--once",
+            "--pid-file",
+            str(pid),
+            "--signal",
+            "SIGTERM",
+        )
+        expect_equal(proxy.wait(10), -15, "the signal")
+    file.chmod(0o640)
+    writer = reader(
+        cluster,
+        "template",
+        "template",
+        source,
+        file,
+        "--interval",
+        "50ms",
+        "--",
+        "sh",
+        "-c",
+        f"test -e {gate} && cp {file} {copy}",
+    )
+    wait_until("the command fails", lambda: "; retrying" in writer.log_text(), 10 * cluster.slow)
+    gate.touch()
+    told("nobody")
+    with file.open() as opened:
+        cluster.apply(
+            [
+                replicas("web", 2, meta={"weight": "5"}),
+                replicas("odd", 1, groups=["web"], meta={"weight": "1; root /"}),
+            ]
+        )
+        told("web-0@n1 5", "web-1@n1 5")
+        expect_equal(
+            opened.read(), text_with("nobody"), "who had the old file open reads all of it"
+        )
+    wait_until(
+        "the odd member is named",
+        lambda: "'odd-0' is omitted" in writer.log_text(),
+        10 * cluster.slow,
+    )
+    expect_equal(file.stat().st_mode & 0o777, 0o640, "the mode")
+
+    writes = writer.log_text().count("wrote")
+    cluster.server(1).end()
+    expect_equal(
+        cluster.run("template", str(source), str(file), "--once", "--timeout", "300ms").returncode,
+        8,
+        "--once without servers",
+    )
+    cluster.start()
+    cluster.api("POST", "/v1/children/web-0/stop")
+    told("web-1@n1 5")
+    expect_equal(writer.log_text().count("wrote"), writes + 1, "the outage itself changed nothing")
+    cluster.api("DELETE", "/v1/services/web", status=202)
+    told("nobody")
+    expect_equal(writer.stop(), 0, "its exit code")
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_a_template_is_checked_written_through_a_link_and_read_again_on_sighup(cluster):
+    source, link, file, runs = (
+        pathlib.Path(cluster.directory, name) for name in ("in", "link", "out", "runs")
+    )
+    link.symlink_to("out")
+    check = ("--check", "grep -qv refused")
+
+    def once(text, *options):
+        source.write_text(text)
+        return cluster.run("template", str(source), str(link), "--once", *options)
+
+    done = once("good{{#group wbe}}{{/group}}", *check)
+    expect(done.returncode == 0 and "group 'wbe' not found" in done.stderr, done.stderr)
+    done = once("refused", *check, "--", "touch", str(runs))
+    expect_equal((done.returncode, file.read_text(), runs.exists()), (1, "good", False), "refused")
+    expect_equal(once("good", "--", "false").returncode, 1, "the command runs without a change")
+    expect_equal(once("good", "--check", "false").returncode, 1, "and so does the check")
+    expect_equal(cluster.run("template", str(file), str(link)).returncode, 2, "its own template")
+
+    def written(text):
+        wait_until(f"it writes {text}", lambda: file.read_text() == text, 20 * cluster.slow)
+
+    def hang_up(text, logged):
+        source.write_text(text)
+        writer.process.send_signal(signal.SIGHUP)
+        wait_until(f"it logs {logged}", lambda: logged in writer.log_text(), 20 * cluster.slow)
+
+    source.write_text("{{#services}}{{#members}}{{name}}{{/members}}{{separator}},{{/services}}.")
+    writer = reader(cluster, "template", "template", source, link, "--interval", "50ms", *check)
+    written(".")
+    hang_up("{{#services}}", "keeping the previous template")
+    cluster.apply([replicas("api", 1), replicas("web", 1)])
+    written("api-0,web-0.")
+    hang_up("refused", "is unchanged")
+    expect_equal(file.read_text(), "api-0,web-0.", "the file after a failed check")
+    hang_up("{{#services}}{{service}} {{/services}}", "reloaded")
+    cluster.api("DELETE", "/v1/services/api", status=202)
+    written("web ")
+    expect_equal(writer.stop(), 0, "its exit code")
+    expect(link.is_symlink(), "the link is kept")
+    expect_equal(list(file.parent.glob("*.part-*")), [], "temporary files")

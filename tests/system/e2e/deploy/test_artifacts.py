@@ -1,0 +1,734 @@
+"""Artifacts downloaded from a URL, and blobs stored on the servers.
+tests/system/partitions/test_artifacts.py has full disks."""
+
+import concurrent.futures
+import hashlib
+import http.server
+import io
+import json
+import os
+import pathlib
+import ssl
+import subprocess
+import tarfile
+import threading
+import time
+import zipfile
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.programs import Agent, connect
+from tests.lib.writer import Load
+from tests.system.e2e.security.test_authorization import USER, holder, new_token, node_holder
+
+MIB = 1 << 20
+
+
+def sum_of(content):
+    return hashlib.sha256(content).hexdigest()
+
+
+def program(version, padding=0):
+    return f"#!/bin/sh\necho {version}\nexec sleep 100000\n".encode() + os.urandom(padding)
+
+
+def tar(*entries, compression="gz"):
+    """An entry is (name, content), or (name, type, target)."""
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w:" + compression) as archive:
+        for name, content, *target in entries:
+            info = tarfile.TarInfo(name)
+            info.mode, info.uid = 0o4777, 1234
+            if target:
+                info.type, info.linkname = content, target[0]
+            else:
+                info.size = len(content)
+            archive.addfile(info, io.BytesIO(content))
+    return out.getvalue()
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """The first part of the path says how to answer."""
+
+    def do_GET(self):
+        _, manner, name = self.path.partition("?")[0].split("/")
+        self.server.requests.append((manner, self.headers))
+        if manner == "held":
+            self.server.released.wait()
+        content = self.server.files.get(name)
+        start = int(self.headers.get("Range", "bytes=0-")[6:-1])
+        if manner == "moved" or content is None:
+            self.send_response(302 if content else 404)
+            self.send_header("Location", f"/plain/{name}")
+            self.end_headers()
+            return
+        start = 0 if manner == "rangeless" else start
+        self.send_response(206 if start else 200)
+        if start:
+            self.send_header("Content-Range", f"bytes {start}-{len(content) - 1}/{len(content)}")
+        self.send_header("Content-Length", str(len(content) - start))
+        self.end_headers()
+        cut = manner == "cut" or (manner == "rangeless" and len(self.server.asked(manner)) == 1)
+        self.wfile.write(content[start : start + 1000] if cut else content[start:])
+
+    def log_message(self, *_):
+        pass
+
+
+class Origin(http.server.ThreadingHTTPServer):
+    """A web server that is not the cluster's."""
+
+    def __init__(self, context=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.files, self.requests, self.released = {}, [], threading.Event()
+        self.url = f"{'https' if context else 'http'}://127.0.0.1:{self.server_port}"
+        if context:
+            self.socket = context.wrap_socket(self.socket, server_side=True)
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, *_):
+        """The client of a held request has gone."""
+
+    def offer(self, content, manner="plain", **fields):
+        self.files[sum_of(content)] = content
+        return {
+            "url": f"{self.url}/{manner}/{sum_of(content)}?signature=hidden",
+            "sha256": sum_of(content),
+            **(fields or {"to": "run"}),
+        }
+
+    def asked(self, manner):
+        return [headers.get("Range") for found, headers in self.requests if found == manner]
+
+
+def spec_of(*artifacts, name="web", **fields):
+    return {
+        "name": name,
+        "artifacts": artifacts,
+        "command": ["${BROOD_ARTIFACTS}/run"],
+        "cwd": "${BROOD_ARTIFACTS}",
+        **fields,
+    }
+
+
+def folder_of(child):
+    return pathlib.Path(os.readlink(f"/proc/{child['pid']}/cwd"))
+
+
+def restart_with(cluster, names, *flags):
+    for name in names:
+        cluster.programs[name].stop()
+        cluster.programs[name].flags += flags
+    cluster.start()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
+    origin, zipped = Origin(), io.BytesIO()
+    with zipfile.ZipFile(zipped, "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("größe", "zip")
+    zstd = subprocess.run(
+        ["zstd"], input=tar(("größe", b"zstd"), compression=""), capture_output=True, check=True
+    ).stdout
+    links = tar(
+        (".", tarfile.DIRTYPE, ""),
+        ("./bin/web", program(1)),
+        ("run", tarfile.SYMTYPE, "lib/up"),
+        ("lib/up", tarfile.SYMTYPE, "../same"),
+        ("same", tarfile.LNKTYPE, "./bin/web"),
+    )
+    good = spec_of(
+        origin.offer(links, "moved", unpack=True),
+        origin.offer(zstd, unpack=True, to="a/zstd"),
+        origin.offer(tar(("größe", b"xz"), compression="xz"), unpack=True, to="a/xz"),
+        origin.offer(zipped.getvalue(), unpack=True, to="a/zip"),
+        origin.offer(b"c" * 4500, "cut", to="etc/cut"),
+        origin.offer(b"r" * 1500, "rangeless", to="etc/whole"),
+    )
+    first = cluster.put(good)
+    folder = folder_of(first)
+    for kind in ("xz", "zstd", "zip"):
+        expect_equal((folder / "a" / kind / "größe").read_text(), kind, "an unpacked file")
+    expect_equal(
+        {
+            (path.stat().st_uid, path.stat().st_mode & 0o7666)
+            for path in [folder, *folder.rglob("*")]
+        },
+        {(os.geteuid(), 0o644)},
+        "owners and modes, but for x",
+    )
+    expect_equal(
+        origin.asked("cut"),
+        [None, *(f"bytes={at}000-" for at in (1, 2, 3, 4))],
+        "a download that is cut is resumed",
+    )
+    expect_equal(origin.asked("rangeless"), [None, "bytes=1000-", None], "or begun again")
+    expect_equal(
+        folder_of(cluster.put(dict(good, name="twin"))), folder, "the folder of the same artifacts"
+    )
+    expect_equal(len(origin.asked("moved")), 1, "downloads for both")
+
+    def packed(*entries):
+        return origin.offer(tar(*entries), unpack=True)
+
+    outside = pathlib.Path(cluster.directory, "outside")
+    outside.mkdir()
+    wrong = dict(origin.offer(program(2)), sha256="0" * 64)
+    for artifact, words in (
+        (wrong, f"the sha256 is {sum_of(program(2))}"),
+        (dict(wrong, url=origin.url + "/plain/nothing"), "HTTP status 404"),
+        (dict(wrong, url="http://127.0.0.1:1/run"), "connect"),
+        (origin.offer(b"just some text", unpack=True), "cannot unpack the archive: "),
+        (packed(("a/../../up", b"x")), "'a/../../up' points outside the target"),
+        (packed((f"{outside}/file", b"x")), "points outside the target"),
+        (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' points outside the target"),
+        (packed(("link", tarfile.SYMTYPE, str(outside))), "'./link' is a link that points outside"),
+        (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that points outside"),
+        (
+            packed(("here", tarfile.SYMTYPE, "."), ("up", tarfile.SYMTYPE, "here/..")),
+            "'./up' is a link that points outside",
+        ),
+        (packed(("link", tarfile.SYMTYPE, str(outside)), ("link/file", b"x")), "symlink"),
+        (packed(("/".join(["n" * 200] * 11), b"x")), "is too long"),
+        (packed(("pipe", tarfile.FIFOTYPE, "")), "not a regular file"),
+        (packed(("zeros", bytes(16 * MIB))), "unpacked size exceeds"),
+    ):
+        child = cluster.put(spec_of(artifact), status=409)["child"]
+        expect(
+            words in child["reason"] and "hidden" not in child["reason"],
+            f"'{words}' in the reason: {child['reason']}",
+        )
+        expect_equal(
+            [child[field] for field in ("state", "pid", "running_generation", "failure")],
+            ["running", first["pid"], 1, "bad_artifact"],
+            words,
+        )
+    expect_equal(list(outside.iterdir()), [], "files outside")
+    status = cluster.run("status")
+    expect(
+        status.returncode == 1
+        and "cannot be fetched" in status.stdout
+        and "twin" not in status.stdout,
+        f"brood status: {status}",
+    )
+    back = cluster.put(good)
+    expect_equal(
+        [back[field] for field in ("pid", "running_generation", "failure", "reason")],
+        [first["pid"], None, None, ""],
+        "after the return",
+    )
+    new = cluster.put(spec_of(wrong, name="new"), status=409)["child"]
+    expect_equal(
+        (new["state"], new["failure"]), ("failed", "bad_artifact"), "a child that never ran"
+    )
+    cluster.put(spec_of(origin.offer(program(3), "held"), name="new"), wait=None)
+    wait_until(
+        "it waits",
+        lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching artifacts",
+        10 * cluster.slow,
+    )
+    # The same file from elsewhere does not wait for that download.
+    cluster.put(spec_of(origin.offer(program(3)), name="new"))
+
+    late = origin.offer(program(4))
+    files, origin.files = origin.files, {}
+    manifest = {
+        "update": {"on_failure": "pause", "stable_ms": 0},
+        "children": [
+            spec_of(late, user=USER, hooks={"before_start": [{"command": ["ls", "run"]}]})
+        ],
+    }
+    os.chmod(cluster.directory, 0o711)
+    paused = cluster.api("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
+    expect(
+        paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"],
+        f"a rollout: {paused}",
+    )
+    expect(
+        f"brood deployments resume {paused['id']}" in cluster.run("status").stdout,
+        "brood status names it",
+    )
+    origin.files = files
+    cluster.api("POST", f"/v1/deployments/{paused['id']}/resume")
+    wait_until(
+        "it succeeds",
+        lambda: cluster.api("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded",
+        10 * cluster.slow,
+    )
+
+    for artifacts, field in (
+        ([{}], ""),
+        ([dict(wrong, blob="0" * 64)], ""),
+        ([dict(wrong, sha256=None)], "/sha256"),
+        ([{"blob": "ABC"}], "/blob"),
+        ([dict(wrong, url="file:///etc/hostname")], "/url"),
+        ([dict(wrong, url="http://me:secret@host/a")], "/url"),
+        ([dict(wrong, to="../a")], "/to"),
+        ([dict(wrong, to="/a")], "/to"),
+        ([{"blob": "0" * 64}], "/to"),
+        ([wrong, dict(wrong, to="run/a")], "/to"),
+    ):
+        expect_equal(
+            cluster.put(spec_of(*artifacts), status=400)["field"],
+            f"/artifacts/{len(artifacts) - 1}{field}",
+            f"{artifacts}",
+        )
+    expect_equal(
+        cluster.put(spec_of(), status=400)["field"], "/cwd", "BROOD_ARTIFACTS without artifacts"
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(cluster):
+    agent = cluster.programs["agent-n1"] = Agent(
+        cluster, "n1", f"{cluster.data}/agent-n1", cluster.url()
+    )
+    agent.flags = [
+        "--tls-ca",
+        cluster.authority.ca,
+        "--agent-pid-file",
+        f"{cluster.data}/agent-n1.pid",
+        "--artifact-cache-size",
+        "5500KiB",
+    ]
+    agent.environment["BROOD_JOIN_TOKEN"] = new_token(cluster, "n1", kind="join")["secret"]
+    cluster.agent_count = 1
+    cluster.start()
+    origin = Origin()
+    specs = [
+        spec_of(
+            origin.offer(program(version, MIB), "held" if version == 1 else "plain"),
+            secrets={"KEY": f"secret-{version}"},
+        )
+        for version in range(8)
+    ]
+    first = cluster.put(specs[0])
+    folders = [folder_of(first)]
+    cluster.put(specs[1], wait=None)
+    wait_until("the download begins", lambda: origin.asked("held"), 10 * cluster.slow)
+    cluster.kill("agent-n1")
+    wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2, 10 * cluster.slow)
+    waiting = cluster.child("web")
+    expect_equal(
+        (waiting["pid"], waiting["generation"], waiting["running_generation"]),
+        (first["pid"], 2, 1),
+        "during the download",
+    )
+    os.kill(first["pid"], 9)
+    again = wait_until(
+        "it is restarted",
+        lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child,
+        10 * cluster.slow,
+    )
+    expect_equal(folder_of(again), folders[0], "what a crash restarts meanwhile")
+    environ = wait_until(
+        "its environment is there, after an exec",
+        pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes,
+        10 * cluster.slow,
+    )
+    expect(b"KEY=secret-0" in environ, "with the secrets of its own generation")
+    origin.released.set()
+
+    def expect_folders(kept):
+        wait_until(
+            f"{len(kept)} folders are left",
+            lambda: set(kept[0].parent.iterdir()) == set(kept),
+            10 * cluster.slow,
+        )
+
+    folders += [folder_of(cluster.put(spec)) for spec in specs[1:7]]
+    expect_folders(folders[-5:])
+    restart_with(cluster, ["agent-n1"], "--artifact-cache-size", "1")
+    cluster.wait_state("web", "running")
+    folders.append(folder_of(cluster.put(specs[7])))
+    expect_folders(folders[-4:])
+    files, origin.files = origin.files, {}
+    kept = cluster.put(specs[4])
+    expect_equal(folder_of(kept), folders[4], "a return that needs no download")
+    expect_equal(
+        cluster.put(specs[0], status=409)["child"]["pid"],
+        kept["pid"],
+        "after a return to files that are gone",
+    )
+    origin.files = files
+    wait_until(
+        "the fetch is tried again",
+        lambda: folder_of(cluster.child("web")) == folders[0],
+        20 * cluster.slow,
+    )
+
+    push(cluster, program(8))
+    # With its token, then without.
+    cluster.put(
+        spec_of(
+            {"blob": sum_of(program(8)), "to": "run"}, origin.offer(b"settings", "moved", to="etc")
+        )
+    )
+    cluster.api(
+        "GET",
+        f"/v1/agents/n2/blobs/{sum_of(program(8))}",
+        status=404,
+        headers=node_holder(cluster, "n2"),
+    )
+    expect_equal(
+        {name for _, headers in origin.requests for name in headers},
+        {"Host", "User-Agent", "Accept"},
+        "the headers sent",
+    )
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(*cluster.authority.files("server", 1))
+    child = cluster.put(spec_of(Origin(context).offer(program(9))), status=409)["child"]
+    expect(
+        "certificate" in child["reason"],
+        f"the cluster's TLS settings do not apply to a URL: {child['reason']}",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_replicas_of_another_user_read_an_inline_text_whatever_the_umask_of_their_agent(cluster):
+    for part in (cluster.directory, cluster.data):
+        os.chmod(part, 0o755)
+    agent = cluster.programs["agent-n1"] = cluster.new_agent("n1")
+    agent.wrapper = ["sh", "-c", 'umask 077; exec "$@"', "sh"]
+    agent.start()
+    script = "#!/bin/sh\necho $BROOD_SERVICE $1 $(cat etc/conf)\nexec sleep 100000\n"
+    for version in ("one", "two"):
+        spec = spec_of(
+            {"text": script, "to": "run"},
+            {"text": version, "to": "etc/conf"},
+            command=["${BROOD_ARTIFACTS}/run", "${BROOD_REPLICA}"],
+            user="nobody" if os.geteuid() == 0 else None,
+            count=2,
+        )
+        cluster.apply([spec])
+        for index in (0, 1):
+            wait_until(
+                f"replica {index} prints {version}",
+                lambda: f"web {index} {version}\n"
+                in cluster.get(f"/v1/children/web-{index}/logs").text,
+                20 * cluster.slow,
+            )
+
+
+def blob_file(cluster, number, name=""):
+    return pathlib.Path(cluster.server(number).directory, "blobs", name)
+
+
+def push(cluster, content, *options, server=1):
+    path = pathlib.Path(cluster.directory, sum_of(content))
+    if not path.exists():
+        path.write_bytes(content)
+    done = cluster.run("push", str(path), *options, server=server)
+    expect_equal(
+        (done.returncode, done.stdout), (0, sum_of(content) + "\n"), f"brood push: {done.stderr}"
+    )
+    return done.stderr
+
+
+def wait_copy(cluster, number, content):
+    wait_until(
+        f"server {number} has the blob",
+        lambda: blob_file(cluster, number, sum_of(content)).read_bytes() == content,
+        20 * cluster.slow,
+        0.1,
+    )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(closed=True, agents=1)
+def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
+    leader = cluster.wait_leader()
+    follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
+    one, two = program(1, 3 * MIB), program(2, MIB)
+    path, spec = f"/v1/blobs/{sum_of(one)}", spec_of({"blob": sum_of(one), "to": "run"})
+    expect_equal(
+        cluster.put(spec, status=404)["field"], "/artifacts/0/blob", "a blob that was not pushed"
+    )
+    expect_equal(
+        cluster.api("PUT", path, two, status=400, server=follower)["field"],
+        "/sha256",
+        "another content",
+    )
+    expect_equal(
+        cluster.api("PUT", path + "?dry_run", one, server=follower)["action"], "create", "a dry run"
+    )
+    cluster.api("PUT", path, b"", status=413, headers={"Content-Length": str(5 << 30)})
+
+    def push_half():
+        connection = connect(cluster.address(follower))
+        connection.request(
+            "PUT",
+            path,
+            one[: 2 * MIB],
+            {**connection.usual_headers, "Content-Length": str(len(one))},
+        )
+        wait_until(
+            "it is on the disk before its end",
+            lambda: any(
+                part.stat().st_size > MIB for part in blob_file(cluster, follower).iterdir()
+            ),
+        )
+        return connection
+
+    push_half().close()
+    wait_until(
+        "an interrupted push leaves nothing",
+        lambda: not list(blob_file(cluster, follower).iterdir()),
+        10 * cluster.slow,
+    )
+    cluster.api(
+        "PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all")
+    )
+    connection = push_half()
+    expect_equal(cluster.server(follower).stop(), 0, "a server that is stopped during a push")
+    connection.close()
+    cluster.start()
+    connection = push_half()
+    cluster.server(follower).end()
+    connection.close()
+    cluster.start()
+    empty = cluster.get("/v1/blobs")
+    expect_equal(
+        (list(blob_file(cluster, follower).iterdir()), empty.json["items"]),
+        ([], []),
+        "after a crash during a push",
+    )
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        watched = pool.submit(cluster.api, "GET", f"/v1/blobs?index={empty.index}&wait_ms=600000")
+        push(cluster, one, server=follower)
+        expect(
+            all(
+                blob_file(cluster, number, sum_of(one)).read_bytes() == one for number in (1, 2, 3)
+            ),
+            "all have it when it is acknowledged",
+        )
+        expect_equal(
+            [blob["size_bytes"] for blob in watched.result()["items"]],
+            [len(one)],
+            "a blocking query",
+        )
+        same, ci = program(3, MIB), holder(cluster, "ci", "deploy supervisor:shop")
+        answers = pool.map(
+            lambda i: cluster.request(
+                "PUT", f"/v1/blobs/{sum_of(same)}", same, server=1 + i % 3, headers=ci
+            ).status,
+            range(6),
+        )
+        expect_equal(sorted(answers), [200] * 5 + [201], "the same push from many")
+    expect("already" in push(cluster, one), "a second push sends nothing")
+    rest = cluster.get(path + "/content", headers={"Range": "bytes=100-"})
+    expect(rest.status == 206 and rest.body == one[100:], "the rest of a blob")
+
+    for number in (leader, third):
+        blob_file(cluster, number, sum_of(one)).write_bytes(bytes(len(one)))
+    with open(blob_file(cluster, follower, sum_of(one)), "rb") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    expect(
+        (folder_of(cluster.put(spec)) / "run").read_bytes() == one,
+        "the node finds the one good copy",
+    )
+    blob_file(cluster, leader, sum_of(one)).unlink()
+    wait_copy(cluster, leader, one)
+
+    cluster.server(third).freeze()
+    refusal = cluster.api("PUT", f"/v1/blobs/{sum_of(two)}", two, status=503, server=follower)
+    expect(f"server {third} " in refusal["detail"], f"a server that is away: {refusal}")
+    cluster.api("GET", f"/v1/blobs/{sum_of(two)}", status=404, server=follower)
+    cluster.server(third).end()
+    push(cluster, two, "--majority", server=follower)
+    cluster.start()
+    cluster.programs["server-4"] = cluster.new_server(4).start()
+    for number in (third, 4):
+        wait_copy(cluster, number, two)
+        wait_copy(cluster, number, one)  # its damaged file is found after the start
+
+
+@pytest.mark.cluster(closed=True, agents=0)
+def test_blobs_are_pushed_although_the_leader_is_killed_meanwhile(cluster):
+    for through_leader in (False, True):
+        leader, content = cluster.wait_leader(), program(1, MIB)
+        follower, third = 1 + leader % 3, 1 + (leader + 1) % 3
+        servers = ",".join(map(cluster.url, (leader, follower) if through_leader else (follower,)))
+        cluster.server(third).freeze()  # so the push cannot end before the kill
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            pushing = pool.submit(push, cluster, content, "--server", servers)
+            wait_copy(cluster, leader, content)
+            expect(not pushing.done(), "the push waits for the third server")
+            cluster.server(leader).end()
+            cluster.server(third).thaw()
+            cluster.start()
+            pushing.result()
+        expect(
+            all(
+                blob_file(cluster, number, sum_of(content)).read_bytes() == content
+                for number in (1, 2, 3)
+            ),
+            "all have it",
+        )
+        cluster.api("GET", f"/v1/blobs/{sum_of(content)}")
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_blobs_outlive_the_replacement_of_their_server(cluster):
+    kept, lost = program(1, MIB), program(2)
+    push(cluster, kept)
+    push(cluster, lost)
+    blob_file(cluster, 1, sum_of(lost)).unlink()  # what nobody has must not hold the replacement up
+    new = cluster.programs["server-2"] = cluster.new_server(2).start()
+    expect_equal(
+        cluster.run("cluster", "add", "2", "--http", new.http, "--raft", new.raft).returncode,
+        0,
+        "brood cluster add",
+    )
+    expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
+
+    new.stop()
+    blob_file(cluster, 2, sum_of(kept)).unlink()
+    blob_file(cluster, 2).rename(f"{cluster.directory}/aside")
+    blob_file(cluster, 2).touch()  # now it cannot copy
+    cluster.server_count = 2
+    cluster.start()
+    refusal = cluster.api("DELETE", "/v1/cluster/servers/1", status=409)
+    expect(
+        refusal["retryable"] and "server 2 has not copied" in refusal["detail"],
+        f"the removal of the last copy: {refusal}",
+    )
+    new.stop()
+    blob_file(cluster, 2).unlink()
+    cluster.start()
+    done = cluster.run("cluster", "replace", "1", "2", "-o", "json", server=2)
+    expect_equal(done.returncode, 0, f"brood cluster replace: {done.stderr}")
+    expect_equal([each["id"] for each in json.loads(done.stdout)["servers"]], [2], "its output")
+    expect(cluster.get(f"/v1/blobs/{sum_of(kept)}/content", server=2).body == kept, "the blob")
+    expect_equal(
+        cluster.programs.pop("server-1").process.wait(30 * cluster.slow),
+        78,
+        "the exit code of the removed server",
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1)
+def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(cluster):
+    content, slow = program(1, MIB), holder(cluster, "slow", "deploy supervisor:shop")
+    path, file = f"/v1/blobs/{sum_of(content)}", blob_file(cluster, 1, sum_of(content))
+    connections = [connect(cluster.address(1)) for _ in range(16)]
+    for connection in connections:
+        connection.request(
+            "PUT",
+            path,
+            content[: MIB // 2],
+            {**connection.usual_headers, **slow, "Content-Length": str(len(content))},
+        )
+    wait_until(
+        "all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16, 10 * cluster.slow
+    )
+    cluster.api("PUT", path, b"more", status=429, headers=slow)
+    push(cluster, content)
+    for connection in connections:
+        connection.close()
+
+    origin = Origin()
+    for number in range(8):
+        cluster.put(
+            spec_of(origin.offer(program(number), "held"), name=f"held-{number}"), wait=None
+        )
+    wait_until("eight downloads hang", lambda: len(origin.asked("held")) >= 8, 10 * cluster.slow)
+    cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
+    origin.released.set()
+
+    loop = file.with_name("loop")
+    loop.symlink_to(file.name)
+    loop.rename(file)  # stat and open fail, also for root
+    wait_until(
+        "an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow
+    )
+    expect(file.is_symlink(), "what cannot be read is not deleted")
+    expect(
+        "pushed" in push(cluster, content) and cluster.get(path + "/content").body == content,
+        "a push replaces it",
+    )
+
+
+@pytest.mark.timed
+@pytest.mark.cluster(servers=1, agents=0)
+def test_blobs_give_way_to_a_busy_log(cluster):
+    content = program(1, 16 * MIB)
+    path = f"/v1/blobs/{sum_of(content)}"
+    writers = Load(
+        cluster.build, cluster.addresses(), "--clients", 64, "--rate", 500, "--seconds", 600
+    )
+    wait_until("the log is busy", lambda: cluster.get("/v1/cluster").index > 100, 10 * cluster.slow)
+    began = time.monotonic()
+    cluster.api("PUT", path, content, status=201)
+    pushed = time.monotonic()
+    expect(cluster.get(path + "/content").body == content, "the bytes")
+    seconds = (pushed - began, time.monotonic() - pushed)
+    writers.finish(end=True)
+    expect(
+        min(seconds) > 0.2, f"each way takes a second, or a quarter if the writers stall: {seconds}"
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1)
+def test_blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
+    restart_with(cluster, ["server-1"], "--blob-store-size", "3500KiB")
+    contents = [program(version, MIB) for version in range(4)]
+    old, new, spare, extra = map(sum_of, contents)
+    for content in contents[:3]:
+        push(cluster, content)
+    expect_equal(
+        cluster.api("PUT", f"/v1/blobs/{extra}", contents[3], status=409)["code"],
+        "limit",
+        "beyond the bound",
+    )
+    for blob in (old, new):
+        cluster.put(spec_of({"blob": blob, "to": "run"}))
+    expect_equal(
+        [cluster.run("blobs", "rm", blob).returncode for blob in (old, new, spare, spare)],
+        [4, 4, 0, 3],
+        "brood blobs rm",
+    )
+
+    def expect_blobs(*kept):
+        wait_until(
+            f"{len(kept)} files are left",
+            lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept),
+            10 * cluster.slow,
+        )
+        expect_equal(cluster.run("blobs", "-o", "name").stdout.split(), sorted(kept), "brood blobs")
+
+    expect_blobs(old, new)
+    push(cluster, contents[3])
+    restart_with(cluster, ["server-1"], "--blob-grace", "0")
+    expect_blobs(old, new)
+
+    blob_file(cluster, 1, new).unlink()
+    wait_until(
+        "an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow
+    )
+    expect("pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again")
+    for number in range(21):
+        cluster.put(spec_of({"blob": new, "to": "run"}, description=str(number)), wait=None)
+    expect_blobs(new)
+    expect("blobs_missing" not in cluster.get("/v1/cluster").text, "the alarm has ended")
+    expect_equal(
+        [event["type"] for event in cluster.events(query=f"topic=blob&name={old}")],
+        ["created", "removed"],
+        "events",
+    )
+
+    other = {"name": "other", "command": ["sleep", "100000"]}
+    pruning = cluster.api(
+        "POST",
+        "/v1/apply?wait=running&stable_ms=0",
+        {"supervisor": "default", "prune": True, "children": [other]},
+    )
+    expect_blobs()
+    done = cluster.run("rollback", pruning["deployment"])
+    expect(
+        done.returncode == 3 and "the file with 'brood push'" in done.stdout + done.stderr,
+        f"a rollback to a blob that is gone: {done}",
+    )
+    expect_equal(cluster.child("other")["state"], "running", "what ran before that rollback")

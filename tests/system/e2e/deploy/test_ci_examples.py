@@ -1,0 +1,177 @@
+"""The commands of docs/tutorials/deploying.md and the shell parts of examples/ci, as they are
+written. Only stable_ms and the user differ."""
+
+import getpass
+import hashlib
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tarfile
+
+import pytest
+
+from tests.lib.harness import ROOT, expect, expect_equal
+from tests.lib.programs import fetch
+
+
+def hurried(text):
+    return re.sub(r"(stable_ms:|--stable) \d+s?", r"\1 0", text)
+
+
+def shell(cluster, folder, script, code=0, **variables):
+    environment = {
+        **os.environ,
+        "PATH": f"{cluster.build}:{os.environ['PATH']}",
+        "BROOD_ADDR": cluster.url(),
+        **variables,
+    }
+    done = subprocess.run(
+        ["sh", "-ec", script],
+        cwd=folder,
+        env=environment,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=90 * cluster.slow,
+        check=False,
+    )
+    expect_equal(done.returncode, code, f"exit code of\n{script}\nwhich printed\n{done.stdout}")
+    return done.stdout
+
+
+def archive_variables(cluster):
+    """Creates an archive with the layout of `make archive`, whose bin/brood is a link to the
+    program under test. tests/system/archive tests the real archive."""
+    path = pathlib.Path(cluster.directory, "brood.tar.gz")
+    link = tarfile.TarInfo("brood-0-linux/bin/brood")
+    link.type, link.linkname = tarfile.SYMTYPE, os.path.abspath(cluster.brood)
+    with tarfile.open(path, "w:gz") as archive:
+        archive.addfile(link)
+    return {
+        "BROOD_ARCHIVE_URL": path.absolute().as_uri(),
+        "BROOD_ARCHIVE_SHA256": hashlib.sha256(path.read_bytes()).hexdigest(),
+    }
+
+
+# What GitHub's runner does before each step. The job starts without BROOD_CACERT.
+GITHUB_STEP = """
+unset BROOD_CACERT
+touch "$GITHUB_ENV" "$GITHUB_PATH"
+set -a; . "$GITHUB_ENV"; set +a
+PATH=$(tail -n 1 "$GITHUB_PATH"):$PATH
+"""
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1)
+def test_the_page_on_deploying_does_what_it_says(cluster):
+    script = "".join(
+        re.findall(
+            r"```sh\n(.*?)```",
+            (ROOT / "docs/tutorials/deploying.md").read_text(encoding="utf-8"),
+            re.DOTALL,
+        )
+    )
+    script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
+    script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
+    said = shell(cluster, cluster.directory, hurried(script))
+    expect(
+        "  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said,
+        said,
+    )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1, closed=True)
+def test_the_ci_examples_release_a_good_build_and_fail_with_a_bad_one(cluster):
+    import yaml  # only this scenario needs it
+
+    folder = shutil.copytree(ROOT / "examples/ci", pathlib.Path(cluster.directory, "project"))
+    for file in (folder / "deploy/shop.yaml", folder / "release-with-curl.sh"):
+        file.write_text(hurried(file.read_text()).replace("www-data", getpass.getuser()))
+    token = cluster.run(
+        "token", "create", "ci", "--deploy", "supervisor:shop", "--user", getpass.getuser()
+    ).stdout.strip()
+    github, gitlab = (
+        yaml.safe_load((folder / name).read_text())
+        for name in ("github-actions.yml", "gitlab-ci.yml")
+    )
+    before_script = gitlab.pop("default")["before_script"]
+    archive = archive_variables(cluster)
+    said = shell(
+        cluster,
+        folder,
+        "sh install-brood.sh wrong",
+        1,
+        **{**archive, "BROOD_ARCHIVE_SHA256": "0" * 64},
+    )
+    expect("does not match" in said and not (folder / "wrong").exists(), said)
+    scripts = {
+        "a"
+        * 40: [
+            GITHUB_STEP + step["run"]
+            for job in github["jobs"].values()
+            for step in job["steps"]
+            if "run" in step
+        ],
+        "b" * 40: ["\n".join(before_script + job["script"]) for job in gitlab.values()],
+        "c" * 40: ['sh package.sh "$COMMIT"; sh release-with-curl.sh "$COMMIT"'],
+    }
+
+    def run(commit, code):
+        variables = {
+            "PATH": os.environ["PATH"],  # without brood
+            "TMPDIR": str(folder),
+            **archive,
+            "BROOD_CA": pathlib.Path(cluster.environment["BROOD_CACERT"]).read_text(),
+            "RUNNER_TEMP": str(folder),
+            "GITHUB_ENV": str(folder / "github-env"),
+            "GITHUB_PATH": str(folder / "github-path"),
+            "GITHUB_SHA": commit,
+            "GITHUB_ACTOR": "ann",
+            "GITHUB_STEP_SUMMARY": "summary.md",
+            "MESSAGE": 'A "title"\n\nand a body',
+            "CI_COMMIT_SHA": commit,
+            "GITLAB_USER_LOGIN": "ann",
+            "CI_COMMIT_TITLE": "Fix ${HOME} in Zürich",
+            "COMMIT": commit,
+            **cluster.environment,
+            "BROOD_TOKEN": token,
+        }
+        for script in scripts[commit][:-1]:
+            shell(cluster, folder, script, **variables)
+        return shell(cluster, folder, scripts[commit][-1], code, **variables)
+
+    def served():
+        return [
+            fetch(f"{child['address']}:{child['ports']['http']}", "GET", "/version")
+            .body.decode()
+            .strip()
+            for child in cluster.children("group=web")
+        ]
+
+    for commit in scripts:
+        run(commit, 0)
+        expect_equal(served(), [commit] * 3, "what the replicas serve")
+        expect(
+            f"migrated to {commit}" in cluster.run("logs", "migrate").stdout,
+            "the migration has not run",
+        )
+    expect("**2 to create" in (folder / "summary.md").read_text(), "the pull request has no plan")
+    (folder / "shop.py").write_text(
+        (folder / "shop.py").read_text().replace("ThreadingHTTPServer", "Misspelt")
+    )
+    for commit in scripts:
+        said = run(commit, 10)
+        expect("has no attribute 'Misspelt'" in said, f"the job's log does not say why: {said}")
+        expect_equal(served(), ["c" * 40] * 3, "what the replicas serve after a bad build")
+    said = shell(
+        cluster,
+        folder,
+        "brood rollback --owner git:shop",
+        4,
+        **dict(cluster.environment, BROOD_TOKEN=token),
+    )
+    expect("already been rolled back" in said, said)

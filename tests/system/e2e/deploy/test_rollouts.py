@@ -1,0 +1,305 @@
+"""Rollouts with real processes (docs/guides/rollouts.md). $BROOD_ROLLOUT_REPLICAS sets the number
+of replicas, and with it how often the leader is killed during a rollout."""
+
+import concurrent.futures
+import json
+import os
+import signal
+import subprocess
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+REPLICAS = int(os.environ.get("BROOD_ROLLOUT_REPLICAS", "3"))
+# A release that is ready, and then dies on the replica that $BAD names, unless the file $CURE
+# exists.
+SCRIPT = """case $BROOD_NAME in
+$BAD) [ -e "$CURE" ] || { echo loading $RELEASE; echo no database >&2; exit 3; };;
+esac
+exec "$0" "$1" """
+BROKEN_STABLE_MS = 800  # such a replica must get to its end within this time
+
+
+def web(cluster, release, bad="none", count=3, **fields):
+    return {
+        "name": "web",
+        "count": count,
+        "groups": ["web"],
+        "command": ["/bin/sh", "-c", SCRIPT, cluster.witness, cluster.witness_dir],
+        "env": {"RELEASE": release, "BAD": bad, "CURE": os.path.join(cluster.directory, "cure")},
+        **fields,
+    }
+
+
+def manifest(cluster, *children, **update):
+    return {
+        "supervisor": "shop",
+        "update": {"stable_ms": int(200 * cluster.slow), **update},
+        "children": children,
+    }
+
+
+def begin(cluster, document, **options):
+    return cluster.api("POST", "/v1/apply", document, **options)["deployment"]
+
+
+def outcome(cluster, deployment, state):
+    """Follows it with blocking queries until it is not running."""
+    index = 0
+    while True:
+        answer = cluster.get(
+            f"/v1/deployments/{deployment}?index={index}&wait_ms=600000", timeout=30 * cluster.slow
+        )
+        index = answer.json["modify_index"]
+        if answer.json["state"] != "running":
+            expect_equal(answer.json["state"], state, f"the end of {answer.json}")
+            return answer.json
+
+
+def releases(cluster):
+    return [
+        child["spec"]["env"]["RELEASE"] for child in cluster.children("group=web&state=running")
+    ]
+
+
+def wait_starts(cluster, starts, count=3):
+    """A replica runs before it has recorded its start."""
+    wait_until(
+        f"start {starts} is recorded",
+        lambda: all(len(cluster.starts(f"web-{i}")) >= starts for i in range(count)),
+        10 * cluster.slow,
+    )
+
+
+def fewest_ready(cluster, since):
+    """The lowest number of running replicas and surge replicas after the deployment `since` was
+    made."""
+    ready, counts = set(), []
+    for event in cluster.events(query="topic=child", server=cluster.wait_leader()):
+        if event["name"].startswith("web-"):
+            (ready.add if event["state"] == "running" else ready.discard)(event["name"])
+            if event["index"] >= int(since[2:]):
+                counts.append(len(ready))
+    return min(counts)
+
+
+@pytest.mark.cluster(agents=2)
+def test_a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
+    outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "1"))), "succeeded")
+    wait_starts(cluster, 1)
+
+    second = dict(
+        manifest(cluster, web(cluster, "2")), message="faster", git_sha="0a1b2c", by="ann"
+    )
+    trial = cluster.api("POST", "/v1/apply?dry_run", second)
+    expect_equal(
+        (trial["deployment"], trial["changed"], trial["plan"][0]["diff"]),
+        (None, True, [{"field": "/env/RELEASE", "from": "1", "to": "2"}]),
+        "the dry run",
+    )
+    with concurrent.futures.ThreadPoolExecutor(20) as pool:
+        answers = list(
+            pool.map(
+                lambda i: cluster.api("POST", "/v1/apply?wait=running", second, server=1 + i % 3),
+                range(20),
+            )
+        )
+    expect_equal(
+        len({answer["deployment"] for answer in answers}), 1, "deployments of 20 equal applies"
+    )
+    good = answers[0]["result"]
+    expect_equal(
+        [good[key] for key in ("done", "total", "message", "git_sha", "by")],
+        [3, 3, "faster", "0a1b2c", "ann"],
+        "its record",
+    )
+    wait_starts(cluster, 2)
+    expect_equal([len(cluster.starts(f"web-{i}")) for i in range(3)], [2, 2, 2], "starts")
+    cluster.api("POST", f"/v1/apply?if_plan={trial['plan_id']}", second, status=412)
+
+    third = manifest(cluster, web(cluster, "3", bad="web-1"), stable_ms=BROKEN_STABLE_MS)
+    broken = cluster.api("POST", "/v1/apply?wait=running", third, status=409)["deployment"]
+    failing = broken["failing"][0]
+    expect_equal(
+        (broken["state"], failing["name"], releases(cluster)),
+        ("rolled_back", "web-1", ["2"] * 3),
+        "the broken release",
+    )
+    expect(
+        "exited with code 3" in failing["reason"]
+        and "loading 3\n" in failing["log_tail"]
+        and "no database\n" in failing["log_tail"],
+        failing,
+    )
+    expect_equal(
+        (len(cluster.starts("web-2")), fewest_ready(cluster, good["id"])),
+        (2, 2),
+        "starts of web-2, and fewest ready",
+    )
+    kept = cluster.api("GET", "/v1/services/web/revisions")["items"]
+    expect_equal(
+        [item["spec"]["env"]["RELEASE"] for item in kept], ["2", "3", "2", "1"], "generations"
+    )
+    expect_equal(
+        cluster.api("GET", "/v1/services/web/revisions?generation=2")["deployment"],
+        good["id"],
+        "who made the second",
+    )
+    cluster.api("GET", "/v1/services/web/revisions?generation=5", status=404)
+
+    paused = begin(
+        cluster,
+        manifest(
+            cluster, web(cluster, "4", bad="web-0"), on_failure="pause", stable_ms=BROKEN_STABLE_MS
+        ),
+    )
+    outcome(cluster, paused, "paused")
+    open(os.path.join(cluster.directory, "cure"), "wb").close()
+    wait_until(
+        "web-0 has recovered",
+        lambda: len(cluster.starts("web-0")) == 5
+        and cluster.child("web-0")["pid"] == cluster.starts("web-0")[-1][2]
+        and cluster.child("web-0")["ready"],
+        20 * cluster.slow,
+    )
+    expect_equal(releases(cluster), ["4", "2", "2"], "while it is paused")
+    cluster.api("POST", f"/v1/deployments/{paused}/resume")
+    outcome(cluster, paused, "succeeded")
+
+    cluster.api("POST", f"/v1/deployments/{good['id']}/rollback", status=409)
+    outcome(cluster, cluster.api("POST", f"/v1/deployments/{paused}/rollback")["id"], "succeeded")
+    expect_equal(releases(cluster), ["2"] * 3, "after a rollback by hand")
+    page = cluster.api("GET", "/v1/deployments?state=rolled_back&limit=1")
+    rest = cluster.api("GET", f"/v1/deployments?state=rolled_back&cursor={page['next_cursor']}")
+    expect_equal(
+        [item["id"] for item in page["items"] + rest["items"]], [paused, broken["id"]], "the list"
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=3, restart=False)
+def test_a_rollout_starts_first_keeps_its_order_and_outlives_a_node(cluster):
+    def release(number, test):
+        jobs = {"restart": "temporary", "env": {"RELEASE": number}}
+        return begin(
+            cluster,
+            manifest(
+                cluster,
+                {"name": "smoke", "command": [test], "after": {"web": "ready"}, **jobs},
+                web(cluster, number, count=1, start_first=True, after={"migrate": "completed"}),
+                {"name": "migrate", "command": ["/bin/true"], **jobs},
+            ),
+        )
+
+    outcome(cluster, release("1", "/bin/true"), "succeeded")
+    second = release("2", "/bin/false")
+    expect_equal(
+        outcome(cluster, second, "rolled_back")["failing"][0]["name"], "smoke", "what failed"
+    )
+    expect_equal(
+        [event["name"] for event in cluster.events(int(second[2:])) if event["type"] == "assigned"],
+        ["migrate", "web-0.next", "web-0", "smoke", "web-0.next", "web-0"],
+        "starts",
+    )
+    expect_equal((fewest_ready(cluster, second), releases(cluster)), (1, ["1"]), "the only replica")
+
+    done = cluster.run(
+        "apply",
+        "-f",
+        "-",
+        "--wait",
+        "-o",
+        "json",
+        stdin=json.dumps(
+            manifest(
+                cluster,
+                web(cluster, "2", bad="web-0.next", count=1),
+                start_first=True,
+                stable_ms=60000,
+            )
+        ),
+    )
+    (child,) = json.loads(done.stdout)["children"]
+    expect(
+        done.returncode == 10 and not child["ok"] and "no database" in child["last_output"],
+        f"a surge replica that fails: {done}",
+    )
+
+    never = web(cluster, "3", count=1, ready={"type": "notify", "timeout_ms": 600000})
+    late = outcome(
+        cluster,
+        begin(cluster, manifest(cluster, never, deadline_ms=500, on_failure="pause")),
+        "paused",
+    )
+    expect("deadline" in late["reason"], late)
+    newer = begin(cluster, manifest(cluster, web(cluster, "4")))
+    expect_equal(outcome(cluster, late["id"], "aborted")["superseded_by"], newer, "the older one")
+    expect_equal(outcome(cluster, newer, "succeeded")["supersedes"], late["id"], "the newer one")
+
+    frozen = cluster.kill(f"agent-{cluster.child('web-1')['node']}", signal.SIGSTOP)
+    outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "5"))), "succeeded")
+    os.kill(frozen, signal.SIGCONT)
+    expect_equal(releases(cluster), ["5"] * 3, "after the loss of a node")
+
+
+@pytest.mark.timeout(30 + 15 * REPLICAS)
+@pytest.mark.cluster(agents=2, lease_ms=30000)
+def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
+    count = REPLICAS
+    outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "1", count=count))), "succeeded")
+    # Each new process is ready only once its file exists, so no step can slip past its kill.
+    gate = {
+        "type": "command",
+        "timeout_ms": 600000,
+        "command": ["/bin/sh", "-c", f"test -e {cluster.directory}/$BROOD_NAME"],
+    }
+    path = os.path.join(cluster.directory, "web.json")
+    with open(path, "w", encoding="utf-8") as file:
+        json.dump(manifest(cluster, web(cluster, "2", count=count, ready=gate)), file)
+    pipeline = subprocess.Popen(
+        [
+            cluster.brood,
+            "--server",
+            ",".join(map(cluster.url, cluster.numbers())),
+            "apply",
+            "-f",
+            path,
+            "--wait",
+            "--timeout",
+            "30m",
+        ],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+    try:
+        for step in range(count):
+            wait_until(
+                f"step {step} has begun",
+                lambda: cluster.child(f"web-{step}")["generation"] == 2,
+                30 * cluster.slow,
+            )
+            cluster.wait_ready()
+            expect(pipeline.poll() is None, "--wait has ended before the rollout")
+            leader = f"server-{cluster.wait_leader()}"
+            killed = cluster.kill(leader)
+            open(os.path.join(cluster.directory, f"web-{step}"), "wb").close()
+            wait_until(
+                "the server is back",
+                lambda: cluster.pid(leader) not in (None, killed),
+                30 * cluster.slow,
+            )
+        output = pipeline.communicate(timeout=30 * cluster.slow)[0]
+    finally:
+        pipeline.kill()
+    expect_equal(pipeline.returncode, 0, f"the exit code after {output}")
+    cluster.wait_ready()
+    last = cluster.api("GET", "/v1/deployments")["items"][0]
+    expect_equal(
+        (last["state"], last["done"], releases(cluster)),
+        ("succeeded", count, ["2"] * count),
+        "the rollout",
+    )
+    wait_starts(cluster, 2, count)
+    expect_equal({len(cluster.starts(f"web-{i}")) for i in range(count)}, {2}, "starts of each")
+    expect_equal(fewest_ready(cluster, last["id"]), count - 1, "fewest ready")

@@ -1,0 +1,291 @@
+"""Services from the command line: one name for all replicas, revisions, canaries and export."""
+
+import getpass
+import json
+import os
+import pathlib
+import re
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.system.e2e.cli.test_commands import (
+    CONFLICT,
+    DONE,
+    FAILED,
+    NOT_FOUND,
+    USAGE,
+    check,
+    write_json,
+)
+from tests.system.e2e.deploy.test_pipeline import (
+    ROLLOUT_FAILED,
+    SLEEP,
+    begun,
+    pids,
+    read_until,
+    says,
+)
+from tests.system.e2e.deploy.test_rollouts import fewest_ready
+
+AWAITS_PROMOTION = 12
+SCRIPT = """trap 'echo hangup' HUP; trap 'echo reloading' USR1
+echo "release $V$PASSWORD"; while :; do sleep 1000 & wait; done"""
+
+
+def web(release, count=3, **fields):
+    return {
+        "name": "web",
+        "count": count,
+        "command": ["/bin/sh", "-c", SCRIPT],
+        "env": {"V": str(release)},
+        "reload": {"signal": "SIGUSR1"},
+        **fields,
+    }
+
+
+def apply(cluster, code, *entries, options=(), **update):
+    """Returns what it has printed."""
+    manifest = {
+        "supervisor": "shop",
+        "owner": "git:shop",
+        "update": {"stable_ms": 0, **update},
+        "children": entries,
+    }
+    return says(
+        cluster, code, "", "apply", "--wait", "-f", "-", *options, stdin=json.dumps(manifest)
+    )
+
+
+def releases(cluster):
+    return [
+        int(child["spec"]["env"]["V"]) for child in cluster.children("service=web&state=running")
+    ]
+
+
+def latest(cluster):
+    return cluster.api("GET", "/v1/deployments")["items"][0]
+
+
+def wait_logged(cluster, text, count):
+    wait_until(
+        f"{count} replicas have written {text!r}",
+        lambda: len(
+            set(re.findall(rf"^(web-\d) \| {text}$", check(cluster, DONE, "logs", "web"), re.M))
+        )
+        == count,
+        10 * cluster.slow,
+    )
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=2)
+def test_commands_take_a_service_for_all_of_its_replicas(cluster):
+    apply(cluster, DONE, web(1))
+    expect_equal(
+        check(cluster, DONE, "services").splitlines()[1].split()[:4],
+        ["web", "ready", "3/3", "1"],
+        "the list",
+    )
+    says(cluster, DONE, "3 of 3 are ready", "show", "web")
+    says(cluster, DONE, "web, revision 1", "show", "web-1")
+    expect("web" in check(cluster, DONE, "complete", "scale", "").split(), "completion")
+    wait_logged(cluster, "release 1", 3)
+    check(cluster, DONE, "signal", "web", "HUP")
+    wait_logged(cluster, "hangup", 3)
+    check(cluster, DONE, "reload", "web")
+    wait_logged(cluster, "reloading", 3)
+    lines = [line.split() for line in check(cluster, DONE, "logs", "web").splitlines()]
+    expect_equal(
+        [line[2] for line in lines],
+        ["release"] * 3 + ["hangup"] * 3 + ["reloading"] * 3,
+        "the order of merged lines",
+    )
+
+    before = pids(cluster)
+    says(cluster, DONE, "3 of 3 replicas are ready", "restart", "web")
+    expect(not set(before.values()) & set(pids(cluster).values()), "a replica was not restarted")
+    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), 2, "fewest ready in a restart")
+    says(cluster, DONE, "ignores the availability budget", "restart", "web", "--force")
+    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), 0, "fewest ready with --force")
+
+    with begun(cluster, "logs", "web", "--follow", "--tail", "1") as logs:
+        read_until(logs, r"web-\d \| release 1")
+        check(cluster, DONE, "scale", "web", "4")
+        expect_equal(releases(cluster), [1] * 4, "after scaling up")
+        read_until(logs, r"web-3 \| release 1")
+        check(cluster, DONE, "scale", "web", "2")
+        expect_equal(sorted(pids(cluster)), ["web-0", "web-1"], "after scaling down")
+        says(cluster, DONE, "unchanged", "scale", "web", "2")
+        check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
+        read_until(logs, r"web-1 \| release 1\*\*\*")
+        says(cluster, DONE, "PASSWORD", "secret", "web")
+        says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
+        says(cluster, CONFLICT, "its service 'web'", "secret", "rm", "web-0", "PASSWORD")
+        check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
+        check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
+        says(cluster, CONFLICT, "its service 'web'", "scale", "web-0", "2")
+        says(cluster, CONFLICT, "is a service", "move", "web")
+        says(cluster, CONFLICT, "its service 'web'", "history", "web-0")
+        check(cluster, USAGE, "logs", "web", "--previous")
+
+        check(cluster, DONE, "stop", "web")
+        expect_equal(
+            [child["state"] for child in cluster.children()], ["stopped"] * 2, "after stop"
+        )
+        expect(
+            "the new revision has not run" in apply(cluster, CONFLICT, web(2, count=2)),
+            "an untried release",
+        )
+        check(cluster, DONE, "start", "web")
+        expect_equal(releases(cluster), [2, 2], "after start")
+        says(cluster, DONE, "web: removed", "rm", "web")
+        expect_equal(cluster.children(), [], "after rm")
+        read_until(logs, "'web' was removed")
+        expect_equal(logs.wait(), DONE, "the exit code of logs --follow")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(cluster):
+    def release(number):
+        apply(
+            cluster,
+            DONE,
+            web(number, count=2),
+            {"name": "db", "command": SLEEP, "env": {"V": str(number)}},
+        )
+        return latest(cluster)["id"]
+
+    def running():
+        return releases(cluster), int(cluster.child("db")["spec"]["env"]["V"])
+
+    first = release(1)
+    check(cluster, CONFLICT, "rollback", first)
+    second, third = release(2), release(3)
+    says(cluster, USAGE, "--to DEPLOYMENT", "rollback", third, second)
+    check(cluster, DONE, "scale", "web", "3")
+    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
+    check(cluster, DONE, "rollback", "--owner", "git:shop", "--rolling", "2")
+    expect_equal(
+        (running(), latest(cluster)["by"]),
+        (([2] * 3, 2), getpass.getuser()),
+        "after the latest release was undone",
+    )
+    says(cluster, DONE, "PASSWORD", "secret", "web")
+
+    check(cluster, DONE, "rollback", "web", "--to", "3", "--force")
+    check(cluster, DONE, "rollback", "db", "--to", "3")
+    expect_equal(running(), ([3] * 3, 3), "after returning to a numbered revision")
+    says(cluster, DONE, "back to 3", "history", "web")
+    check(cluster, NOT_FOUND, "rollback", "web", "--to", "99")
+    check(cluster, DONE, "rollback", "--supervisor", "shop", "--to", first)
+    expect_equal(running(), ([1] * 3, 1), "after returning to the first release")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
+    def canary(number):
+        said = apply(cluster, AWAITS_PROMOTION, web(number), options=("--canary", "1"))
+        return re.search(r"Next: brood promote (d-\d+)", said)[1]
+
+    apply(cluster, DONE, web(1))
+    check(cluster, CONFLICT, "promote", "web")
+    canary(2)
+    expect_equal(releases(cluster), [2, 1, 1], "with one canary")
+    says(cluster, DONE, "awaits promotion", "status")
+    check(cluster, DONE, "promote", "web")
+    expect_equal(releases(cluster), [2] * 3, "after the promotion")
+    canary(3)
+    check(cluster, DONE, "rollback", "web")
+    expect_equal(releases(cluster), [2] * 3, "after the canary was rejected")
+
+    check(cluster, DONE, "deployments", "abort", canary(4))
+    says(cluster, FAILED, "service web: mixed revisions: 2 of 3", "status")
+    says(cluster, DONE, "to undo the update: brood rollback web", "ps")
+    says(cluster, ROLLOUT_FAILED, "", "deployments", "watch", latest(cluster)["id"])
+    check(cluster, DONE, "rollback", "web")
+    expect_equal(releases(cluster), [2] * 3, "after the repair")
+    check(cluster, DONE, "status")
+
+    # The policy still has a canary, but only an apply pauses for it.
+    check(cluster, DONE, "deployments", "abort", canary(5))
+    finish = re.search(r"to finish the update: brood (.*)", cluster.run("status").stdout)[1]
+    check(cluster, DONE, *finish.split())
+    expect_equal(releases(cluster), [5] * 3, "after following the advice")
+    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster):
+    def entry(name, **fields):
+        return {"name": name, "command": SLEEP, **fields}
+
+    cluster.apply([entry("b", count=2), entry("plain")], supervisor="shop", max_children=20)
+    for name, update in (("c", {"max_parallel": 2}), ("d", {"start_first": True})):
+        cluster.apply(
+            [entry(name, count=1, secrets={"A": "x"})],
+            supervisor="shop",
+            max_children=20,
+            update=dict(update, stable_ms=0),
+        )
+    cluster.apply(
+        [entry("z"), entry("m", count=2), entry("a")], supervisor="row", strategy="rest_for_one"
+    )
+    cluster.apply([entry("each", count="per_node"), entry("none", count=0)])
+    cluster.wait_all_running(10)
+    wait_until(
+        "all deployments have ended",
+        lambda: not cluster.api("GET", "/v1/deployments?state=running")["items"],
+        20 * cluster.slow,
+    )
+    before = pids(cluster), cluster.api("GET", "/v1/services")["items"]
+    for command in (
+        ("export",),
+        ("export", "b", "c", "d", "each", "plain"),
+        ("history", "c", "1"),
+        ("-o", "json", "services"),
+    ):
+        check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, *command))
+    says(
+        cluster,
+        DONE,
+        "0 created, 0 updated, 0 deleted, 9 unchanged\nd-",
+        "apply",
+        "--wait",
+        "-f",
+        "-",
+        stdin=check(cluster, DONE, "export"),
+    )
+    expect_equal(
+        (pids(cluster), cluster.api("GET", "/v1/services")["items"]),
+        before,
+        "processes and services",
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_one_of_an_owner_s_files_does_not_prune_the_others(cluster):
+    folder = pathlib.Path(cluster.directory, "deploy")
+    folder.mkdir()
+    db, front = (
+        write_json(
+            cluster,
+            f"deploy/{name}.json",
+            {
+                "supervisor": "shop",
+                "owner": "git:shop",
+                "prune": True,
+                "children": [{"name": name, "command": SLEEP}],
+            },
+        )
+        for name in ("db", "front")
+    )
+    check(cluster, DONE, "apply", "-f", str(folder))
+    for command in ("apply", "diff"):
+        says(cluster, CONFLICT, "would remove db", command, "-f", front)
+    expect_equal(cluster.child("db")["desired"], "running", "db after the refusal")
+    says(cluster, FAILED, "- db: delete", "diff", "-f", front, "--prune")
+    os.unlink(db)
+    says(cluster, DONE, "1 deleted", "apply", "-f", str(folder))

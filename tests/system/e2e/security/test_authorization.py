@@ -1,0 +1,612 @@
+"""Authorization: every route with every kind of caller, and attempts to use a scoped token outside
+its scope."""
+
+import json
+import os
+import pwd
+import re
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, remark, table
+from tests.lib.programs import connect, send_request
+
+USER = "nobody" if os.geteuid() == 0 else pwd.getpwuid(os.geteuid()).pw_name
+SPEC = {
+    "command": ["/bin/sleep", "100000"],
+    "user": USER,
+    "cwd": "/",
+    "placement": {"require": ["planet == mars"]},
+}
+CALLERS = "none metrics backup read operate elsewhere here admin own other".split()
+# Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
+# `own` and `other` are nodes.
+ALLOWED = {
+    " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
+    "metrics backup read operate elsewhere here admin own other": "GET tokens/self, GET routes",
+    "read operate elsewhere here admin": """
+        GET usage,
+        GET children, GET supervisors, GET groups, GET events, GET nodes,
+        GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
+        GET problems""",
+    "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
+    "metrics read operate admin": "GET /metrics",
+    "backup admin": "GET cluster/snapshot",
+    "read operate here admin": """
+        GET names/{name}, POST names/{name}/check, GET children/{name},
+        GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
+        GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
+        GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
+        GET groups/{group}""",
+    "read operate admin": "GET blobs",
+    "elsewhere here admin": "PUT blobs/{sha256}",
+    "operate here admin": """
+        POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
+        POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
+        POST children/{name}/signal, POST groups/{group}/messages, POST groups/{group}/call,
+        POST children/{name}/trigger, POST children/{name}/pause, POST children/{name}/resume,
+        POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
+        POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
+        POST children/{name}/dismiss""",
+    "operate admin": "POST nodes/{name}/cordon, POST nodes/{name}/uncordon, "
+    "POST nodes/{name}/drain, POST nodes/{name}/undrain, POST rebalance",
+    "here admin": """
+        PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
+        PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
+        PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
+        POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
+        POST deployments/{id}/rollback, POST deployments/{id}/promote,
+        POST deployments/{id}/restore, POST children/{name}/rollback, PATCH services/{name},
+        DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
+        POST children/{name}/runs""",
+    "admin": """
+        PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
+        POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
+        POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
+        GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
+        DELETE blobs/{sha256}, POST secrets/reseal, GET blobs/{sha256}/content""",
+    "own": (
+        "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
+        "POST agents/{name}/reports, GET agents/{name}/blobs/{sha256}"
+    ),
+    "": (
+        "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
+        "POST agents/{name}/join, PUT blobs/{sha256}/copy"
+    ),
+}
+
+
+def bearer(secret):
+    return {"Authorization": secret and f"Bearer {secret}"}
+
+
+def new_token(cluster, name, *rules, users=(USER,), by=None, status=201, **fields):
+    """Each rule is "RIGHT SCOPE"."""
+    rules = [
+        {
+            "right": right,
+            "scope": scope,
+            "users": list(users)
+            if right == "deploy" or (right == "admin" and scope != "all")
+            else [],
+        }
+        for right, scope in map(str.split, rules)
+    ]
+    return cluster.api(
+        "POST", "/v1/tokens", {"name": name, "rules": rules, **fields}, status, headers=by
+    )
+
+
+def holder(cluster, name, *rules, **options):
+    return bearer(new_token(cluster, name, *rules, **options)["secret"])
+
+
+def node_holder(cluster, node):
+    return bearer(
+        cluster.api(
+            "POST",
+            f"/v1/agents/{node}/join",
+            status=201,
+            headers=holder(cluster, node, kind="join"),
+        )["secret"]
+    )
+
+
+def example(route, operation, names):
+    """A path and a body that concern the child `web` or the service `api` of the supervisor `shop`,
+    or the node `n1`."""
+    method, pattern = route["method"], route["path"]
+    path = re.sub(r"(\w*)/\{\w+\}", lambda found: f"{found[1]}/{names[found[1]]}", pattern)
+    if pattern == "/v1/names/{name}" and method != "GET":
+        path = "/v1/names/shop-db"
+    body = (
+        operation.get("requestBody", {})
+        .get("content", {})
+        .get("application/json", {})
+        .get("example")
+    )
+    own = {
+        "PUT /v1/children/web": dict(SPEC, supervisor="shop"),
+        "POST /v1/children/web/runs": dict(SPEC, supervisor="shop", restart="temporary"),
+        "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
+        "POST /v1/apply": {"supervisor": "shop", "children": [dict(SPEC, name="new")]},
+    }
+    return path + "?follow=false" * (path == "/v1/events"), own.get(f"{method} {path}", body)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(closed=True, agents=0)
+def test_every_route_admits_those_with_its_right_and_no_other_token(cluster):
+    """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
+    entries = [dict(SPEC, name="web", groups=["front"]), dict(SPEC, name="api", count=1)]
+    deployment = cluster.apply(entries, supervisor="shop")["deployment"]
+    callers = {
+        "none": bearer(None),
+        "metrics": holder(cluster, "metrics", "metrics all"),
+        "backup": holder(cluster, "backup", "backup all"),
+        "read": holder(cluster, "read", "read all"),
+        "operate": holder(cluster, "operate", "operate all"),
+        "elsewhere": holder(
+            cluster,
+            "elsewhere",
+            "deploy supervisor:bank",
+            "deploy prefix:bank-",
+            "deploy group:vault",
+        ),
+        "here": holder(cluster, "here", "deploy supervisor:shop", "deploy prefix:shop-"),
+        "admin": {},
+        "own": node_holder(cluster, "n1"),
+        "other": node_holder(cluster, "n2"),
+    }
+    names = {
+        "children": "web",
+        "services": "api",
+        "names": "web",
+        "members": "web",
+        "supervisors": "shop",
+        "groups": "front",
+        "nodes": "n1",
+        "agents": "n1",
+        "servers": "3",
+        "tokens": new_token(cluster, "spare", "read all")["id"],
+        "deployments": deployment,
+        "blobs": "0" * 64,
+        "": "app.js",
+    }
+    allowed = {
+        route.strip(): who.split() for who, routes in ALLOWED.items() for route in routes.split(",")
+    }
+    routes = {
+        f"{route['method']} {route['path'].removeprefix('/v1/')}": route
+        for route in cluster.api("GET", "/v1/routes")["items"]
+    }
+    expect_equal(
+        set(routes) ^ set(allowed), set(), "routes that only the server or only ALLOWED has"
+    )
+    paths = cluster.api("GET", "/openapi.json")["paths"]
+    leader = cluster.wait_leader()
+    before = cluster.get("/v1/cluster").index
+
+    def status(connection, key, caller):
+        """What is allowed is only tried, so that each cell finds the same state. What is not is
+        asked in earnest."""
+        route = routes[key]
+        operation = paths[route["path"]][route["method"].lower()]
+        path, body = example(route, operation, names)
+        tried = caller in allowed[key] and "parameters/dry_run" in json.dumps(operation)
+        answer = send_request(
+            connection, route["method"], path + "?dry_run" * tried, body, callers[caller]
+        )
+        if caller in allowed[key]:
+            expect(answer.status not in (400, 401, 403, 500), f"{key} refuses {caller}: {answer}")
+        else:
+            expect_equal(
+                answer.status,
+                401 if caller == "none" and route["right"] != "bootstrap" else 403,
+                f"{key} by {caller}: {answer}",
+            )
+            expect(
+                any(word in answer.json["detail"] for word in ("lacks", "requires")),
+                f"{key} does not tell {caller} what is needed: {answer}",
+            )
+        return str(answer.status)
+
+    found = {}
+    for number, key in enumerate(routes, 1):
+        for server in (1 + leader % 3, leader):
+            connection = connect(cluster.address(server), 30)
+            # Not the server's machine; and one source would be slowed down.
+            connection.source_address = (
+                f"127.0.1.{number}",
+                0,
+            )
+            found[key] = [status(connection, key, caller) for caller in CALLERS]
+            connection.close()
+    # A follower asks the leader for its revision, which this token could not do itself.
+    follower = connect(cluster.address(1 + leader % 3), 30)
+    saved = send_request(follower, "GET", "/v1/cluster/snapshot", None, callers["backup"])
+    follower.close()
+    expect_equal(saved.status, 200, "a backup from a follower")
+    changes = [
+        event
+        for event in cluster.events(before, server=leader)
+        if event["by"] and not event["by"].startswith("server:")
+    ]
+    expect_equal(changes, [], "what all that has changed")
+    remark(f"{len(routes)} routes × {len(CALLERS)} callers, at the leader and at a follower")
+    if os.environ.get("BROOD_SHOW_RIGHTS"):
+        table(
+            [("route", "right", "scope", *CALLERS)]
+            + [(key, route["right"], route["scope"], *found[key]) for key, route in routes.items()]
+        )
+
+
+def refused(cluster, who, method, path, body=None, words="", field=None, **headers):
+    answer = cluster.request(method, path, body, headers={**who, **headers})
+    expect(
+        answer.status == 403 and words in answer.json["detail"], f"{method} {path} {body}: {answer}"
+    )
+    expect(field in (None, answer.json["field"]), f"{field} is not named: {answer}")
+    expect(
+        "confidential" not in answer.text and "ETag" not in answer.headers,
+        f"{method} {path} shows the object: {answer.text}",
+    )
+
+
+def check_writes(cluster, shop):
+    own = dict(SPEC, supervisor="shop")
+    for query in ("", "?dry_run"):
+        refused(cluster, shop, "PUT", "/v1/children/ledger" + query, own, "the child 'ledger'")
+        refused(
+            cluster,
+            shop,
+            "POST",
+            "/v1/apply" + query,
+            {"supervisor": "shop", "adopt": True, "children": [dict(SPEC, name="ledger")]},
+        )
+    refused(cluster, shop, "PUT", "/v1/children/ledger", own, **{"If-Match": '"1"'})
+    refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="ledger"))
+    refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="mainframe"))
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/web",
+        dict(SPEC, supervisor="bank"),
+        "the supervisor 'bank'",
+    )
+    refused(cluster, shop, "PUT", "/v1/children/web", SPEC, "the supervisor 'default'")
+    refused(
+        cluster, shop, "PUT", "/v1/children/web", dict(own, groups=["vault"]), "the group 'vault'"
+    )
+    refused(cluster, shop, "PUT", "/v1/groups/vault/members/web")
+    refused(cluster, shop, "POST", "/v1/groups/both/call", {})
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/web",
+        dict(own, user=None),
+        "as the user 'root'",
+        "/user",
+    )
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/web",
+        dict(own, env_files=["/etc/hostname"]),
+        "as the user 'root'",
+        "/env_files",
+    )
+    group = holder(cluster, "group", "deploy group:front")
+    prefix = holder(cluster, "prefix", "deploy prefix:led", "deploy prefix:ba")
+    refused(cluster, group, "PUT", "/v1/groups/front/members/ledger")
+    refused(
+        cluster,
+        group,
+        "PUT",
+        "/v1/children/mole",
+        dict(SPEC, supervisor="bank", groups=["front"]),
+        field="/supervisor",
+    )
+    refused(cluster, prefix, "DELETE", "/v1/supervisors/bank", words="the child 'teller'")
+    ledger = {"supervisor": "bank", "children": [dict(SPEC, name="ledger")]}
+    refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, prune=True), "the child 'teller'")
+    refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, strategy="one_for_all"))
+    cluster.api("POST", "/v1/apply?dry_run", ledger, headers=prefix)
+    cluster.api("PUT", "/v1/children/more?dry_run", dict(SPEC, groups=["front"]), headers=group)
+
+
+def check_reads(cluster, shop):
+    def listed(path, key="items"):
+        return [item["name"] for item in cluster.api("GET", path, headers=shop)[key]]
+
+    expect_equal(listed("/v1/children"), ["web"], "its children")
+    expect_equal(
+        cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"],
+        None,
+        "a cursor past what it may see",
+    )
+    expect_equal(listed("/v1/supervisors"), ["shop"], "its supervisors")
+    expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
+    expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
+    cluster.api("DELETE", "/v1/children/teller?wait", status=204)
+    cluster.api("GET", "/v1/children/teller/events", status=404, headers=shop)
+    events = cluster.get("/v1/events?follow=false", headers=shop).text
+    expect(
+        '"web"' in events and not re.search('ledger|teller|bank|mainframe|"topic":"token"', events),
+        f"its events: {events}",
+    )
+
+
+def check_deployments(cluster, shop):
+    (own,) = cluster.api("GET", "/v1/deployments", headers=shop)["items"]
+    expect_equal((own["supervisor"], own["caller"]), ("shop", "token:ci"), "its deployments")
+    cluster.apply(
+        [dict(SPEC, name="first"), dict(SPEC, name="second", after={"first": "ready"})],
+        supervisor="bank",
+        owner="git:bank",
+    )
+    refused(
+        cluster, shop, "PUT", "/v1/children/second", dict(SPEC, supervisor="shop"), "the deployment"
+    )
+    cluster.apply(
+        [dict(SPEC, name="gate"), dict(SPEC, name="next", user="root", after={"gate": "ready"})],
+        supervisor="shop",
+    )
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/next",
+        dict(SPEC, supervisor="shop"),
+        "as the user 'root'",
+    )
+    refused(
+        cluster,
+        shop,
+        "POST",
+        "/v1/apply",
+        {
+            "supervisor": "shop",
+            "owner": "git:bank",
+            "prune": True,
+            "children": [dict(SPEC, name="x")],
+        },
+        "the child 'first'",
+        "/prune",
+    )
+    cluster.put(dict(SPEC, name="mighty", supervisor="shop", user="root"), wait=None)
+    refused(
+        cluster,
+        shop,
+        "PUT",
+        "/v1/children/mighty",
+        dict(SPEC, supervisor="shop"),
+        "as the user 'root'",
+    )
+    tamed = cluster.apply([dict(SPEC, name="mighty")], supervisor="shop")["deployment"]
+    refused(cluster, shop, "POST", f"/v1/deployments/{tamed}/rollback", words="as the user 'root'")
+    cluster.api("POST", f"/v1/deployments/{tamed}/abort", headers=shop)
+    doomed = {
+        "supervisor": "shop",
+        "children": [dict(SPEC, name="mighty", command=["/bin/false"])],
+        "update": {},
+    }
+    for who in (shop, holder(cluster, "everywhere", "deploy all")):
+        refused(
+            cluster, who, "POST", "/v1/apply", doomed, "as the user 'root'", "/update/on_failure"
+        )
+    cluster.api("POST", "/v1/apply", dict(doomed, update={"on_failure": "pause"}), headers=shop)
+
+
+def check_idle_manifests(cluster, shop):
+    """Those that change no child of another scope neither show it anything nor see anything of
+    it."""
+    probe = {"supervisor": "shop", "owner": "git:bank", "children": [dict(SPEC, name="x")]}
+    expect_equal(
+        [
+            cluster.api("POST", "/v1/apply?dry_run", probe, headers=who)["left_over"]
+            for who in ({}, shop)
+        ],
+        [["first"], []],
+        "left over",
+    )
+    refused(
+        cluster,
+        shop,
+        "POST",
+        "/v1/apply",
+        {"supervisor": "bank", "children": [], "message": "forged"},
+        field="/supervisor",
+    )
+    idle = {"children": [], "message": "confidential"}
+    refused(
+        cluster,
+        shop,
+        "GET",
+        f"/v1/deployments/{cluster.api('POST', '/v1/apply', idle)['deployment']}",
+    )
+    cluster.api(
+        "GET",
+        f"/v1/deployments/{cluster.api('POST', '/v1/apply', idle, headers=shop)['deployment']}",
+        headers=shop,
+    )
+
+
+def check_keys(cluster, shop):
+    """A key that another token has used is neither taken nor answered."""
+    key = {"Idempotency-Key": "release-1"}
+    cluster.api("POST", "/v1/children/ledger/stop", headers=key)
+    refused(cluster, shop, "POST", "/v1/children/ledger/stop", **key)
+    for _ in range(2):
+        cluster.api(
+            "POST",
+            "/v1/supervisors/shop/children",
+            dict(SPEC, name="once"),
+            201,
+            headers={**shop, **key},
+        )
+    cluster.put(dict(SPEC, name="once", supervisor="bank", env={"A": "confidential"}), wait=None)
+    refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), **key)
+
+
+def check_services(cluster, shop):
+    """A service is found as a group of its name, so neither may be used to take the other's
+    traffic."""
+    cluster.apply(
+        [dict(SPEC, name="cards", count=2, meta={"a": "confidential"})], supervisor="bank"
+    )
+    till = {"supervisor": "shop", "children": [dict(SPEC, name="till", count=1)]}
+    cluster.api("POST", "/v1/apply", till, headers=shop)
+    for path, key, wanted in (
+        ("/v1/services", "items", ["till"]),
+        ("/v1/children?service=cards", "items", []),
+        ("/v1/names/till/members", "members", ["till-0"]),
+    ):
+        found = cluster.api("GET", path, headers=shop)[key]
+        expect_equal([item["name"] for item in found], wanted, path)
+    events = cluster.get("/v1/events?topic=service&follow=false", headers=shop).text
+    expect('"till"' in events and "cards" not in events, f"its events: {events}")
+
+    namesake = holder(cluster, "namesake", "deploy group:cards")
+    for who in (shop, namesake):
+        refused(cluster, who, "GET", "/v1/names/cards/members")
+        refused(cluster, who, "GET", "/v1/groups/cards")
+        refused(cluster, who, "POST", "/v1/groups/cards/call", {})
+        refused(cluster, who, "PUT", "/v1/children/mole", dict(SPEC, groups=["cards"]))
+    refused(cluster, shop, "PUT", "/v1/groups/cards/members/web")
+    for name in ("vault", "cards"):
+        refused(
+            cluster,
+            shop,
+            "POST",
+            "/v1/apply",
+            dict(till, children=[dict(SPEC, name=name, count=1)]),
+        )
+
+    for user in ("root", USER):
+        cluster.apply([dict(SPEC, name="till", count=1, user=user)], supervisor="shop")
+        if user == "root":
+            refused(
+                cluster,
+                shop,
+                "PATCH",
+                "/v1/services/till",
+                {"secrets": {"LD_PRELOAD": "/x"}},
+                "'root'",
+            )
+    refused(cluster, shop, "POST", "/v1/services/till/rollback", {"revision": 2}, "'root'")
+
+
+def check_previews(cluster):
+    """A token that only reads gets plans within its scope, and learns nothing about secrets."""
+    reader = holder(cluster, "review", "read supervisor:lab")
+    safe = dict(SPEC, name="safe", user="root", secrets={"PIN": "7" * 30000})
+    cluster.apply([safe], supervisor="lab")
+    before = cluster.get("/v1/cluster").index
+
+    def manifest(**fields):
+        return {"supervisor": "lab", "children": [dict(safe, **fields)]}
+
+    def plan(who=reader, status=200, **fields):
+        found = cluster.api("POST", "/v1/apply?dry_run", manifest(**fields), status, headers=who)
+        return dict(found, index=None)
+
+    wrong = {"PIN": "1234"}
+    expect_equal(plan(secrets=wrong), plan(), "the plans for a wrong and a right guess")
+    expect("not compared" in plan()["plan"][0]["warnings"][-1], f"no warning: {plan()}")
+    expect(plan({}, secrets=wrong)["changed"], "an admin's plan misses a changed secret")
+    expect_equal(plan(cwd="/tmp")["plan_id"], plan({}, cwd="/tmp")["plan_id"], "the plan's id")
+    expect_equal(plan(secrets={"NEW": "x"})["plan"][0]["changes"], ["secrets"], "a new secret")
+    padded = {"secrets": {}, "env": {"A": "a" * 20000, "B": "b" * 20000}}
+    plan({}, 400, **padded)
+    plan(**padded)  # or the limit would reveal the secret's size
+    unpushed = [{"blob": "1" * 64, "to": "app"}]
+    expect_equal(plan(artifacts=unpushed)["plan"][0]["changes"], ["artifacts"], "a new file")
+
+    for query in ("", "?dry_run=false"):
+        refused(cluster, reader, "POST", "/v1/apply" + query, manifest(), "'deploy'")
+    for foreign in (
+        dict(manifest(name="ledger"), adopt=True),
+        dict(manifest(), supervisor="bank", adopt=True),
+        dict(manifest(name="x"), owner="git:bank", prune=True),
+        manifest(placement={"same_node_as": "ledger"}),
+    ):
+        refused(cluster, reader, "POST", "/v1/apply?dry_run", foreign, "'read'")
+    path = os.path.join(cluster.directory, "lab.json")
+    for fields, code in (({}, 0), ({"cwd": "/tmp"}, 1)):
+        with open(path, "w", encoding="ascii") as file:
+            json.dump(manifest(**fields), file)
+        done = cluster.run("--token", reader["Authorization"].split()[1], "diff", "-f", path)
+        expect_equal(done.returncode, code, f"exit code of diff: {done}")
+    caused = [event for event in cluster.events(before) if event["by"] == "token:review"]
+    expect_equal(caused, [], "what the previews have changed")
+
+
+def check_single_purposes(cluster):
+    """Runs after check_previews, which has stored a secret without a key."""
+    tokens = {}
+    for right in ("metrics", "backup"):
+        tokens[right] = bearer(cluster.run("token", "create", right, f"--{right}").stdout.strip())
+        refused(cluster, tokens[right], "POST", "/v1/apply?dry_run", {"children": []}, "'read'")
+    refused(cluster, tokens["backup"], "GET", "/v1/cluster/snapshot?plain_secrets", words="'admin'")
+
+
+def check_delegation(cluster):
+    made = new_token(cluster, "lead", "admin prefix:shop-", ttl_ms=3600000)
+    lead = bearer(made["secret"])
+    given = new_token(cluster, "given", "deploy prefix:shop-eu-", by=lead)
+    expect_equal(
+        (given["expires_at"], given["created_by"]),
+        (made["expires_at"], "token:lead"),
+        "what the admin of a scope gives",
+    )
+    new_token(cluster, "ci", "read prefix:shop-", by=lead, status=403)
+    new_token(cluster, "wider", "read prefix:shop", by=lead, status=403)
+    new_token(cluster, "mightier", "deploy prefix:shop-", users=["root"], by=lead, status=403)
+    for right in ("metrics", "backup"):
+        new_token(cluster, "shop-job", f"{right} all", by=lead, status=403)
+        new_token(cluster, "shop-job", f"{right} prefix:shop-", by=lead, status=400)
+    new_token(cluster, "shop-node", kind="join", by=lead, status=403)
+    expect_equal(
+        {token["name"] for token in cluster.api("GET", "/v1/tokens", headers=lead)["items"]},
+        {"lead", "given"},
+        "its tokens",
+    )
+    cluster.api(
+        "DELETE",
+        f"/v1/tokens/{cluster.api('GET', '/v1/tokens/self')['id']}",
+        status=404,
+        headers=lead,
+    )
+    cluster.api("DELETE", f"/v1/tokens/{given['id']}", status=204, headers=lead)
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_a_token_for_one_scope_finds_no_way_out_of_it(cluster):
+    shop = holder(cluster, "ci", "deploy supervisor:shop")
+    cluster.api(
+        "POST",
+        "/v1/apply",
+        {"supervisor": "shop", "children": [dict(SPEC, name="web", groups=["front", "both"])]},
+        headers=shop,
+    )
+    cluster.apply(
+        [
+            dict(SPEC, name=name, groups=["vault", "both"], env={"A": "confidential"})
+            for name in ("ledger", "teller")
+        ],
+        supervisor="bank",
+    )
+    cluster.api("PUT", "/v1/names/mainframe", {"address": "confidential", "ttl_ms": 3600000}, 201)
+    check_writes(cluster, shop)
+    check_reads(cluster, shop)
+    check_deployments(cluster, shop)
+    check_idle_manifests(cluster, shop)
+    check_keys(cluster, shop)
+    check_services(cluster, shop)
+    check_previews(cluster)
+    check_single_purposes(cluster)
+    check_delegation(cluster)

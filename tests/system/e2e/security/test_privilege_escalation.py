@@ -1,0 +1,257 @@
+"""What an attacker can do with a node's credentials, a token for one user, or no token yet."""
+
+import os
+import pathlib
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.programs import send_request
+from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, node_holder
+from tests.system.e2e.security.test_secrets import all_answers
+from tests.system.e2e.security.test_tls import https
+from tests.system.e2e.security.test_tokens import output
+
+# The least that an agent must say to get secrets.
+BARE = {
+    "id": "x",
+    "boot_id": "x",
+    "spec_level": 1,
+}
+
+
+def certified(cluster, role, name, server=1):
+    """A connection without a token, and not from the server's own address."""
+    connection = https(
+        cluster.address(server), cluster.authority.context(*cluster.authority.issue(role, name))
+    )
+    connection.source_address = ("127.0.0.66", 0)
+    return connection
+
+
+def check_claims(cluster, node, register):
+    def granted():
+        shown = cluster.node(node)
+        return shown["labels"], shown["weight"], "brood nodes set" in shown["reason"]
+
+    register(dict(BARE, labels={"zone": "edge"}, weight=2))
+    expect_equal(granted(), ({"zone": "edge"}, 2, False), "a new node")
+    for claims in (
+        {"labels": {"zone": "vault"}, "weight": 2},
+        {"labels": {"zone": "edge"}, "weight": 9},
+        {"weight": 2},
+    ):
+        register({**BARE, **claims})
+        expect_equal(granted(), ({"zone": "edge"}, 2, True), f"{node} after {claims}")
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
+def test_a_stolen_node_attracts_no_secret_and_harms_no_server(cluster):
+    stolen, connection = node_holder(cluster, "n1"), certified(cluster, "agent", "n2")
+    cluster.put(
+        dict(
+            SPEC,
+            name="ledger",
+            secrets={"KEY": "confidential"},
+            placement={"require": ["zone == vault"]},
+        ),
+        wait=None,
+    )
+
+    def has_secret():
+        return "confidential" in cluster.get("/v1/agents/n1/assignments", headers=stolen).text
+
+    check_claims(
+        cluster, "n1", lambda body: cluster.api("PUT", "/v1/agents/n1", body, headers=stolen)
+    )
+    check_claims(
+        cluster,
+        "n2",
+        lambda body: expect_equal(
+            send_request(connection, "PUT", "/v1/agents/n2", body).status, 200, "by certificate"
+        ),
+    )
+    expect(not has_secret(), "it has the secret")
+    expect_equal(
+        cluster.api("PATCH", "/v1/nodes/n1", {"weight": 0}, 400)["field"],
+        "/weight",
+        "no weight at all",
+    )
+    output(cluster, "nodes", "set", "n1", "--label", "zone=vault", "--weight", "3")
+    wait_until("an admin's labels count", has_secret)
+    node = cluster.node("n1")
+    expect_equal((node["weight"], node["reason"], node["address"]), (3, "", None), "the node")
+    output(cluster, "nodes", "set", "n1", "--weight", "4")
+    expect_equal(cluster.node("n1")["labels"], {"zone": "vault"}, "labels after a new weight")
+    expect(
+        '"n1"' in all_answers(cluster, ["ledger", "n1"])["/v1/children/ledger"],
+        "a child on a node without an address",
+    )
+
+    status = {
+        "name": "ledger",
+        "epoch": cluster.child("ledger")["epoch"],
+        "incarnation": 1,
+        "state": "running",
+    }
+    cluster.api(
+        "POST",
+        "/v1/agents/n1/reports",
+        {"session": node["session"], "children": [status]},
+        headers=stolen,
+    )
+    cluster.api("POST", "/v1/agents/n1/lease", {"session": node["session"]}, headers=stolen)
+    cluster.api("POST", "/v1/children/ledger/stop", status=(200, 202))
+    wait_until(
+        "a later write is in the journal", lambda: "/ledger/stop" in cluster.server(1).log_text()
+    )
+    expect(
+        "/v1/agents/n1/reports" not in cluster.server(1).log_text()
+        and "/lease" not in cluster.server(1).log_text(),
+        "agents fill the journal",
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1)
+def test_no_user_inherits_the_data_directory_of_another(cluster):
+    if os.geteuid() != 0:
+        remark("not tried: only root has other users")
+        return
+    shop = holder(cluster, "ci", "deploy supervisor:default")
+    agent = pathlib.Path(cluster.data, "agent-n1")
+    for folder in (cluster.directory, cluster.data):
+        os.chmod(folder, 0o711)
+
+    def job(name, user, script, wanted="completed"):
+        spec = {
+            "name": name,
+            "user": user,
+            "command": ["/bin/sh", "-ec", f"cd $BROOD_DATA_DIR; {script}"],
+            "restart": "temporary",
+        }
+        caller = shop if user else None
+        cluster.put(spec, wait=None, headers=caller)
+        cluster.wait_state(name, "completed", "failed")
+        child = cluster.child(name)
+        expect(
+            wanted in f"{child['state']} {child['reason']}",
+            f"'{script}' as {user}: {child['state']}, {child['reason']}",
+        )
+        cluster.api("DELETE", f"/v1/children/{name}?wait", status=204, headers=caller)
+
+    job("db", None, "echo confidential >rows")
+    job("db", "nobody", "cat rows", "files of another user")
+    job("db", None, "chown daemon .")  # as a database does
+    job("db", None, "test -s rows")
+    job("next", None, "true")  # an empty one is anybody's
+    job("next", "nobody", "touch planted")
+    job("next", "nobody", "test -e planted")
+    job("next", None, "cat planted", "files of another user")
+    os.chown(agent / "data/next", 0, 0)
+    job("next", None, "cat planted")
+    (agent / "data/link").symlink_to("nowhere")  # mkdir fails, and so would chown
+    job("link", "nobody", "true", "cannot create the data directory")
+    locks = list(agent.glob("*lock"))
+    expect_equal(
+        {lock.stat().st_mode & 0o777 for lock in locks},
+        {0o600},
+        f"who could hold {locks} against the next agent",
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1)
+def test_a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
+    """After the removal, the child's name no longer belongs to the supervisor."""
+    token = holder(cluster, "ci", "deploy supervisor:default")["Authorization"].split()[1]
+    cluster.put({"name": "web", "user": USER, "command": ["/bin/sleep", "600"]}, wait=None)
+    done = cluster.run("rm", "web", "--token", token)
+    expect_equal(done.returncode, 0, f"exit code of brood rm: {done.stderr}")
+
+
+def check_leaderless_journal(cluster):
+    for number in (2, 3):
+        cluster.server(number).end()
+    wait_until("it has no leader", lambda: cluster.get("/readyz").status == 503, 30 * cluster.slow)
+    expect_equal(
+        send_request(certified(cluster, "agent", "n1"), "PUT", "/v1/agents/n1", BARE).status,
+        503,
+        "a registration",
+    )
+    cluster.server(1).stop()
+    expect(
+        "/v1/agents/n1" not in cluster.server(1).log_text(),
+        "agents that try again fill the journal",
+    )
+
+
+@pytest.mark.cluster(closed=True, servers=0, agents=0)
+def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
+    cluster.server_count = 3
+    for number in (1, 2, 3):
+        server = cluster.programs[f"server-{number}"] = cluster.new_server(number)
+        server.arguments = [
+            word
+            for word in server.arguments
+            if word not in ("--admin-token-file", cluster.token_file)
+        ]
+        server.start()
+    for number in (1, 2, 3):
+        wait_until(
+            "it has a leader",
+            lambda: cluster.get("/readyz", server=number).status == 200,
+            30 * cluster.slow,
+        )
+    posing = {
+        "X-Brood-Forwarded": "1",
+        "X-Brood-From": "127.0.0.1",
+        "X-Brood-Certificate": "ann.client.brood 1 4000000000",
+    }
+    for number in (1, 2, 3):
+        expect_equal(
+            send_request(
+                certified(cluster, "agent", "n1", number),
+                "POST",
+                "/v1/tokens/bootstrap",
+                headers=posing,
+            ).status,
+            403,
+            "a node",
+        )
+    leader = send_request(certified(cluster, "server", 9), "GET", "/v1/cluster").json["leader"][
+        "id"
+    ]
+    ann = certified(cluster, "client", "ann", 1 + leader % 3)
+    # A follower that believed them would not forward it.
+    made = send_request(ann, "POST", "/v1/tokens/bootstrap", headers=posing)
+    expect_equal((made.status, made.json.get("created_by")), (201, "client:ann"), "the first token")
+    cluster.use_token(made.json["secret"])
+    cluster.api("GET", "/v1/tokens")
+    for method, path, status in (
+        ("POST", "tokens/bootstrap", 409),
+        ("POST", "tokens/recover", 401),
+        ("GET", "children", 401),
+        ("GET", "agents/ann/assignments", 401),
+    ):
+        expect_equal(
+            send_request(ann, method, f"/v1/{path}").status,
+            status,
+            f"{path} by the certificate alone",
+        )
+
+
+@pytest.mark.cluster(closed=True, servers=0, agents=0)
+def test_no_local_user_comes_before_the_admin_token_file(cluster):
+    def bootstrap():
+        status = cluster.request("POST", "/v1/tokens/bootstrap", headers=bearer(None)).status
+        return status != 503 and status
+
+    cluster.server_count = 3
+    for number in (1, 2, 3):
+        cluster.programs[f"server-{number}"] = cluster.new_server(number).start()
+    expect_equal(
+        wait_until("it is decided", bootstrap, 30 * cluster.slow),
+        409,
+        "a request that has waited for the first leader",
+    )
+    cluster.api("GET", "/v1/tokens")
+    check_leaderless_journal(cluster)

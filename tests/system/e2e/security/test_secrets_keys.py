@@ -1,0 +1,272 @@
+"""The servers' secrets keys: replacing one, a server that lacks one, and a sealed backup."""
+
+import json
+import os
+import pathlib
+import re
+
+import pytest
+
+from tests.lib.closed import ClosedCluster
+from tests.lib.cluster import Cluster
+from tests.lib.harness import ROOT, call, expect, expect_equal, wait_until
+from tests.lib.programs import NOWHERE, Agent
+from tests.system.e2e.security.test_authorization import holder, refused
+from tests.system.e2e.security.test_secrets import holders, variables_of
+from tests.system.e2e.servers.test_bootstrap import extra_server
+from tests.system.e2e.servers.test_restore import restore
+
+SLEEP = {"command": ["/bin/sleep", "600"]}
+
+
+class KeyedCluster(Cluster):
+    """Each server has its own key file, at first with the key "old". Agents have other keys."""
+
+    lease_ms = 60000
+
+    def key(self, name):
+        path = pathlib.Path(self.directory, f"{name}.key")
+        if not path.exists():
+            call(self.brood, "secret", "key", str(path))
+        return path
+
+    def give_keys(self, server, *names):
+        """Takes effect at its next start."""
+        server.flags = ["--lease-ms", str(self.lease_ms)]
+        if names:
+            path = self.key(server.name)
+            path.write_text("".join(self.key(name).read_text("ascii") for name in names), "ascii")
+            server.flags += ["--secrets-key-file", str(path)]
+        return server
+
+    def new_server(self, number):
+        return self.give_keys(super().new_server(number), "old")
+
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.flags = ["--secrets-key-file", str(self.key(node))]
+        return agent
+
+    def restart_with(self, numbers, *names):
+        for number in numbers:
+            self.server(number).stop()
+            self.give_keys(self.server(number), *names)
+            self.start()
+
+
+class ShortLeaseCluster(KeyedCluster):
+    """A restored cluster starts nothing for the length of a lease."""
+
+    lease_ms = 3000
+
+
+def wait_key_alarms(server, expected):
+    """`expected` lists pairs of a code and the id of a server."""
+
+    def reached():
+        status, view = server.api("GET", "/v1/cluster")
+        expect_equal(status, 200, "GET /v1/cluster")
+        found = [(a["code"], a["server"]) for a in view["alarms"] if "secrets_key" in a["code"]]
+        expect_equal(found, expected, "the alarms about keys")
+        return all(member["version"] for member in view["servers"])
+
+    wait_until(f"the alarms about keys are {expected}", reached, 20 * server.cluster.slow)
+
+
+def reseal(cluster, code, *options):
+    done = cluster.run("secret", "reseal", "-o", "json", *options)
+    expect_equal(done.returncode, code, f"brood secret reseal: {done.stderr}")
+    return json.loads(done.stdout)
+
+
+def documented_steps():
+    """The commands of each step under "Replacing a key"."""
+    page = pathlib.Path(ROOT, "docs/guides/secrets.md").read_text(encoding="utf-8")
+    return re.findall(r"(?m)(?:^ {7}\S.*\n)+", page.partition("## Replacing a key")[2])
+
+
+def run_step(cluster, commands, server):
+    """As on that server's machine."""
+    place = pathlib.Path(cluster.directory, "operator")
+    place.mkdir(exist_ok=True)
+    path = os.path.dirname(os.path.abspath(cluster.brood)) + os.pathsep + os.environ["PATH"]
+    script = commands.replace("/etc/brood/secrets.key", str(cluster.key(server.name)))
+    call("sh", "-ec", script, cwd=place, env=dict(os.environ, BROOD_ADDR=cluster.url(), PATH=path))
+
+
+def run_step_and_restart(cluster, commands):
+    for server in map(cluster.server, cluster.numbers()):
+        run_step(cluster, commands, server)
+        server.stop()
+        cluster.start()
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=KeyedCluster, agents=1)
+def test_the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster):
+    cluster.put(SLEEP | {"name": "db", "secrets": {"A": "first-value"}})
+    cluster.put(SLEEP | {"name": "db", "secrets": {"A": "second-value"}})
+    manifest = [SLEEP | {"name": "web", "count": 2, "secrets": {"B": "web-value"}}]
+    cluster.apply(manifest)
+
+    def processes():
+        return [
+            (child["name"], child["generation"], child["fence"], child["pid"])
+            for child in cluster.wait_all_running(3)
+        ]
+
+    before = processes()
+    old = cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"]
+    make_key, add_key, swap_keys, seal_again, remove_key = documented_steps()
+    run_step(cluster, make_key, cluster.server(1))
+    run_step_and_restart(cluster, add_key)
+    run_step_and_restart(cluster, swap_keys)
+    report = reseal(cluster, 1, "--dry-run")
+    new = report["key"]
+    expect_equal(
+        report["uses"],
+        [{"key": old, "secrets": 3, "names": ["db", "web"], "name_count": 2}],
+        "what uses the old key",
+    )
+    run_step(cluster, seal_again, cluster.server(1))
+    done = cluster.run("secret", "reseal", "--dry-run")
+    expect(done.returncode == 0 and new in done.stdout and old not in done.stdout, f"{done}")
+    expect(re.search(rf"{new} +3 +db, web", done.stdout), f"the table: {done.stdout}")
+    expect_equal(cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"], new, "its key")
+    run_step_and_restart(cluster, remove_key)
+    expect_equal(reseal(cluster, 0, "--dry-run")["uses"][0]["key"], new, "the only key in use")
+    wait_key_alarms(cluster.server(1), [])
+    expect_equal(cluster.apply(manifest)["changed"], False, "the same manifest changes something")
+    expect_equal(processes(), before, "the processes")
+
+    cluster.api("POST", "/v1/children/db/rollback", {"revision": 1}, (200, 202))
+    wait_until(
+        "an earlier generation starts without the old key",
+        lambda: variables_of(cluster, "db")["A"] == "first-value",
+        15 * cluster.slow,
+    )
+    expect_equal(holders(cluster, "first-value"), [], "files with the plain value")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=KeyedCluster, agents=1)
+def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(cluster):
+    odd = cluster.wait_leader() % 3 + 1
+    wait_key_alarms(cluster.server(odd), [])
+    cluster.restart_with([odd])
+    status = cluster.run("status")  # at once, because a server that is ready has reported its keys
+    expect(status.returncode == 1 and "no secrets key" in status.stdout, f"{status}")
+    wait_key_alarms(cluster.server(odd), [("secrets_keys_differ", odd)])
+    cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}})
+    cluster.apply([SLEEP | NOWHERE | {"name": "api", "count": 1}])
+    wait_key_alarms(cluster.server(odd), [("secrets_key_missing", odd)])
+    done = cluster.run("status")
+    expect(done.returncode == 1 and f"server {odd} has no secrets key" in done.stdout, f"{done}")
+    wait_until(
+        "as a follower it passes the node's request on",
+        lambda: "sealed-value" in cluster.get("/v1/agents/n1/assignments", server=odd).text,
+        10 * cluster.slow,
+    )
+
+    def leads():
+        if cluster.leader() == odd:
+            return True
+        # The leader chooses its successor, so leave it no other.
+        other = cluster.server(6 - odd - cluster.wait_leader(odd))
+        other.end()
+        cluster.server(odd).api("PUT", "/v1/names/newer", {"address": "192.0.2.1"})
+        cluster.server(odd).api("POST", "/v1/cluster/transfer")
+        try:
+            return wait_until("it leads", lambda: cluster.leader() == odd, 3 * cluster.slow)
+        finally:
+            other.start()
+
+    wait_until("the server without the key leads", leads, 40 * cluster.slow)
+    cluster.wait_ready()
+    plain = {"secrets": {"A": "plain-value"}}
+    for server in (odd, odd % 3 + 1):  # the second forwards them
+        for method, path, body in (
+            ("PUT", "/v1/children/web", SLEEP | plain),
+            ("POST", "/v1/apply", {"children": [SLEEP | plain | {"name": "web", "count": 2}]}),
+            ("PATCH", "/v1/services/api", plain),
+        ):
+            problem = cluster.api(method, path, body, 409, server=server)
+            expect(f"restart server {odd} with" in problem["detail"], f"{path}: {problem}")
+    cluster.api("PUT", "/v1/names/last", {"address": "192.0.2.77"}, (200, 201))
+    expect(holders(cluster, "192.0.2.77"), "the search finds what has entered the log")
+    expect_equal(holders(cluster, "plain-value"), [], "files with the plain value")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=ShortLeaseCluster, servers=1, agents=0)
+def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
+    cluster.disable_witnesses()
+    cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}}, wait=None)
+    old = cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"]
+    file = os.path.join(cluster.directory, "backup")
+    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
+    expect_equal(holders(cluster, "sealed-value"), [], "files with the plain value")
+    server = extra_server(cluster, "next", 1, [1])
+    agent = Agent(cluster, "m1", os.path.join(cluster.data, "agent-m1"), server.http)
+    expect_equal(restore(cluster, file, server).returncode, 0, "exit code of snapshot restore")
+
+    def resealed():
+        status, report = server.api("POST", "/v1/secrets/reseal")
+        expect_equal(status, 200, f"POST /v1/secrets/reseal: {report}")
+        return report
+
+    try:
+        cluster.give_keys(server, "wrong").start()
+        wait_key_alarms(server, [("secrets_key_missing", 1)])
+        report = resealed()
+        expect_equal((report["complete"], report["uses"][0]["key"]), (False, old), "a wrong key")
+        server.stop()
+        cluster.give_keys(server, "new", "old").start()
+        wait_key_alarms(server, [])
+        expect(resealed()["complete"], "the right key opens the secret")
+        again = SLEEP | {"secrets": {"A": "sealed-value"}}
+        expect_equal(
+            server.api("PUT", "/v1/children/db", again)[1]["generation"], 1, "with the same value"
+        )
+        agent.start()
+        pid = wait_until(
+            "the child runs", lambda: server.get("/v1/children/db").json["pid"], 30 * cluster.slow
+        )
+        environment = pathlib.Path(f"/proc/{pid}/environ")
+        wait_until("it has its secret", lambda: b"A=sealed-value\0" in environment.read_bytes())
+    finally:
+        agent.stop()
+        server.end()
+
+
+@pytest.mark.cluster(kind=ClosedCluster, servers=1, agents=0)
+def test_after_a_reseal_a_backup_token_suffices_and_a_preview_still_tests_no_guess(cluster):
+    backup, reader = holder(cluster, "nightly", "backup all"), holder(cluster, "review", "read all")
+
+    def manifest(value):
+        return {"children": [SLEEP | {"name": "db", "secrets": {"A": value}}]}
+
+    def plan(value, who):
+        found = cluster.api("POST", "/v1/apply?dry_run", manifest(value), headers=who)
+        return dict(found, index=None)
+
+    for value in ("earlier-value", "current-value"):
+        cluster.api("POST", "/v1/apply", manifest(value))
+    key = os.path.join(cluster.directory, "secrets.key")
+    call(cluster.brood, "secret", "key", key)
+    cluster.server(1).stop()
+    cluster.server(1).flags = ["--secrets-key-file", key]
+    cluster.start()
+    refused(cluster, backup, "GET", "/v1/cluster/snapshot", words="'admin'")
+    for who in (backup, reader):
+        refused(cluster, who, "POST", "/v1/secrets/reseal?dry_run", words="'admin'")
+
+    reseal(cluster, 0)
+    saved = cluster.request("GET", "/v1/cluster/snapshot", headers=backup)
+    expect_equal(saved.status, 200, "a backup after the re-seal")
+    expect(b"/bin/sleep" in saved.body, "specs can be found in the backup")
+    for part in (b"earlier", b"current-value"):
+        expect(part not in saved.body, f"the backup contains {part}")
+    expect_equal(plan("wrong", reader), plan("current-value", reader), "the plans of two guesses")
+    changed = [plan(value, {})["changed"] for value in ("wrong", "current-value")]
+    expect_equal(changed, [True, False], "whether an admin's plans change something")

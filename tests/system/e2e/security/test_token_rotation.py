@@ -1,0 +1,157 @@
+"""Tokens that are rotated, expire, or are restored from a snapshot while they are in use."""
+
+import os
+import pathlib
+import re
+import shutil
+
+import pytest
+
+from tests.lib.harness import ROOT, call, expect, expect_equal, wait_until
+from tests.lib.programs import Program
+from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, new_token
+from tests.system.e2e.security.test_tls import shifted
+from tests.system.e2e.security.test_tokens import output
+
+DAY_MS = 86400 * 1000
+
+
+def start(cluster, name, *arguments):
+    command = [cluster.brood, "--server", cluster.url(), *map(str, arguments)]
+    program = cluster.programs[name] = Program(cluster, name, command)
+    program.environment = cluster.environment
+    return program.start()
+
+
+def replace_as_documented(cluster, old_id):
+    page = pathlib.Path(ROOT, "docs/guides/tokens.md").read_text(encoding="utf-8")
+    lines = re.search(r"<!-- test: replace -->\n\n((?:    .*\n)+)", page)[1]
+    path = os.path.dirname(os.path.abspath(cluster.brood)) + os.pathsep + os.environ["PATH"]
+    environment = dict(os.environ, **cluster.environment, BROOD_ADDR=cluster.url(), PATH=path)
+    call("sh", "-ec", lines.replace("t-36", old_id), cwd=cluster.directory, env=environment)
+
+
+def check_token_ends_during_a_rollout(cluster):
+    made = new_token(cluster, "ci", "deploy all")
+    manifest, file = (pathlib.Path(cluster.directory, name) for name in ("slow.json", "ci.token"))
+    file.write_text(made["secret"])
+    manifest.write_text(
+        '{"update": {"stable_ms": 300000}, "children": [{"name": "slow", "cwd": "/", '
+        f'"user": "{USER}", "command": ["/bin/sleep", "600"]}}]}}'
+    )
+    waiter = start(cluster, "apply", "apply", "-f", manifest, "--wait", "--token-file", file)
+    wait_until("it watches", lambda: "[0/1]" in waiter.log_text(), 20 * cluster.slow)
+    output(cluster, "token", "revoke", "ci")
+    expect_equal(waiter.process.wait(20 * cluster.slow), 7, waiter.log_text())
+    expect(re.search(r"accepted as d-\d+", waiter.log_text()), waiter.log_text())
+    output(cluster, "apply", "-f", str(manifest), "--wait", "--token-file", str(file), code=9)
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=1)
+def test_running_commands_follow_their_token_file_and_tell_its_end_from_a_refusal(cluster):
+    source, result, speech, file = (
+        pathlib.Path(cluster.directory, name) for name in ("in", "out", "speech", "lb.token")
+    )
+    seconds, dns_port = 20 * cluster.slow, str(cluster.port + 5)
+
+    def follow(name, *arguments):
+        return start(cluster, name, *arguments, "--token-file", file)
+
+    def resolve(name):
+        return call("dig", "-r", "@127.0.0.1", "-p", dns_port, "+short", f"{name}.brood")
+
+    def add_member(name, members):
+        cluster.put({"name": name, "command": ["/bin/sleep", "600"], "groups": ["web"]})
+        with speech.open("a") as appended:
+            print(name, file=appended)
+        wait_until(f"{name} is listed", lambda: result.read_text() == members, seconds)
+        wait_until(f"{name} has events", lambda: name in events.log_text(), seconds)
+        wait_until(f"{name} is output", lambda: logs.log_text().split() == members.split(), seconds)
+        wait_until(f"{name} is in DNS", lambda: "127." in resolve(name), seconds)
+
+    old = new_token(cluster, "lb", "read all")
+    file.write_text(old["secret"])
+    source.write_text("{{#group web}}{{name}} {{/group}}")
+    result.write_text("")
+    speech.write_text("")
+    cluster.put({"name": "talker", "command": ["/usr/bin/tail", "-n", "+1", "-f", str(speech)]})
+    template = follow("template", "template", source, result)
+    events = follow("events", "events", "-f")
+    logs = follow("logs", "logs", "-f", "talker")
+    dns = follow("dns", "dns", "--listen", f"127.0.0.1:{dns_port}")
+    wait_until("it listens", lambda: "serving" in dns.log_text(), seconds)
+    add_member("first", "first ")
+    pid = cluster.child("first")["pid"]
+    replace_as_documented(cluster, old["id"])
+    add_member("second", "first second ")
+    file.write_text("")  # as in the middle of a write
+    add_member("third", "first second third ")
+    expect_equal(cluster.child("first")["pid"], pid, "the process of a member")
+    expect("revoked" not in template.log_text(), f"it was refused: {template.log_text()}")
+    check_token_ends_during_a_rollout(cluster)
+
+
+def warning(cluster, code, headers=None):
+    warnings = cluster.api("GET", "/v1/cluster", headers=headers)["warnings"]
+    return "".join(one["detail"] for one in warnings if one["code"] == code)
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluster):
+    server, snapshot = cluster.server(1), os.path.join(cluster.directory, "snapshot")
+    stolen = new_token(cluster, "stolen", "read all")["id"]
+    new_token(cluster, "monthly", "read all", ttl_ms=30 * DAY_MS)
+    reader = holder(cluster, "reader", "read all")
+    output(cluster, "snapshot", "save", snapshot)
+    output(cluster, "token", "revoke", stolen)
+    server.end()
+    shutil.rmtree(server.directory)
+    said = call(
+        *(cluster.brood, "snapshot", "restore", snapshot, "--data-dir", server.directory),
+        *("--id", "1", "--http", server.http, "--raft", server.raft),
+    )
+    expect(f"stolen ({stolen})" in said, f"the restore lists the tokens: {said}")
+    server.wrapper = shifted(cluster, 0)
+    cluster.start()
+    wait_until("it warns", lambda: stolen in warning(cluster, "tokens_unconfirmed"))
+    expect("taken: 4." in warning(cluster, "tokens_unconfirmed", reader), "a reader gets a count")
+    output(cluster, "token", "revoke", stolen)
+    output(cluster, "token", "confirm")
+    expect_equal(warning(cluster, "tokens_unconfirmed"), "", "after the confirmation")
+
+    expect_equal(server.metrics("brood_tokens_expiring"), (0,), "30 days ahead")
+    shifted(cluster, 25 * 86400)
+    wait_until("it warns", lambda: "monthly" in warning(cluster, "tokens_expiring"))
+    expect("soon: 1." in warning(cluster, "tokens_expiring", reader), "a reader gets a count")
+    expect_equal(server.metrics("brood_tokens_expiring"), (1,), "5 days ahead")
+    new_token(cluster, "monthly", "read all", ttl_ms=30 * DAY_MS)
+    expect_equal(warning(cluster, "tokens_expiring"), "", "with a successor")
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_commands_name_the_right_token_and_never_repeat_its_secret(cluster):
+    first, second = (
+        new_token(cluster, name, "deploy all")["secret"] for name in ("first", "second")
+    )
+    manifest = {"children": [dict(SPEC, name="web", count=2)], "update": {"max_parallel": 1}}
+    began = cluster.api("POST", "/v1/apply", manifest, headers=bearer(first))
+    change = {"secrets": {"A": "value"}}
+    cluster.api("PATCH", "/v1/services/web", change, (200, 202), headers=bearer(second))
+    rows = cluster.run("history", "web").stdout.splitlines()[1:]
+    expect_equal(
+        [re.findall(r"d-\d+|token:\w+", row) for row in rows],
+        [[began["deployment"], "token:second"], [began["deployment"], "token:first"]],
+        "the authors of a rollout and of a secret that joined it",
+    )
+    done = cluster.run("--token", first, "token", "self", "-o", "name")
+    expect_equal(done.stdout, "first\n", "brood token self -o name")
+    for arguments in (["revoke", first], ["revoke", "first", first], [first]):
+        done = cluster.run("token", *arguments)
+        expect(done.returncode > 0 and first not in done.stdout + done.stderr, f"{done}")
+
+    narrow = new_token(cluster, "narrow", "read prefix:other")["secret"]
+    template, backends = (pathlib.Path(cluster.directory, name) for name in ("lb.in", "lb.out"))
+    template.write_text("{{#group web}}{{name}}{{/group}}", "ascii")
+    backends.write_text("old", "ascii")
+    done = cluster.run("--token", narrow, "template", "--once", str(template), str(backends))
+    expect_equal((done.returncode, backends.read_text("ascii")), (9, "old"), "a hidden group")

@@ -1,0 +1,536 @@
+"""Corrupt files, permanently lost servers and full disks: acknowledged writes are kept, and errors
+state the cause."""
+
+import glob
+import json
+import os
+import signal
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+import pytest
+
+from tests.lib.harness import (
+    assert_stays,
+    expect,
+    expect_equal,
+    isolate_mounts,
+    kill_all,
+    processes_of,
+    remark,
+    wait_until,
+)
+from tests.lib.programs import Agent
+from tests.system.e2e.servers.test_bootstrap import FirstServers, extra_server
+from tests.system.e2e.servers.test_membership import (
+    Grown,
+    Writers,
+    cluster_of,
+    names_at,
+    roles,
+    wait_leader,
+    wait_voters,
+)
+
+
+def raft_file(server, pattern):
+    """The newest file of the log or its snapshots with such a name."""
+    found = sorted(glob.glob(os.path.join(server.directory, "raft", pattern)), key=os.path.getmtime)
+    expect(found, f"server {server.number} has no {pattern}")
+    return found[-1]
+
+
+def flip(path, at):
+    with open(path, "r+b") as file:
+        file.seek(at)
+        byte = file.read(1)
+        file.seek(at)
+        file.write(bytes([byte[0] ^ 0x10]))
+
+
+def used_segment(server):
+    """The open segment that holds entries."""
+    for path in sorted(glob.glob(os.path.join(server.directory, "raft", "open-*"))):
+        with open(path, "rb") as file:
+            if any(file.read(64)):
+                return path
+    return raft_file(server, "0*-0*")
+
+
+def damage_segment(server):
+    flip(used_segment(server), 100)
+
+
+def cut_segment(server):
+    os.truncate(used_segment(server), 333)
+
+
+def lose_vote(server):
+    for name in ("metadata1", "metadata2"):
+        path = os.path.join(server.directory, "raft", name)
+        if os.path.exists(path):
+            os.unlink(path)
+
+
+def listing(server):
+    """Every file below the directory's raft, and its bytes' count."""
+    place = os.path.join(server.directory, "raft")
+    return {name: os.path.getsize(os.path.join(place, name)) for name in os.listdir(place)}
+
+
+def ready_text(server):
+    try:
+        with urllib.request.urlopen(f"http://{server.http}/readyz", timeout=3) as answer:
+            return answer.status, answer.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+    except OSError:
+        return 0, ""
+
+
+@pytest.mark.timeout(150)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_damaged_servers_come_back_under_new_ids_while_others_write(cluster):
+    """A damaged batch, a segment that was cut, a lost vote: of a first server, and of one that
+    joined."""
+    with Grown(cluster, "grown") as grown:
+        first = grown.servers[0]
+        writers = Writers(grown.servers)
+        present, fresh = {1, 2, 3}, 4
+        for damage in (damage_segment, cut_segment, lose_vote, lose_vote):
+            number = max(present)  # the second time it is the one that has just come back
+            if wait_leader(first) == number:
+                first.api("POST", "/v1/cluster/transfer")
+                wait_until(
+                    "another one leads", lambda n=number: wait_leader(first) != n, 20 * cluster.slow
+                )
+            server = grown.servers[2]
+            # More than one batch: a damaged last one cannot be told from a write that was not
+            # finished.
+            wait_until(
+                "it has stored some writes",
+                lambda s=server: len(names_at(s)) > 20,
+                20 * cluster.slow,
+            )
+            server.end()
+            damage(server)
+            server.start()
+            present = (present - {number}) | {fresh}
+            wait_voters(first, present, 40)
+            expect(
+                f"as server {fresh}" in server.log_text(),
+                "it did not say under which id it came back",
+            )
+            fresh += 1
+        aside = glob.glob(os.path.join(server.directory, "damaged-*"))
+        expect_equal(len(aside), 4, "directories with damaged files")
+        server.end(signal.SIGTERM)
+        server.start()
+        wait_until(
+            "it starts again as itself", lambda: ready_text(server)[0] == 200, 20 * cluster.slow
+        )
+        wait_voters(first, present)
+        writers.finish(grown.servers)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_damaged_servers_without_a_quorum_stay_as_they_are(cluster):
+    """Two of three are damaged: neither comes back by itself, no file is touched, and they say
+    why."""
+    with Grown(cluster, "grown") as grown:
+        first, second, third = grown.servers
+        for number in range(5):
+            wait_until("a write", lambda n=number: first.put(f"before-{n}"), 10 * cluster.slow)
+        wait_until(
+            "all have them",
+            lambda: all(len(names_at(server)) == 5 for server in (second, third)),
+            10,
+        )
+        for server in (second, third):
+            server.end()
+        damage_segment(second)
+        lose_vote(third)
+        before = [listing(server) for server in (second, third)]
+        for server in (second, third):
+            server.start()
+        for server in (second, third):
+            wait_until(
+                f"server {server.number} says why",
+                lambda s=server: ready_text(s)[0] == 503 and "damaged" in ready_text(s)[1],
+                20 * cluster.slow,
+            )
+        assert_stays("the damaged servers run", lambda: second.alive() and third.alive(), 3)
+        for server, files in zip((second, third), before):
+            expect_equal(listing(server), files, f"files of server {server.number}")
+            expect(
+                not glob.glob(os.path.join(server.directory, "damaged-*")), "files were moved aside"
+            )
+            expect(
+                "no quorum" in server.log_text() or "no leader" in server.log_text(),
+                "it does not say why",
+            )
+        expect(first.alive() and not first.put("after"), "a server alone took a write")
+        for server in (second, third):
+            expect_equal(server.end(signal.SIGTERM), 0, "exit code after SIGTERM")
+            expect(
+                not os.path.exists(os.path.join(server.directory, "server.pid")),
+                "server.pid was left",
+            )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_damaged_server_without_others_says_what_to_do(cluster):
+    with Grown(cluster, "grown", count=1) as grown:
+        server = grown.servers[0]
+        for number in range(5):
+            wait_until("a write", lambda n=number: server.put(f"one-{n}"), 10 * cluster.slow)
+        server.end()
+        damage_segment(server)
+        before = listing(server)
+        server.start()
+        expect_equal(server.process.wait(20 * cluster.slow), 1, "exit code")
+        expect(
+            "brood server recover" in server.log_text().splitlines()[-1],
+            "its last line does not say what to do",
+        )
+        expect_equal(listing(server), before, "its files")
+
+
+# ---------------------------------------------------------------- the last resort
+
+
+def recover(cluster, server, *flags):
+    return subprocess.run(
+        [cluster.brood, "server", "recover", "--data-dir", server.directory, *flags],
+        capture_output=True,
+        text=True,
+        timeout=30 * cluster.slow,
+        check=False,
+    )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_lost_quorum_is_recovered_from_the_longest_log(cluster):
+    """Two of three are gone for good. The third has all acknowledged writes, and the others join
+    anew."""
+    with Grown(cluster, "grown") as grown:
+        first = grown.servers[0]
+        writers = Writers(grown.servers)
+        time.sleep(2)
+        refused = recover(cluster, first, "--show")
+        expect_equal(refused.returncode, 1, "exit code while the server runs")
+        expect("stop the server first" in refused.stderr, f"it does not say so: {refused.stderr}")
+        for writer in writers.writers:
+            writer.finish()
+        acknowledged = {name for writer in writers.writers for name in writer.names()}
+        for server in grown.servers:
+            server.end()
+        # Each shows how far its log goes; what was acknowledged is on two of them at least.
+        lasts = {}
+        for server in grown.servers:
+            shown = recover(cluster, server, "--show")
+            expect_equal(shown.returncode, 0, f"exit code of --show: {shown.stderr}")
+            line = next(line for line in shown.stdout.splitlines() if line.startswith("last entry"))
+            words = line.replace(",", "").split()
+            lasts[server] = (int(words[3]), int(words[5]))
+        survivor = max(grown.servers, key=lambda server: lasts[server])
+        before = listing(survivor)
+        asked = recover(cluster, survivor)
+        expect_equal(asked.returncode, 2, "exit code without --yes")
+        expect(
+            "no other server will ever start with its old directory"
+            in asked.stdout.replace("\n", " "),
+            "it does not say the risk",
+        )
+        expect_equal(listing(survivor), before, "files without --yes")
+        for _ in range(2):  # a second time does no harm
+            done = recover(cluster, survivor, "--yes")
+            expect_equal(done.returncode, 0, f"exit code of recover: {done.stdout} {done.stderr}")
+        survivor.start()
+        wait_voters(survivor, {survivor.number})
+        missing = acknowledged - names_at(survivor)
+        expect(not missing, f"{len(missing)} acknowledged writes are gone")
+        expect(survivor.put("after"), "it takes no write")
+        # One that comes back with its old directory is told that it is no member, and ends.
+        old = next(server for server in grown.servers if server is not survivor)
+        old.start()
+        expect_equal(old.process.wait(30 * cluster.slow), 78, "exit code of a former member")
+        for number in (4, 5):
+            joined = extra_server(cluster, "grown", number, [survivor.number])
+            grown.servers.append(joined)
+            joined.start()
+            wait_until(
+                f"server {number} votes",
+                lambda n=number: roles(survivor).get(n) == "voter",
+                30 * cluster.slow,
+                0.05,
+            )
+        wait_voters(survivor, {survivor.number, 4, 5})
+        joined.end(signal.SIGTERM)
+        joined.start()
+        wait_until(
+            "it has them all",
+            lambda: not (acknowledged | {"after"}) - names_at(joined),
+            20 * cluster.slow,
+        )
+        remark(f"{len(acknowledged)} writes")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_server_that_waits_for_the_others_stops_cleanly(cluster):
+    with FirstServers(cluster, "waits") as servers:
+        server = servers[0]
+        server.start()
+        wait_until(
+            "it waits",
+            lambda: "waiting for the initial servers" in server.log_text(),
+            10 * cluster.slow,
+        )
+        expect_equal(server.end(signal.SIGTERM), 0, "exit code")
+        expect(
+            not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left"
+        )
+
+
+# ---------------------------------------------------------------- full disks
+
+
+class SmallDisk:
+    """A tmpfs of its own for a directory, and a file that fills it."""
+
+    @staticmethod
+    def possible():
+        """To be asked before the programs that use one are started: from then on, mounts go when
+        the scenario ends."""
+        if not (isolated := isolate_mounts()):
+            remark("not tried: a small disk needs root")
+        return isolated
+
+    def __init__(self, directory, megabytes):
+        self.directory = directory
+        os.makedirs(self.directory)
+        subprocess.run(
+            ["mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "tmpfs", self.directory],
+            check=True,
+        )
+
+    def free(self):
+        disk = os.statvfs(self.directory)
+        return disk.f_bavail * disk.f_frsize
+
+    def fill(self, leave=0):
+        with open(os.path.join(self.directory, "filler"), "ab") as file:
+            block = bytes(1024 * 1024)
+            while self.free() > leave:
+                try:
+                    file.write(block[: max(4096, min(len(block), self.free() - leave))])
+                    file.flush()
+                except OSError:
+                    break
+
+    def empty(self):
+        os.unlink(os.path.join(self.directory, "filler"))
+
+    def unmount(self):
+        subprocess.run(["umount", "-l", self.directory], check=False)
+
+
+class OnSmallDisks(Grown):
+    """Servers that are started again when they end, as a service manager does it."""
+
+    def __init__(self, cluster, place, megabytes, count=3):
+        super().__init__(cluster, place, count)
+        self.disks = {server: SmallDisk(server.directory, megabytes) for server in self.servers}
+
+    def __exit__(self, *arguments):
+        super().__exit__(*arguments)
+        for disk in self.disks.values():
+            disk.unmount()
+
+    def restart_ended(self):
+        for server in self.servers:
+            if not server.alive():
+                server.start()
+
+
+@pytest.mark.timeout(150)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
+    """Reads and leases go on, the reason is said, and writes resume by themselves once there is
+    room."""
+    if not SmallDisk.possible():
+        return
+    with OnSmallDisks(cluster, "small", 96) as grown:
+        writers = Writers(grown.servers, count=2)
+        time.sleep(1)
+        for writer in writers.writers:
+            writer.finish()
+        number = wait_leader(grown.servers[0])
+        leader = grown.at(number)
+        agent = {
+            "id": "agent-of-this-test",
+            "address": "127.0.0.1",
+            "boot_id": "one",
+            "http": "127.0.0.1:1",
+            "version": "test",
+            "containment": "weak",
+        }
+        status, registered = leader.api("PUT", "/v1/agents/n9", agent)
+        expect_equal(status, 200, "a registration")
+        grown.disks[leader].fill(leave=13 * 1024 * 1024)  # of 96 MiB a quarter is kept: 24
+        wait_until(
+            "writes are refused",
+            lambda: leader.api("PUT", "/v1/children/x", spec("x"))[0] == 503,
+            5,
+        )
+        status, reason = problem_of(leader, "PUT", "/v1/children/x", spec("x"))
+        expect_equal(
+            (status, reason["code"], reason["retryable"]), (503, "unavailable", True), "the refusal"
+        )
+        expect("MiB reserved" in reason["detail"], f"it does not say why: {reason}")
+        for _ in range(10):
+            expect_equal(
+                leader.api("GET", "/v1/children?consistent&limit=1")[0], 200, "a consistent read"
+            )
+            lease = leader.api("POST", "/v1/agents/n9/lease", {"session": registered["session"]})
+            expect_equal(lease[0], 200, f"a lease: {lease}")
+            time.sleep(0.1)
+        expect_equal(ready_text(leader)[0], 200, "/readyz")
+        expect("[!] room" in ready_text(leader)[1], "/readyz does not tell of it")
+        alarms = [alarm["code"] for alarm in cluster_of(leader)["alarms"]]
+        expect("disk_low" in alarms, f"no alarm: {alarms}")
+        expect_equal(wait_leader(leader), number, "the leader")
+        grown.disks[leader].empty()
+        wait_until("writes are taken again", lambda: leader.put("x"), 5 * cluster.slow)
+        follower = grown.at(number % 3 + 1)
+        grown.disks[follower].fill(leave=13 * 1024 * 1024)
+        wait_until(
+            "the leader lists the follower's alarm as a problem",
+            lambda: f"server/{follower.number}/disk_low"
+            in [problem["id"] for problem in leader.api("GET", "/v1/problems")[1]["items"]],
+            20 * cluster.slow,
+        )
+        wait_until(
+            "brood status tells of the disk of a follower",
+            lambda: f"server {follower.number}: "
+            in subprocess.run(
+                [cluster.brood, "-s", leader.http, "status"],
+                capture_output=True,
+                text=True,
+                check=False,
+            ).stdout,
+            20 * cluster.slow,
+        )
+        grown.disks[follower].empty()
+        writers.finish(grown.servers)
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(cluster):
+    if not SmallDisk.possible():
+        return
+    with OnSmallDisks(cluster, "small", 96, count=1) as grown:
+        server = grown.servers[0]
+        directory = os.path.join(cluster.data, "agent-n9")
+        agent = Agent(cluster, "n9", directory, server.http)
+        cluster.programs[agent.name] = agent
+        agent.start()
+
+        def wait_name(what, condition):
+            def reached():
+                status, name = server.api("GET", "/v1/names/web")
+                return status == 200 and condition(name) and name
+
+            return wait_until(what, reached, 30 * cluster.slow, 0.05)
+
+        web = {"name": "web", "command": ["/bin/sleep", "1000"]}
+        wait_until(
+            "it is stored", lambda: server.api("PUT", "/v1/children/web", web)[0] in (200, 201)
+        )
+        pid = wait_name("it runs", lambda name: name["ready"])["pid"]
+        grown.disks[server].fill()
+        wait_until(
+            "the server knows that its disk is full",
+            lambda: ": 0.0 MiB free" in str(cluster_of(server)),
+            10 * cluster.slow,
+        )
+        os.kill(pid, signal.SIGKILL)
+        wait_name("its next process is shown", lambda name: name["ready"] and name["pid"] != pid)
+        kill_all(processes_of(directory), signal.SIGSTOP)  # or one would replace the other
+        kill_all(processes_of(directory))
+        name = wait_name("it is not shown as running", lambda name: name["state"] == "unknown")
+        expect_equal(name["ready"], False, "ready")
+        expect_equal(server.api("GET", "/v1/nodes/n9")[1]["state"], "silent", "its node")
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
+    """The others go on; it stops acknowledging, says why, and catches up once there is room. Then
+    the leader's."""
+    if not SmallDisk.possible():
+        return
+    with OnSmallDisks(cluster, "small", 64) as grown:
+        writers = Writers(grown.servers)
+        leader = wait_leader(grown.servers[0])
+        for victim in (grown.at(leader % 3 + 1), grown.at(leader)):
+            disk = grown.disks[victim]
+            disk.fill()
+            # What it has ready in its segments is written first; then it must say so.
+            deadline = time.monotonic() + 60 * cluster.slow
+            while ready_text(victim)[0] == 200 and "[!] room" not in ready_text(victim)[1]:
+                expect(time.monotonic() < deadline, "it says nothing of its full disk")
+                time.sleep(0.1)
+            others = [server for server in grown.servers if server is not victim]
+            if victim.number != leader:
+                counts = [len(writer.acknowledged) for writer in writers.writers]
+                wait_until(
+                    "the others take writes",
+                    lambda: all(
+                        len(writer.acknowledged) > count
+                        for writer, count in zip(writers.writers, counts)
+                    ),
+                    30 * cluster.slow,
+                )
+            assert_stays(
+                "the other servers run", lambda: all(server.alive() for server in others), 2
+            )
+            # Started again while it is full, it touches nothing, and waits for room.
+            victim.end()
+            victim.start()
+            assert_stays(
+                "files that were set aside as damaged on a full disk",
+                lambda: glob.glob(os.path.join(victim.directory, "damaged-*")),
+                1,
+                equal_to=[],
+            )
+            disk.empty()
+
+            def ready(server=victim):
+                grown.restart_ended()
+                return ready_text(server)[0] == 200 and "[!]" not in ready_text(server)[1]
+
+            wait_until("it is back", ready, 30 * cluster.slow, 0.2)
+            leader = wait_leader(victim)
+        writers.finish(grown.servers)
+
+
+def spec(name):
+    return {"name": name, "command": ["/bin/true"], "placement": {"require": ["planet == mars"]}}
+
+
+def problem_of(server, method, path, body):
+    request = urllib.request.Request(
+        f"http://{server.http}{path}", method=method, data=json.dumps(body).encode()
+    )
+    request.add_header("Content-Type", "application/json")
+    try:
+        with urllib.request.urlopen(request, timeout=3) as answer:
+            return answer.status, json.loads(answer.read())
+    except urllib.error.HTTPError as error:
+        return error.code, json.loads(error.read())

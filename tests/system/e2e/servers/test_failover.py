@@ -1,0 +1,100 @@
+"""Cases in which servers react before a timeout expires. The timeouts are set so long that a slow
+reaction on a loaded machine cannot be mistaken for a timeout."""
+
+import contextlib
+import os
+import select
+import signal
+import socket
+import struct
+import time
+
+import pytest
+
+from tests.lib.cluster import Cluster
+from tests.lib.harness import expect, expect_equal, free_port, remark, wait_until
+
+ELECTION_S, HEARTBEAT_S = 3, 1
+SLOW_TIMERS = ["--election-ms", str(ELECTION_S * 1000), "--heartbeat-ms", str(HEARTBEAT_S * 1000)]
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=0)
+def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fires(cluster):
+    cluster = Cluster(
+        cluster, os.path.join(cluster.directory, "slow"), free_port(), server_flags=SLOW_TIMERS
+    )
+    with contextlib.ExitStack() as stack:
+        stack.callback(cluster.stop, signal.SIGKILL)
+        cluster.start(60)
+        leader = cluster.server(cluster.leader())
+        follower = cluster.server(1 + leader.number % 3)
+
+        delays = []
+        for i in range(20):
+            expect(leader.put(f"c{i}"), "a write failed")
+            began = time.monotonic()
+            wait_until(
+                "the follower has it",
+                lambda: follower.get(f"/v1/children/c{i}?stale").status == 200,
+                10,
+                0.002,
+            )
+            delays.append(time.monotonic() - began)
+        expect(
+            sorted(delays)[10] < HEARTBEAT_S / 2, f"a follower waits for the heartbeat: {delays}"
+        )
+
+        began = time.monotonic()
+        leader.end()
+        wait_until("a write is acknowledged", lambda: follower.put("after"), 20, 0.002)
+        took = time.monotonic() - began
+        remark(
+            f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, "
+            f"a new leader writes after {took * 1000:.0f} ms"
+        )
+        expect(
+            took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"
+        )
+    cluster.check_sanitizers()
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, server_flags=SLOW_TIMERS, agents=0)
+def test_consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(cluster):
+    leader = cluster.server(cluster.leader())
+    followers = [server for server in cluster.running() if server is not leader]
+    request = f"GET /v1/children?consistent HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode()
+    with contextlib.ExitStack() as stack:
+        dawdler, *readers = [
+            stack.enter_context(socket.create_connection(("127.0.0.1", leader.port), 10))
+            for _ in range(101)
+        ]
+        for follower in followers:
+            follower.freeze()
+
+        for reader in readers[:4]:  # gone at once, with a reset
+            reader.sendall(request)
+            reader.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            reader.close()
+        del readers[:4]
+        before = leader.thread_use("http")
+        readers[0].sendall(request)
+        expect(not select.select(readers, [], [], 0.3)[0], "a read was answered without a majority")
+        wake_ups = leader.thread_use("http")[1] - before[1]
+        expect(wake_ups < 60, f"the HTTP thread has woken {wake_ups} times for one read")
+
+        dawdler.sendall(request[:-2])  # open, and neither answered nor suspended
+        for reader in readers[1:]:
+            reader.sendall(request)
+            expect(
+                not select.select(readers, [], [], 0.003)[0],
+                "a read was answered without a majority",
+            )
+        ran_s = leader.thread_use("http")[0] - before[0]
+        remark(f"{ran_s * 1000:.0f} ms on a processor")
+        expect(ran_s < 0.08 * cluster.slow, f"the HTTP thread has run for {ran_s:.3f} s")
+
+        for follower in followers:
+            follower.thaw()
+        expect_equal({reader.recv(12) for reader in readers}, {b"HTTP/1.1 200"}, "the answers")

@@ -1,0 +1,78 @@
+"""Three servers with a thousand nodes: no lease may expire because the leader is busy."""
+
+import os
+import time
+
+import pytest
+
+from tests.lib.fleet import Fleet
+from tests.lib.harness import expect, expect_equal, remark, wait_until
+
+NODES = 1000
+CHILDREN = int(os.environ.get("BROOD_CHILDREN", 10000))  # whole thousands
+NOWHERE = {"require": ["planet == mars"]}
+
+
+def manifest(prefix, count, **fields):
+    return [
+        dict({"name": f"{prefix}{number}", "command": ["/bin/sleep", "1000000"]}, **fields)
+        for number in range(count)
+    ]
+
+
+def loop_turn_ms(cluster, server):
+    """The leader's longest turn in the last 10 to 20 s."""
+    for line in cluster.get("/metrics", server=server).text.splitlines():
+        if line.startswith("brood_loop_longest_turn_seconds "):
+            return 1000 * float(line.split()[1])
+    return -1
+
+
+@pytest.mark.heavy
+@pytest.mark.timeout(160 + CHILDREN / 500)
+@pytest.mark.cluster(agents=0, lease_ms=10000, election_ms=300)
+def test_a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
+    """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full
+    size: BROOD_CHILDREN=100000."""
+    nodes = int(NODES / cluster.slow)
+    fleet = Fleet(cluster, nodes)
+    wait_until(
+        "all nodes are ready",
+        lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == nodes,
+        60,
+        0.5,
+    )
+    leader = cluster.leader()
+    term = cluster.api("GET", "/v1/cluster")["term"]
+    begun = time.monotonic()
+    cluster.apply(manifest("nowhere-", 1000, placement=NOWHERE), supervisor="nowhere")
+    for part in range(CHILDREN // 1000):
+        cluster.apply(manifest(f"part{part}-", 1000), supervisor=f"part{part}")
+    wait_until(
+        "all children run",
+        lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN,
+        40 + CHILDREN / 500,
+        0.2,
+    )
+    placed_s = time.monotonic() - begun
+    expect_equal(
+        (cluster.leader(), cluster.api("GET", "/v1/cluster")["term"]),
+        (leader, term),
+        "the leader and its term after the manifests",
+    )
+    turn_ms = loop_turn_ms(cluster, leader)
+    cluster.kill(f"server-{leader}")
+    wait_until("another leads", lambda: cluster.leader() != leader, 10)
+    before = min(agent.granted for agent in fleet.agents)
+    wait_until(
+        "the new leader has renewed each lease",
+        lambda: min(agent.granted for agent in fleet.agents) > before + 5,
+        30,
+        0.2,
+    )
+    fleet.end()
+    expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")
+    remark(
+        f"{CHILDREN} children on {nodes} nodes in {placed_s:.0f} s, longest turn {turn_ms:.0f} "
+        f"ms, longest time between two renewals {fleet.longest_s:.1f} s"
+    )

@@ -1,0 +1,242 @@
+"""Snapshot files: saving during writes, inspecting, and rejecting a corrupt file."""
+
+import json
+import os
+import signal
+import stat
+import subprocess
+import threading
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.system.e2e.servers.test_bootstrap import FirstServers, wait_one_cluster
+from tests.system.e2e.servers.test_disk_failures import SmallDisk
+from tests.system.e2e.servers.test_membership import cluster_of, wait_leader
+
+NOWHERE = {"command": ["/bin/true"], "placement": {"require": ["planet == mars"]}}
+
+
+def path_of(cluster, name):
+    return os.path.join(cluster.directory, name)
+
+
+def save(cluster, name, server=1):
+    """What the saved file says of itself."""
+    done = cluster.run("snapshot", "save", path_of(cluster, name), "-o", "json", server=server)
+    expect_equal(done.returncode, 0, f"exit code of snapshot save: {done}")
+    return json.loads(done.stdout)
+
+
+def has_handler(pid, number):
+    with open(f"/proc/{pid}/status", encoding="ascii") as file:
+        caught = next(line for line in file if line.startswith("SigCgt:"))
+    return int(caught.split()[1], 16) >> (number - 1) & 1
+
+
+class Pairs(threading.Thread):
+    """Makes children two at a time, each pair by one write."""
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        self.cluster = cluster
+        self.ending = threading.Event()
+        self.acknowledged = 0
+        self.fault = None
+        self.start()
+
+    def run(self):
+        try:
+            while not self.ending.is_set():
+                self.cluster.apply([dict(NOWHERE, name=f"pair-{self.acknowledged}", count=2)])
+                self.acknowledged += 1
+        except Exception as error:  # told by whoever waits for it
+            self.fault = error
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(agents=1)
+def test_a_snapshot_is_one_moment_and_has_all_that_was_acknowledged(cluster):
+    """Whichever server is asked, under writes."""
+    pairs = Pairs(cluster)
+    revision = 0
+    for turn in range(12):
+        wait_until(
+            "writes go on",
+            lambda seen=pairs.acknowledged: pairs.fault or pairs.acknowledged > seen + 3,
+        )
+        expect(pairs.fault is None, f"a write failed: {pairs.fault}")
+        before = pairs.acknowledged
+        held = save(cluster, "kept", server=1 + turn % 3)
+        expect_equal(held["server_id"], 1 + turn % 3, "who saved it")
+        expect(
+            held["children"] >= 2 * before, f"{before} pairs were acknowledged, and it has {held}"
+        )
+        expect_equal(held["children"] % 2, 0, "half a pair is in it")
+        expect(held["revision"] > revision, f"revision {held['revision']} after {revision}")
+        revision = held["revision"]
+    pairs.ending.set()
+    pairs.join()
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
+    cluster.apply([dict(NOWHERE, name="c", count=3)])
+    held = save(cluster, "kept")
+    file = path_of(cluster, "kept")
+    expect_equal((held["children"], held["nodes"], held["supervisors"]), (3, 1, 1), "what it holds")
+    expect_equal(held["cluster_id"], cluster.api("GET", "/v1/cluster")["cluster_id"], "whose it is")
+    expect_equal(stat.S_IMODE(os.stat(file).st_mode), 0o600, "who may read it")
+    shown = cluster.run("snapshot", "inspect", file)
+    expect(shown.returncode == 0 and "children     3\n" in shown.stdout, f"inspect: {shown}")
+    with open(file, "rb") as whole:
+        content = whole.read()
+    for name, wrong, why in (
+        ("cut", content[:-100], "it was truncated after"),
+        ("changed", content[:90] + b"?" + content[91:], "damaged"),
+        ("empty", b"", "it is empty"),
+        ("other", b'{"name": "web"}\n' * 9, "not a brood snapshot"),
+    ):
+        with open(path_of(cluster, name), "wb") as damaged:
+            damaged.write(wrong)
+        refused = cluster.run("snapshot", "inspect", path_of(cluster, name))
+        expect(
+            refused.returncode == 1 and why in refused.stderr,
+            f"inspect of one that is {name}: {refused}",
+        )
+
+
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
+def test_a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
+    save(cluster, "kept")
+    with open(path_of(cluster, "kept"), "rb") as file:
+        before = file.read()
+    there = sorted(os.listdir(cluster.directory))
+    nowhere = cluster.run("snapshot", "save", path_of(cluster, "missing/kept"))
+    expect(
+        nowhere.returncode == 1 and "missing/kept" in nowhere.stderr,
+        f"save into a folder that is not there: {nowhere}",
+    )
+    folder = cluster.run("snapshot", "save", cluster.witness_dir)
+    expect_equal(
+        (folder.returncode, folder.stdout), (1, ""), f"save in the place of a folder: {folder}"
+    )
+    os.kill(cluster.pid("server-1"), signal.SIGSTOP)
+    command = subprocess.Popen(
+        [cluster.brood, "--server", cluster.url(), "snapshot", "save", path_of(cluster, "kept")]
+    )
+    wait_until("the save has begun", lambda: has_handler(command.pid, signal.SIGTERM))
+    command.terminate()
+    expect_equal(
+        command.wait(30 * cluster.slow), -signal.SIGTERM, "end of a save that is interrupted"
+    )
+    os.kill(cluster.pid("server-1"), signal.SIGCONT)
+    expect_equal(sorted(os.listdir(cluster.directory)), there, "what an interrupted save leaves")
+    cluster.kill("server-1")
+    failed = cluster.run("snapshot", "save", path_of(cluster, "kept"))
+    expect_equal(failed.returncode, 8, f"exit code without a server: {failed}")
+    with open(path_of(cluster, "kept"), "rb") as file:
+        expect(file.read() == before, "the older file was changed")
+    expect_equal(sorted(os.listdir(cluster.directory)), there, "what is in the folder")
+
+
+# ---------------------------------------------------------------- copies by themselves
+
+
+def copies_in(folder):
+    return sorted(name for name in os.listdir(folder) if name.endswith(".snapshot"))
+
+
+def alarms_of(server):
+    return {
+        alarm["code"]: alarm["detail"] for alarm in (cluster_of(server) or {"alarms": []})["alarms"]
+    }
+
+
+def held_in(cluster, folder, name):
+    done = cluster.run("snapshot", "inspect", os.path.join(folder, name), "-o", "json")
+    expect_equal(done.returncode, 0, f"inspect of {name}: {done}")
+    return json.loads(done.stdout)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
+    folder = path_of(cluster, "copies")
+    os.mkdir(folder)
+    with FirstServers(cluster, "copied") as servers:
+        for server in servers:
+            server.flags = ["--snapshot-dir", folder, "--snapshot-every", "1s", "--keep", "3"]
+            server.start()
+        wait_one_cluster(servers, 20 * cluster.slow)
+        for turn in range(2):
+            leader = wait_leader(next(server for server in servers if server.alive()))
+            teller = next(server for server in servers if server.number == leader)
+            wait_until("a write", lambda name=f"c-{turn}": teller.put(name), 10 * cluster.slow)
+            count = turn + 1
+            wait_until(
+                "a copy has it, and there are three",
+                lambda wanted=count: len(copies_in(folder)) == 3
+                and held_in(cluster, folder, copies_in(folder)[-1])["children"] == wanted,
+                20 * cluster.slow,
+            )
+            expect_equal(
+                held_in(cluster, folder, copies_in(folder)[-1])["server_id"], leader, "who made it"
+            )
+            if turn == 0:
+                teller.end()
+        expect_equal(
+            {os.stat(os.path.join(folder, name)).st_mode & 0o777 for name in copies_in(folder)},
+            {0o600},
+            "who may read them",
+        )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
+    """The disk is not mounted, and then it is full: the copies that are there stay, and writes go
+    on."""
+    if not SmallDisk.possible():
+        return
+    folder = path_of(cluster, "copies")
+    with FirstServers(cluster, "copied", count=1) as servers:
+        (server,) = servers
+        server.flags = ["--snapshot-dir", folder, "--snapshot-every", "1s", "--keep", "2"]
+        server.start()
+        wait_until(
+            "it says that the folder is missing",
+            lambda: folder in alarms_of(server).get("snapshot_failed", ""),
+            20 * cluster.slow,
+        )
+        expect(server.put("before"), "a write")
+        expect(not os.path.exists(folder), "the folder was made")
+        disk = SmallDisk(folder, 16)
+        try:
+            wait_until(
+                "copies are kept",
+                lambda: len(copies_in(folder)) == 2 and "snapshot_failed" not in alarms_of(server),
+                20 * cluster.slow,
+            )
+            disk.fill()
+            wait_until(
+                "it says that there is no room",
+                lambda: "MiB reserved" in alarms_of(server).get("snapshot_failed", ""),
+                20 * cluster.slow,
+            )
+            expect_equal(len(copies_in(folder)), 2, "copies that are left")
+            expect(server.put("meanwhile"), "a write")
+            disk.empty()
+            wait_until(
+                "copies are kept again",
+                lambda: held_in(cluster, folder, copies_in(folder)[-1])["children"] == 2
+                and "snapshot_failed" not in alarms_of(server),
+                20 * cluster.slow,
+            )
+            wait_until(
+                "nothing is left of those that failed",
+                lambda: not [name for name in os.listdir(folder) if "part" in name],
+                10,
+            )
+        finally:
+            disk.unmount()

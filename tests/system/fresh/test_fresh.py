@@ -1,0 +1,66 @@
+"""Runs the README's two commands as a new user would, on a Debian machine with only git and apt.
+
+A machine is a directory with its own namespaces. It can reach only the host's apt mirror and the
+npm registry. Only committed changes are tested. What debootstrap and apt have fetched stays in
+MACHINES; remove a release's directory there to have it created again."""
+
+import contextlib
+import subprocess
+import time
+
+import pytest
+
+from tests.lib.distribution import mirror
+from tests.lib.harness import ROOT, expect, expect_equal, remark
+from tests.system.fresh.machine import Machine, why_not
+
+pytestmark = pytest.mark.heavy
+
+MACHINES = "/var/tmp/brood-machines"
+START, TEST, STOP = "./quickstart --detach", "./runtests", "./quickstart --stop"
+# ann is an ordinary user with sudo.
+COMMANDS = {"root": [START, TEST], "ann": [TEST, START]}
+
+
+def run_command(machine, user, command, directory):
+    """After a failure, copies the logs to `directory`, because the machine's disk is removed."""
+    print(f"$ {command}", flush=True)
+    began = time.monotonic()
+    status = machine.run(user, f"cd brood && {command} 2>&1", stdin=subprocess.DEVNULL).returncode
+    remark(f"{command}: {time.monotonic() - began:.0f} s")
+    if status != 0:
+        with open(f"{directory}/logs.tar", "wb") as archive:
+            logs = "find brood /tmp -name '*.log' -o -name 'sanitizer.*' | tar -cT -"
+            machine.run(user, logs, stdout=archive, stderr=subprocess.DEVNULL)
+    expect_equal(status, 0, f"exit code of {command}")
+
+
+def try_commands(release, user, commands, directory):
+    if reason := why_not(MACHINES):
+        pytest.skip(reason)
+    for command in (START, TEST, STOP):
+        expect(command in (ROOT / "README.md").read_text("utf-8"), f"README.md lacks '{command}'")
+    with contextlib.closing(Machine(MACHINES, release, mirror())) as machine:
+        machine.reach_npm()
+        bundle = subprocess.check_output(["git", "-C", ROOT, "bundle", "create", "-", "HEAD"])
+        clone = "cat >brood.bundle && git clone -q brood.bundle brood"
+        machine.run(user, clone, input=bundle).check_returncode()
+        for command in (*commands, STOP):
+            run_command(machine, user, command, directory)
+        expect_equal(machine.processes(), [], "the processes that are left")
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(2400)
+@pytest.mark.parametrize("user", COMMANDS)
+def test_quickstart_and_the_unit_tests_work_on_debian_13(user, directory):
+    commands = [f"{TEST} --quick" if command == TEST else command for command in COMMANDS[user]]
+    try_commands("trixie", user, commands, directory)
+
+
+@pytest.mark.manual
+@pytest.mark.timeout(7200)
+@pytest.mark.parametrize("user", COMMANDS)
+@pytest.mark.parametrize("release", ["bookworm", "trixie", "forky"])
+def test_both_commands_work_twice(release, user, directory):
+    try_commands(release, user, 2 * COMMANDS[user], directory)

@@ -1,0 +1,147 @@
+"""Replaces the certificates, their CA and the secret while connections break and clients write."""
+
+import random
+import signal
+import threading
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, remark, wait_until
+from tests.lib.writer import Load
+from tests.system.partitions.connections import break_connection, connections
+from tests.system.partitions.machines import RAFT_PORT
+
+RATE, BREAK_S = 1000, 0.5  # writes a second; between two broken connections
+
+
+class Breaker(threading.Thread):
+    """Breaks one of the servers' connections after the other."""
+
+    def __init__(self, cluster):
+        super().__init__(daemon=True)
+        self.cluster, self.broken, self.ending = cluster, 0, threading.Event()
+        self.start()
+
+    def run(self):
+        while not self.ending.wait(BREAK_S):
+            pid = self.cluster.pid(f"server-{random.choice(self.cluster.servers)[1:]}")
+            found = connections(pid, RAFT_PORT)
+            self.broken += bool(found) and break_connection(pid, random.choice(found))
+
+
+def replace(credentials, name, texts, rest):
+    """Step by step, as docs/guides/certificates.md says; `rest` comes between two servers,
+    while one has more than the other."""
+    for text in texts:
+        for server in credentials.servers:
+            if text is None:
+                credentials.certify(server)
+            else:
+                credentials.put(server, name, text)
+            rest()
+
+
+def watch(cluster, before):
+    now = cluster.get("/v1/cluster").json
+    expect_equal((now["leader"]["id"], now["term"]), before, "the leader and its term")
+    return now
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(sealed=True)
+def test_certificates_authority_and_secret_are_replaced_under_writes_while_connections_break(
+    cluster,
+):
+    leader, credentials = cluster.leader(), cluster.credentials
+    cluster.front = leader
+    before = (leader, cluster.get("/v1/cluster").json["term"])
+    old_authority, old_secret = credentials.read("ca.pem"), credentials.read("peer-secret")
+    load = Load(
+        cluster.build,
+        [cluster.address(leader)],
+        "--clients",
+        64,
+        "--rate",
+        RATE,
+        "--names",
+        1600,
+        "--seconds",
+        120 * cluster.slow,
+    )
+    breaker = Breaker(cluster)
+
+    def rest():
+        broken = breaker.broken + 2
+        wait_until(
+            "two more connections have been broken",
+            lambda: breaker.broken >= broken,
+            20 * cluster.slow,
+            0.05,
+        )
+        watch(cluster, before)
+
+    credentials.new()
+    replace(
+        credentials,
+        "ca.pem",
+        [old_authority + credentials.read("ca.pem"), None, credentials.read("ca.pem")],
+        rest,
+    )
+    secret = credentials.read("peer-secret")
+    replace(credentials, "peer-secret", [old_secret + secret, secret + old_secret, secret], rest)
+    rest()
+    breaker.ending.set()
+    breaker.join()
+    found = load.finish(end=True)
+    faults = ("failed", "unanswered", "retried_503", "retried_504", "retried_broken")
+    expect(
+        found["acknowledged"] and not any(found[fault] for fault in faults),
+        f"a write failed or was repeated: {found}",
+    )
+    alarms = [alarm["code"] for alarm in watch(cluster, before)["alarms"]]
+    expect("credentials_refused" not in alarms, f"alarms: {alarms}")
+    remark(
+        f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, "
+        f"{breaker.broken} broken connections, no election"
+    )
+
+
+@pytest.mark.cluster(sealed=True)
+def test_new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
+    leader, credentials = cluster.leader(), cluster.credentials
+    server = f"s{leader}"
+    cluster.front = leader
+    good = credentials.read("server.pem", credentials.place(server))
+
+    def alarm():
+        """This server's own: with its connections it may have lost its lead."""
+        return {
+            alarm["code"]: alarm["detail"]
+            for alarm in cluster.get("/v1/cluster?stale").json["alarms"]
+        }.get("credentials_refused", "")
+
+    other = next(machine for machine in cluster.servers if machine != server)
+    for text, why in (
+        (good[: len(good) // 2], "contains no usable certificate"),
+        ("", "contains no usable certificate"),
+        (
+            credentials.read("server.pem", credentials.place(other)),
+            "does not belong to the certificate",
+        ),
+    ):
+        credentials.put(server, "server.pem", text)
+        wait_until(f"an alarm says: {why}", lambda w=why: w in alarm(), 10 * cluster.slow, 0.1)
+        pid = cluster.pid(f"server-{leader}")
+        for descriptor in connections(pid, RAFT_PORT):
+            break_connection(pid, descriptor)
+        wait_until(
+            "all servers are heard again",
+            lambda: all(each["reachable"] for each in cluster.get("/v1/cluster").json["servers"]),
+            10 * cluster.slow,
+            0.05,
+        )
+        cluster.wait_leader()
+    credentials.put(server, "server.pem", good)
+    cluster.signal(server, signal.SIGHUP)  # it reads them at once, and goes on
+    wait_until("the alarm is over", lambda: not alarm(), 10 * cluster.slow, 0.1)
+    expect_equal(cluster.pid(f"server-{leader}"), pid, "the server's process")

@@ -1,0 +1,476 @@
+"""Faults of the network."""
+
+import os
+import signal
+import time
+
+import pytest
+
+from tests.lib.handoffs import event_types, handoff_records, handoff_spec
+from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.writer import Writer
+from tests.system.partitions.test_series import blip_s
+
+
+def pids(cluster):
+    return {name: (child["pid"], child["epoch"]) for name, child in cluster.places().items()}
+
+
+def on(places, node):
+    return [name for name, child in places.items() if child["node"] == node]
+
+
+def lose_and_await(cluster, machine, sever, heard_s=0.0):
+    """Severs a node, waits for its names elsewhere and for its return. Returns (names, slowest).
+    heard_s: how much longer the servers may hear it."""
+    names = on(cluster.places(), machine)
+    expect(names, f"nothing runs on {machine}")
+    sever()
+    began = time.monotonic_ns()
+    moved = cluster.await_moved(names, began, cluster.bound())
+    slowest, bound = max(moved.values()), cluster.bound() + heard_s
+    expect(
+        slowest <= bound,
+        f"{machine}: names ran elsewhere after {slowest:.2f} s, the bound is {bound:.2f} s",
+    )
+    cluster.wires.mend()
+    wait_until(
+        f"{machine} is back",
+        lambda: cluster.node(machine)["state"] == "ready",
+        15 * cluster.slow,
+        0.05,
+    )
+    expect(
+        not [name for name in names if cluster.child(name)["node"] == machine],
+        "old ones were adopted",
+    )
+    return len(names), slowest
+
+
+def test_the_names_of_a_node_that_is_cut_off_run_elsewhere_in_time(cluster):
+    cluster.witnesses(9)
+    others = {
+        name: pid for name, pid in pids(cluster).items() if name not in on(cluster.places(), "n1")
+    }
+    count, slowest = lose_and_await(cluster, "n1", lambda: cluster.wires.cut("n1"))
+    remark(f"{count} names after {slowest:.2f} s of at most {cluster.bound():.2f} s")
+    now = pids(cluster)
+    for name, pid in others.items():
+        expect_equal(now[name], pid, f"{name} on another node")
+
+
+def test_a_node_that_hears_but_is_not_heard_and_one_that_is_heard_but_hears_nothing_are_fenced(
+    cluster,
+):
+    cluster.witnesses(9)
+    count, slowest = lose_and_await(cluster, "n2", lambda: cluster.wires.sever([("n2", None)]))
+    # On an established connection the next renewal still arrives and is granted; only its answer is
+    # lost.
+    more, other = lose_and_await(
+        cluster, "n3", lambda: cluster.wires.sever([(None, "n3")]), 0.3 * cluster.lease_ms / 1000
+    )
+    remark(
+        f"{count} names after {slowest:.2f} s, {more} that were still heard for a while "
+        f"after {other:.2f} s"
+    )
+
+
+@pytest.mark.cluster(lease_ms=3000)
+def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process(cluster):
+    cluster.witnesses(6)
+    before = pids(cluster)
+    leader = cluster.leader()
+    others = [server for server in (1, 2, 3) if server != leader]
+    cluster.front = others[0]
+    writer = Writer(cluster, "write", 50, others)
+    lonely = Writer(cluster, "lonely", 50, [leader])
+    cluster.wires.cut(f"s{leader}")
+    cut = time.monotonic()
+    successor = cluster.wait_leader(leader)
+    elected = time.monotonic()
+    time.sleep(cluster.lease_ms / 1000 * 1.5)
+    late = [name for name, when in lonely.acknowledged if when > elected]
+    lonely.ending.set()
+    expect(
+        not late,
+        f"the leader that was cut off has acknowledged {late[:3]} after server "
+        f"{successor} was elected",
+    )
+    expect_equal(pids(cluster), before, "pids and epochs while the old leader is away")
+    cluster.wires.mend()
+    cluster.wait_ready()
+    writer.finish()
+    lonely.finish()
+    time.sleep(1)
+    writer.check()
+    lonely.check()
+    expect_equal(pids(cluster), before, "pids and epochs at the end")
+    remark(
+        f"another leads after {elected - cut:.2f} s; {len(writer.acknowledged)} writes, "
+        f"the longest pause {writer.longest_pause():.2f} s"
+    )
+
+
+@pytest.mark.cluster(agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "250"])
+def test_a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
+    def named_by(number):
+        return (cluster.server(number).get("/v1/cluster?stale").json["leader"] or {}).get("id")
+
+    def until_replaced(fault):
+        leader = cluster.wait_leader()
+        wait_until(
+            "all follow it",
+            lambda: {named_by(number) for number in cluster.numbers()} == {leader},
+            20,
+        )
+        began = time.monotonic()
+        fault(f"s{leader}")
+        wait_until("another leads", lambda: named_by(1 + leader % 3) not in (None, leader), 20)
+        return time.monotonic() - began
+
+    lost = until_replaced(cluster.wires.cut)
+    cluster.wires.mend()
+    cluster.wait_ready()
+    stalled = until_replaced(lambda machine: cluster.signal(machine, signal.SIGSTOP))
+    remark(f"with a timeout of 4 s: lost {lost:.2f} s, stalled {stalled:.2f} s")
+    expect(lost < 3.65 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
+
+
+def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
+    """Renewals, assignments and reports go through any server."""
+    cluster.witnesses(6)
+    before = pids(cluster)
+    leader = f"s{cluster.leader()}"
+    cluster.wires.sever(
+        [pair for node in ("n1", "n2") for pair in ((node, leader), (leader, node))]
+    )
+    time.sleep(3 * cluster.lease_ms / 1000)
+    expect_equal(pids(cluster), before, "pids and epochs")
+    expect_equal([node["state"] for node in cluster.nodes()], ["ready"] * 3, "states of the nodes")
+    for number in range(3):  # the fewest children first: one of them is placed on each
+        cluster.put(cluster.witness_spec(f"late-{number}", "beat=50"))
+    expect_equal(
+        {cluster.child(f"late-{number}")["node"] for number in range(3)},
+        {"n1", "n2", "n3"},
+        "where new ones run",
+    )
+
+
+@pytest.mark.manual
+@pytest.mark.cluster(lease_ms=3000)
+def test_a_leader_that_is_not_heard_or_does_not_hear_is_replaced_and_no_child_notices(cluster):
+    cluster.witnesses(6)
+    before = pids(cluster)
+    pauses = []
+    for direction in ("out", "in"):
+        leader = cluster.leader()
+        machine, others = f"s{leader}", [server for server in (1, 2, 3) if server != leader]
+        cluster.front = others[0]
+        writer = Writer(cluster, f"write-{direction}", 50, others)
+        time.sleep(0.5)
+        peers = [f"s{server}" for server in others]
+        cluster.wires.sever(
+            [(machine, peer) if direction == "out" else (peer, machine) for peer in peers]
+        )
+        cluster.wait_leader(leader)
+        time.sleep(cluster.lease_ms / 1000)
+        cluster.wires.mend()
+        cluster.wait_ready()
+        writer.finish()
+        writer.check()
+        pauses.append(writer.longest_pause())
+    expect_equal(pids(cluster), before, "pids and epochs")
+    remark(f"longest pause of writes {pauses[0]:.2f} s when not heard, {pauses[1]:.2f} s when deaf")
+
+
+def test_a_blip_that_is_as_long_as_is_promised_restarts_nothing(cluster):
+    cluster.witnesses(6)
+    before = pids(cluster)
+    for _ in range(3):
+        cluster.wires.cut("n1", "n2", "n3")
+        time.sleep(blip_s(cluster.lease_ms / 1000))
+        cluster.wires.mend()
+        time.sleep(cluster.lease_ms / 1000 / 2)
+    expect_equal(pids(cluster), before, "pids and epochs")
+    remark(
+        f"blips of {blip_s(cluster.lease_ms / 1000):.2f} s at a lease of "
+        f"{cluster.lease_ms / 1000:.0f} s"
+    )
+
+
+@pytest.mark.manual
+@pytest.mark.cluster(lease_ms=3000)
+def test_a_wire_that_loses_every_tenth_packet_moves_nothing(cluster):
+    cluster.witnesses(6)
+    before = pids(cluster)
+    writer = Writer(cluster, "write", 30)
+    cluster.wires.sever([(None, None)], chance=10)
+    time.sleep(4 * cluster.lease_ms / 1000)
+    cluster.wires.mend()
+    cluster.wait_ready()
+    writer.finish()
+    writer.check()
+    expect_equal(pids(cluster), before, "pids and epochs")
+    remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
+
+
+@pytest.mark.cluster(lease_ms=3000)
+def test_late_doubled_and_disordered_packets_move_nothing(cluster):
+    cluster.witnesses(6)
+    before = pids(cluster)
+    writer = Writer(cluster, "write", 20)
+    for seed, machine in enumerate(("s1", "s2", "n1", "n3")):
+        cluster.wires.slow_down(machine, "delay=10", "jitter=20", "duplicate=10", f"seed={seed}")
+    time.sleep(2 * cluster.lease_ms / 1000)
+    cluster.wires.speed_up()
+    cluster.wait_ready()
+    writer.finish()
+    writer.check()
+    expect_equal(pids(cluster), before, "pids and epochs")
+    remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
+
+
+@pytest.mark.manual
+def test_all_cut_from_all_for_longer_than_a_lease_ends_everything_and_then_all_runs_again(cluster):
+    """No node reaches a leader or a witness, so each fences its own; nothing is lost."""
+    cluster.witnesses(6)
+    cluster.wires.cut("s1", "s2", "s3", "n1", "n2", "n3")
+    wait_until(
+        "no child lives any more",
+        lambda: not cluster.census.living(),
+        cluster.lease_ms / 1000 + 0.5,
+        0.01,
+    )
+    time.sleep(cluster.lease_ms / 1000)
+    began = time.monotonic()
+    cluster.wires.mend()
+    cluster.wait_ready()
+    cluster.wait_all_running(6, query="prefix=w-")
+    remark(f"all ran {time.monotonic() - began:.1f} s after the wires were whole")
+
+
+def groups_of(cluster, server):
+    """group → its members, as this server has them."""
+    return {
+        group["name"]: [
+            member["name"]
+            for member in cluster.get(f"/v1/groups/{group['name']}?stale", server=server).json[
+                "members"
+            ]
+        ]
+        for group in cluster.get("/v1/groups?stale", server=server).json["items"]
+    }
+
+
+def test_ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_remain(
+    cluster,
+):
+    """Every agent from the others, then one with a server from the rest: what Swarm merges
+    afterwards, here never runs twice."""
+    cluster.witnesses(10, groups=["workers"])
+    before = pids(cluster)
+    names = sorted(before)
+    for name in names[:5]:
+        cluster.api("PUT", f"/v1/groups/early/members/{name}", status=(201,))
+    # While they reach the servers, agents do not need each other.
+    cluster.wires.sever([(a, b) for a in ("n1", "n2", "n3") for b in ("n1", "n2", "n3") if a != b])
+    time.sleep(2 * cluster.lease_ms / 1000)
+    expect_equal(pids(cluster), before, "pids and epochs while the agents do not reach each other")
+    cluster.wires.mend()
+    # A server and an agent on one side, two of each on the other: where the majority is, all run.
+    cluster.front, behind = 2, on(cluster.places(), "n1")
+    expect(behind, "nothing runs on n1")
+    began = time.monotonic_ns()
+    cluster.wires.sever(
+        [pair for a in ("s1", "n1") for b in ("s2", "s3", "n2", "n3") for pair in ((a, b), (b, a))]
+    )
+    leader = cluster.wait_leader(1)
+    cluster.front = leader
+    moved = cluster.await_moved(behind, began, cluster.bound(leader=True))
+    cluster.wait_all_running(10, query="prefix=w-")
+    expect(not on(cluster.places(), "n1"), "names are said to run on the side of the minority")
+    cluster.api("PUT", f"/v1/groups/early/members/{names[9]}", status=(201,))  # while it is cut
+    cluster.wires.mend()
+    cluster.wait_ready()
+    cluster.wait_all_running(10, query="prefix=w-")
+    for server in (1, 2, 3):
+        wait_until(
+            f"the groups are complete on server {server}",
+            lambda s=server: groups_of(cluster, s)
+            == {"early": sorted(names[:5] + names[9:]), "workers": names},
+            10 * cluster.slow,
+            0.05,
+        )
+    now = pids(cluster)
+    for name in names:
+        if name not in behind:
+            expect_equal(now[name], before[name], f"{name}, which was on the side of the majority")
+    remark(f"{len(behind)} of 10 ran on the other side after {max(moved.values()):.2f} s")
+
+
+def wait_elsewhere(cluster, child):
+    """Waits until the child runs on another node, and returns it."""
+
+    def there():
+        found = cluster.child(child["spec"]["name"])
+        return (
+            found
+            if found["node"] not in (None, child["node"]) and found["state"] == "running"
+            else None
+        )
+
+    return wait_until(
+        f"{child['spec']['name']} runs elsewhere",
+        there,
+        2 * cluster.bound() + 10 * cluster.slow,
+        0.05,
+    )
+
+
+def living(cluster, name):
+    """The nodes where starts of it have living processes."""
+    return sorted(
+        os.path.relpath(place, cluster.cgroup).split(os.sep)[0]
+        for place in cluster.census.living().get(name, [])
+    )
+
+
+def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is_back(cluster):
+    """A fenced child runs beside it, and must never run twice."""
+    cluster.may_overlap.add("twice")
+    cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"wire": "cut"}})
+    here = {"placement": {"prefer": ["wire == cut"]}}
+    older = cluster.put(handoff_spec(cluster, "twice", partition="overlap", **here))
+    fenced = cluster.put(handoff_spec(cluster, "once", **here))
+    expect_equal((older["node"], fenced["node"]), ("n1", "n1"), "where they run")
+    cluster.wires.cut("n1")
+    newer, successor = wait_elsewhere(cluster, older), wait_elsewhere(cluster, fenced)
+    time.sleep(cluster.lease_ms / 1000)  # long after the lease, nothing has ended it
+    expect(process_alive(older["pid"]) and process_alive(newer["pid"]), "not both of them live")
+    expect_equal(living(cluster, "twice"), sorted(["n1", newer["node"]]), "where two of it live")
+    expect_equal(living(cluster, "once"), [successor["node"]], "where the one that is fenced lives")
+    expect(
+        newer["fence"] > older["fence"],
+        f"the newer one has fence {newer['fence']}, the older {older['fence']}",
+    )
+    expect(
+        "'n1'" in newer["reason"],
+        f"the reason does not say where the older one is: {newer['reason']!r}",
+    )
+    expect_equal(
+        handoff_records(cluster, "twice", "asked"), [], "who was told while the wire is cut"
+    )
+    cluster.wires.mend()
+    wait_until(
+        "only the newer one lives",
+        lambda: living(cluster, "twice") == [newer["node"]],
+        20 * cluster.slow,
+    )
+    wait_until(
+        "it has the state of the older one",
+        lambda: handoff_records(cluster, "twice", "resolved"),
+        20 * cluster.slow,
+    )
+    handed = handoff_records(cluster, "twice", "handed")
+    expect_equal(
+        [fence for fence, _ in handoff_records(cluster, "twice", "asked")],
+        [older["fence"]],
+        "who was told of another",
+    )
+    expect_equal([fence for fence, _ in handed], [older["fence"]], "who has handed a state over")
+    expect_equal(
+        handoff_records(cluster, "twice", "resolved"),
+        [(newer["fence"], handed[0][1])],
+        "who was given which state",
+    )
+    wait_until(
+        "n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05
+    )
+    after = wait_until(
+        "nothing waits",
+        lambda: (lambda c: c if c["handoff"] is None else None)(cluster.child("twice")),
+        10 * cluster.slow,
+    )
+    expect_equal(
+        (after["pid"], after["node"], after["fence"]),
+        (newer["pid"], newer["node"], newer["fence"]),
+        "the newer one",
+    )
+    expect("'n1'" not in after["reason"], f"it is said to live twice still: {after['reason']!r}")
+    types = [
+        word
+        for word in event_types(cluster, "twice")
+        if word in ("overlap", "conflict", "conflict_resolved", "handoff_delivered")
+    ]
+    expect_equal(
+        types, ["overlap", "conflict", "conflict_resolved", "handoff_delivered"], "its timeline"
+    )
+    expect_equal(
+        {name for name, _, _ in cluster.census.overlaps},
+        {"twice"},
+        "names of which two were seen at once",
+    )
+    expect_equal(
+        cluster.child("once")["pid"], successor["pid"], "the pid of the one that is fenced"
+    )
+    expect_equal(
+        [fence for _, fence, _, _, _ in cluster.starts("once")],
+        [fenced["fence"], successor["fence"]],
+        "its starts",
+    )
+    expect_equal(
+        handoff_records(cluster, "once", "handed") + handoff_records(cluster, "once", "resolved"),
+        [],
+        "what it has handed over or was given",
+    )
+    remark(
+        f"two of it lived until the wire was whole; the newer one has {handed[0][1]} of the older"
+    )
+
+
+@pytest.mark.cluster(lease_ms=3000)
+def test_a_node_that_misses_the_end_of_an_outage_is_fenced_and_replaced(cluster):
+    """It still reaches the witnesses, but they no longer vouch once they have a leader."""
+    cluster.witnesses(6, "stubborn")
+    before, names = pids(cluster), on(cluster.places(), "n1")
+    cluster.wires.separate(cluster.agents, cluster.servers)
+    assert_stays(
+        "all children run",
+        lambda: all(process_alive(pid) for pid, _ in before.values()),
+        1.5 * cluster.lease_ms / 1000,
+    )
+    cluster.wires.rules.clear()  # and replaced in one step
+    began = time.monotonic_ns()
+    cluster.wires.separate(["n1"], cluster.servers)
+    moved = cluster.await_moved(names, began, cluster.bound())
+    now = pids(cluster)
+    for name in before.keys() - names:
+        expect_equal(now[name], before[name], f"{name} on another node")
+    remark(f"{len(names)} names after {max(moved.values()):.2f} s")
+
+
+def test_a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
+    def wait_at_risk(wanted):
+        def at_risk():
+            tolerance = cluster.api("GET", "/v1/cluster")["tolerance"]
+            return tolerance["survives_outage"], {
+                node["name"]: (node["cause"], node["witnesses"]) for node in tolerance["at_risk"]
+            }
+
+        wait_until(
+            f"the nodes at risk are {wanted}",
+            lambda: expect_equal(at_risk(), (not wanted, wanted), "tolerance") or True,
+            4 * cluster.lease_ms / 1000 + 10 * cluster.slow,
+            0.1,
+        )
+
+    cluster.witnesses(3)
+    before = pids(cluster)
+    wait_at_risk({})
+    cluster.wires.sever([("n1", "n2")], only="udp")
+    wait_at_risk({"n1": ("unreachable", ["n2"]), "n2": ("unreachable", ["n1"])})
+    status = cluster.run("status").stdout
+    expect("n1" in status and "UDP" in status, f"brood status does not report it: {status}")
+    cluster.wires.mend()
+    wait_at_risk({})
+    expect_equal(pids(cluster), before, "pids and epochs")

@@ -1,0 +1,70 @@
+"""`make install` and `make distcheck`."""
+
+import os
+import pathlib
+import re
+import subprocess
+
+import pytest
+
+from tests.lib.cluster import DevCluster
+from tests.lib.harness import ROOT, call, expect, expect_equal, free_port, run
+
+
+def build_example(root, program):
+    """Builds hello.c with the flags from pkg-config, and runs it with the installed library."""
+    (description,) = root.rglob("brood.pc")
+    (source,) = root.rglob("examples/hello.c")
+    (library,) = root.rglob("libbrood.so")
+    prefix = re.search(r"^prefix=(.*)", description.read_text(), re.M)[1]
+    flags = call(
+        *("pkg-config", f"--define-variable=prefix={root}{prefix}", "--cflags", "--libs", "brood"),
+        env=dict(os.environ, PKG_CONFIG_PATH=description.parent),
+    )
+    run("cc", "-o", program, source, *flags.split())
+    environment = dict(os.environ, LD_LIBRARY_PATH=library.parent)
+    done = subprocess.run([program], env=environment, capture_output=True, text=True, check=False)
+    expect("no channel" in done.stdout + done.stderr, str(done))
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.busy
+def test_the_installed_programs_pages_and_examples_work(options, directory, network):
+    root = pathlib.Path(directory, "root")
+    call("make", "-C", options.build, "install", f"DESTDIR={root}")
+    (pages,) = root.rglob("doc/brood")
+    run("tests/lint/check_references", pages)
+    build_example(root, f"{directory}/hello")
+
+    (specs,) = root.rglob("examples/hello.json")
+    relocated = pathlib.Path(directory, "hello.json")
+    relocated.write_text(re.sub(r'"(?=/[^"]*/examples/)', f'"{root}', specs.read_text()))
+    cluster = DevCluster(options, directory, free_port(), servers=1, agents=1, lease_ms=7500)
+    (cluster.brood,) = root.rglob("bin/brood")
+    with cluster.started_and_checked():
+        brood = [cluster.brood, "--server", cluster.url()]
+        for manifest in ("examples/web.json", relocated):
+            run(*brood, "apply", "-f", manifest, "--wait", "--timeout", "60s")
+        run(*brood, "show", "web")
+        reply = call(*brood, "call", "hello-c", '{"type":"status"}')
+        expect("delay_ms" in reply, f"the reply of hello-c: {reply}")
+        expect_equal(cluster.programs["dev"].stop(), 0, "exit code of brood dev")
+
+
+@pytest.mark.extended
+@pytest.mark.background
+def test_the_tarball_is_complete_and_passes_distcheck(options):
+    """It is built with clang, whose warnings differ from gcc's. Of the unit tests, only those that
+    read files from the tree are run."""
+    tests = "tests/fuzz/fuzz_json tests/unit/lib/model/test_model tests/unit/http/test_http"
+    run(
+        *("env", "-u", "MAKEFLAGS", "-u", "MAKELEVEL", "XZ_OPT=-0"),
+        *("make", "-s", "-C", options.build, f"-j{os.cpu_count()}", "distcheck"),
+        "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CC=clang CFLAGS=-O0",
+        *(f"check_PROGRAMS={tests}", f"TESTS={tests}", "check_DATA=", "VERBOSE=1"),
+    )
+    if (ROOT / ".git").exists():
+        tarball = max(pathlib.Path(options.build).glob("brood-*.tar.xz"), key=os.path.getmtime)
+        packed = {name.partition("/")[2] for name in call("tar", "-tf", tarball).splitlines()}
+        tracked = call("git", "ls-files", ":!:*.gitignore", ":!:*.gitkeep", cwd=ROOT).splitlines()
+        expect_equal(sorted(set(tracked) - packed), [], "the files that the tarball lacks")
