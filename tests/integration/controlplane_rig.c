@@ -1,4 +1,5 @@
 #include "tests/integration/controlplane_rig.h"
+#include "lib/model/limits.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/raft_fsm/build.h"
@@ -27,6 +28,7 @@ void world_make(struct world *world)
     ck_assert_ptr_nonnull(world->data_dir);
     world->raft = g_strdup_printf("127.0.0.1:%u", port_reserve());
     world->members = 1;
+    /* The lease outlasts every test, so no node turns silent. */
     world->options = (struct server_options){.id = 1,
                                              .data_dir = world->data_dir,
                                              .raft = world->raft,
@@ -34,7 +36,7 @@ void world_make(struct world *world)
                                              .heartbeat_ms = 20,
                                              .snapshot_threshold = 256,
                                              .snapshot_trailing = 64,
-                                             .lease_ms = 5000};
+                                             .lease_ms = LIMIT_LEASE_MAX_MS};
     pthread_rwlock_init(&world->gate, NULL);
     sem_init(&world->opened, 0, 0);
 }

@@ -69,7 +69,7 @@ struct writer {
     struct world *world;
     pthread_t thread;
     unsigned number;
-    size_t count;
+    atomic_size_t count;
     enum fault_code codes[WRITES_MAX];
     uint64_t revisions[WRITES_MAX];
     size_t writes_max;

@@ -35,7 +35,7 @@ tests_integration_test_raft_node_alone_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS
 tests_integration_test_raft_node_SOURCES = tests/integration/test_raft_node.c tests/integration/test_raft_node_damage.c $(RAFT_RIG)
 tests_integration_test_raft_node_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 tests_integration_test_raft_node_strangers_SOURCES = tests/integration/test_raft_node_strangers.c $(RAFT_RIG) \
-	$(GUARD_REMOVABLE) $(PEER_REMOVABLE)
+	$(GUARD_REMOVABLE) $(PEER_REMOVABLE) tests/lib/cases.c tests/lib/cases.h
 tests_integration_test_raft_node_strangers_CPPFLAGS = -DBROOD_GUARD_REMOVABLE $(AM_CPPFLAGS)
 tests_integration_test_raft_node_strangers_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 

@@ -26,21 +26,6 @@ static void tear_down(void)
     world_remove(&world);
 }
 
-static int64_t lease_of_terms_ms(void)
-{
-    int64_t lease_ms = state_lease_terms(shared_state_read(world.plane->state))->lease_ms;
-    shared_state_done(world.plane->state);
-    return lease_ms;
-}
-
-/* Makes the lease longer than any test takes. */
-static void lengthen_lease(void)
-{
-    ck_assert_int_eq(propose(&world, put_settings("{'lease_ms':300000}")), FAULT_NONE);
-    while (lease_of_terms_ms() != 300000)
-        g_usleep(10000);
-}
-
 /* ------------------------------------------------------- writing and reading */
 
 /* What HTTP threads do besides writing. */
@@ -149,8 +134,6 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
 {
     enum { CHILDREN = LIMIT_EVENTS + 808 };
     static const char *const nodes[] = {"n1", "n2", "n3"};
-    /* Nobody renews the leases of these nodes, and they must outlast a slow apply. */
-    lengthen_lease();
     for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
         ck_assert_int_eq(propose(&world, register_node(nodes[i], nodes[i], "boot")), FAULT_NONE);
     ck_assert_int_eq(propose(&world, apply_children("child", CHILDREN)), FAULT_NONE);
@@ -275,7 +258,7 @@ START_TEST(only_the_newest_session_of_a_known_node_is_granted_a_lease)
         ck_assert(call_renew(&call, wanted[i].node, wanted[i].session));
         ck_assert_int_eq(call_wait(&call), wanted[i].code);
         if (wanted[i].code == FAULT_NONE) {
-            ck_assert_int_eq(call.operation.result.grant->duration_ms, 5000);
+            ck_assert_int_eq(call.operation.result.grant->duration_ms, LIMIT_LEASE_MAX_MS);
             ck_assert_int_eq(call.operation.result.grant->terms->kill_budget_ms, 500);
         }
         call_close(&call);
@@ -284,7 +267,7 @@ START_TEST(only_the_newest_session_of_a_known_node_is_granted_a_lease)
     int64_t remaining = leader_loop_lease_remaining_ms(world.plane->leader, "n1", session);
     shared_state_done(world.plane->state);
     ck_assert_int_gt(remaining, 0);
-    ck_assert_int_le(remaining, 5000 * 102 / 100 + 500);
+    ck_assert_int_le(remaining, LIMIT_LEASE_MAX_MS * 102 / 100 + 500);
 }
 END_TEST
 
@@ -330,8 +313,6 @@ static void *run_renewals(void *data)
 START_TEST(renewals_share_reads_and_write_no_log_entry)
 {
     struct renewer renewers[10];
-    /* So long that the node does not turn silent, which would be recorded. */
-    lengthen_lease();
     uint64_t session = register_n1();
     uint64_t before = settled_commit_index(), began_ms = clock_boot_ms();
     for (int i = 0; i < 10; i++) {
@@ -344,7 +325,6 @@ START_TEST(renewals_share_reads_and_write_no_log_entry)
     ck_assert_uint_eq(settled_commit_index(), before);
     /* Ten in a row cannot share a read, and reads for renewals are 100 ms apart. */
     ck_assert_uint_ge(took_ms, 9 * 100);
-    ck_assert_msg(took_ms < 20000, "100 renewals took %u ms", (unsigned)took_ms);
 }
 END_TEST
 

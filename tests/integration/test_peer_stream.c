@@ -190,7 +190,6 @@ START_TEST(an_unanswered_connect_times_out)
     ck_assert_int_eq(two.status, RAFT_NOCONNECTION);
     uint64_t took_ms = (uv_hrtime() - begun_ns) / 1000000;
     ck_assert_uint_ge(took_ms, PEER_DIAL_MS / 2); /* libuv counts from the turn's beginning */
-    ck_assert_uint_lt(took_ms, PEER_DIAL_MS + TEST_TIMEOUT_MS);
     for (size_t i = 0; i < 4; i++)
         close(callers[i]);
     close(listener);

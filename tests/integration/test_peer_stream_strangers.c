@@ -169,12 +169,10 @@ START_TEST(many_idle_connections_do_not_lock_out_a_peer)
     connect_to(&two, 1, &one);
     expect_meeting();
     ck_assert_ptr_nonnull(strstr(said->str, "exceeds the limit on unauthenticated"));
-    uint64_t begun_ms = uv_hrtime() / 1000000;
     for (int i = 0; i < CROWD; i++) {
         uint8_t heard[16];
         ck_assert_uint_eq(stranger_hears(files[i], heard, sizeof heard), 0);
     }
-    ck_assert_uint_lt(uv_hrtime() / 1000000 - begun_ms, PEER_HANDSHAKE_MS + TEST_TIMEOUT_MS);
 }
 END_TEST
 

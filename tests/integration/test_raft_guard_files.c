@@ -3,6 +3,7 @@
 #include "lib/base/files/folder.h"
 #include "tests/integration/files_rig.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/timeout.h"
 
 #include <errno.h>
 #include <glib/gstdio.h>
@@ -32,14 +33,12 @@ static void tear_down(void)
     g_free(directory);
 }
 
-/* Until libraft tells something; false: it does not. */
+/* Waits for the result of a write. Returns false if the guard has frozen the server instead. */
 static bool await_status(const int *status)
 {
-    int64_t end_us = g_get_monotonic_time() + 2 * G_USEC_PER_SEC;
-    while (*status == -1 && g_get_monotonic_time() < end_us) {
-        bool never = false;
-        files_turn_until(&never, 1);
-    }
+    while (*status == -1 && one.failure == NULL)
+        uv_run(&files_loop, UV_RUN_ONCE);
+    if (*status == -1) files_turn_until(&(bool){false}, 200); /* no acknowledgement may follow */
     return *status != -1;
 }
 
@@ -142,6 +141,8 @@ static void fail_several_at_once(void)
     files_fail_writes(-EIO, (unsigned)fault);
     for (uint64_t i = 0; i < G_N_ELEMENTS(statuses); i++)
         if (files_write(&one, 2 + i, 16, &statuses[i]) != 0) _exit(4);
+    while (files_faults() == 0)
+        uv_run(&files_loop, UV_RUN_ONCE);
     files_turn_until(&never, 300); /* what was submitted already may still be written */
     files_fail_writes(0, 0);
     write_and_tell(100, 16);
@@ -194,12 +195,13 @@ START_TEST(an_installation_that_failed_is_not_acknowledged_later)
     files_fail_snapshot(-EIO);
     change.data = &changed;
     ck_assert_int_eq(raft_add(&one.raft, &change, 2, other_address, note_changed), 0);
-    ck_assert(files_turn_until(&changed, 2000));
+    ck_assert(files_turn_until(&changed, TEST_TIMEOUT_MS));
     changed = false;
     ck_assert_int_eq(raft_assign(&one.raft, &change, 2, RAFT_STANDBY, note_changed), 0);
-    ck_assert(files_turn_until(&changed, 2000));
-    files_turn_until(&two.restored, 2500);
-    ck_assert_uint_ge(files_faults(), 1);
+    ck_assert(files_turn_until(&changed, TEST_TIMEOUT_MS));
+    while (files_faults() == 0)
+        uv_run(&files_loop, UV_RUN_ONCE);
+    files_turn_until(&two.restored, 2500); /* the leader sends it again meanwhile */
     ck_assert_msg(two.restored || one.raft.leader_state.progress[1].match_index < 16,
                   "it claims what it does not have");
     ck_assert_ptr_nonnull(two.failure);

@@ -2,6 +2,7 @@
  */
 #include "controlplane/peers/peer_hello.h"
 #include "tests/integration/raft_rig.h"
+#include "tests/lib/cases.h"
 #include "tests/lib/timeout.h"
 
 #include <arpa/inet.h>
@@ -231,22 +232,37 @@ START_TEST(a_stopped_peer_takes_no_memory_of_the_leader)
 }
 END_TEST
 
+/* guard_removed selects test cases by the name of their hazard. */
+static TCase *case_of(const char *name, const TTest *test, enum rig_mode mode)
+{
+    TCase *tests = tcase_create(name);
+    tcase_set_timeout(tests, 120);
+    tcase_add_loop_test(tests, test, (int)mode, (int)mode + 1);
+    return tests;
+}
+
+static TCase *stopped_peer(void)
+{
+    return case_of("H8", a_stopped_peer_takes_no_memory_of_the_leader, RIG_SECRET);
+}
+
+static TCase *stopped_tls_peer(void)
+{
+    return case_of("H8", a_stopped_peer_takes_no_memory_of_the_leader, RIG_TLS);
+}
+
+static TCase *strangers(void)
+{
+    return case_of("H9", strangers_move_no_term_and_take_no_memory, RIG_SECRET);
+}
+
+static TCase *tls_strangers(void)
+{
+    return case_of("TLS", strangers_move_no_term_and_take_no_memory, RIG_TLS);
+}
+
 int main(void)
 {
-    Suite *suite = suite_create("raft_node_strangers");
-    TCase *h8 = tcase_create("H8"), *h9 = tcase_create("H9"), *tls = tcase_create("TLS");
-    tcase_set_timeout(h8, 120);
-    tcase_set_timeout(h9, 120);
-    tcase_add_loop_test(h8, a_stopped_peer_takes_no_memory_of_the_leader, 0, RIG_OPEN);
-    tcase_add_loop_test(h9, strangers_move_no_term_and_take_no_memory, RIG_SECRET, RIG_SECRET + 1);
-    tcase_set_timeout(tls, 120);
-    tcase_add_loop_test(tls, strangers_move_no_term_and_take_no_memory, RIG_TLS, RIG_TLS + 1);
-    suite_add_tcase(suite, h8);
-    suite_add_tcase(suite, h9);
-    suite_add_tcase(suite, tls);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    TCase *(*const cases[])(void) = {stopped_peer, stopped_tls_peer, strangers, tls_strangers};
+    return cases_run("raft_node_strangers", cases, G_N_ELEMENTS(cases));
 }

@@ -185,11 +185,10 @@ END_TEST
 START_TEST(leftover_processes_are_killed_when_the_main_process_exits)
 {
     struct rig *rig = rig_open();
-    rig_start_script(rig, "web",
-                     "setsid sh -c 'echo $$; sleep 1000' & read x < /proc/self/stat; "
-                     "sleep 0.2; exit 3");
+    rig_start_script(rig, "web", "trap 'exit 3' USR1; setsid sh -c 'echo $$; sleep 1000' & wait");
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     pid_t daemon = (pid_t)rig_read_number(started.output[0]);
+    kill(started.started.pid, SIGUSR1);
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 3);
     rig_expect(rig, WARDEN_EMPTY, "web");
     /* Without cgroups a session of its own is out of reach. */
@@ -482,9 +481,9 @@ int main(int argc, char **argv)
 {
     rig_main(argc, argv);
     TCase *(*const cases[])(void) = {
-        test_warden_fence,    test_warden_halted, test_warden_lease,
-        test_warden_loss,     test_warden_limits, test_warden_notify,
-        test_warden_children, test_warden_output, test_warden_stop,
+        test_warden_fence,    test_warden_guardian, test_warden_halted, test_warden_watchdog,
+        test_warden_lease,    test_warden_loss,     test_warden_limits, test_warden_notify,
+        test_warden_children, test_warden_output,   test_warden_stop,
     };
     return cases_run("warden", cases, sizeof cases / sizeof cases[0]);
 }

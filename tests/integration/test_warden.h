@@ -14,7 +14,9 @@
 #endif
 
 TCase *test_warden_fence(void);
+TCase *test_warden_guardian(void);
 TCase *test_warden_halted(void);
+TCase *test_warden_watchdog(void);
 TCase *test_warden_lease(void);
 TCase *test_warden_limits(void);
 TCase *test_warden_loss(void);

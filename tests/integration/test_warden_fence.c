@@ -11,11 +11,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define LEASE_MS 6000 /* long enough for a machine that is busy with other tests */
-/* Nor does it always give the warden its turn in time, or the one that dies. To the millisecond the
- * fence is looked at in tests/unit/agent/warden and in the simulation. */
-#define LATE_MS 3000
-#define HOUR_MS 3600000
+/* Tests start their children under a lease that lasts an hour, and then shorten it. The warden's
+ * margins are fractions of the lease's length T, so with T = HOUR_MS no stall can exceed them. */
+#define KILL_MARGIN_MS (HOUR_MS / 10)
+#define STOP_MARGIN_MS (KILL_MARGIN_MS + HOUR_MS / 3)
+#define SOON_MS 300
+/* Tests of the guardian have to wait out a margin, so their T is short. The exact deadlines are
+ * tested in tests/unit/agent/warden and in the simulation. */
+#define LEASE_MS 6000
 
 static const char *const sleeper[] = {"sleep", "1000", NULL};
 static const char *const stubborn[] = {"sh", "-c", "trap '' TERM; echo 1; sleep 1000; sleep 1000",
@@ -34,32 +37,65 @@ static pid_t start_fenced(struct rig *rig, const char *name, bool fence, const c
     return started.started.pid;
 }
 
-START_TEST(the_fence_holds_while_the_agent_is_halted)
+/* Sets a lease of length `lease_ms` that ends in `left_ms`, and returns its end. */
+static uint64_t renew(struct rig *rig, uint64_t left_ms, uint64_t lease_ms)
+{
+    uint64_t end_ms = rig_now_ms() + left_ms;
+    rig_renew(rig, end_ms, lease_ms, "");
+    return end_ms;
+}
+
+static struct rig *open_leased(void)
 {
     struct rig *rig = rig_open();
-    uint64_t end_ms = rig_now_ms() + LEASE_MS;
-    rig_lease(rig, end_ms, LEASE_MS);
+    renew(rig, HOUR_MS, HOUR_MS);
+    return rig;
+}
+
+/* Halts the warden under a lease of LEASE_MS, and returns the guardian's deadline. */
+static uint64_t halt_warden(struct rig *rig)
+{
+    uint64_t end_ms = renew(rig, LEASE_MS, LEASE_MS);
+    kill(rig->warden, SIGSTOP);
+    return end_ms - LEASE_MS / 20;
+}
+
+static void expect_guardian_to_kill(struct rig *rig, pid_t pid)
+{
+    uint64_t deadline_ms = halt_warden(rig);
+    rig_await_death(pid);
+    ck_assert_uint_ge(rig_now_ms(), deadline_ms);
+    ck_assert_uint_lt(rig_now_ms(), deadline_ms + LEASE_MS);
+    ck_assert(rig_is_alive(rig->warden)); /* its death would have killed the child too */
+    kill(rig->warden, SIGCONT);
+}
+
+START_TEST(the_fence_holds_while_the_agent_is_halted)
+{
+    struct rig *rig = open_leased();
     pid_t tame = start_fenced(rig, "tame", true, sleeper);
     pid_t wild = start_fenced(rig, "wild", true, stubborn);
     pid_t held = start_fenced(rig, "held", false, sleeper);
-    kill(rig->relay, SIGSTOP); /* and the test does not read either */
+    kill(rig->relay, SIGSTOP); /* and the test reads nothing until a child has died */
+
+    uint64_t end_ms = renew(rig, STOP_MARGIN_MS + SOON_MS, HOUR_MS);
     rig_await_death(tame);
-    rig_await_death(wild);
-    ck_assert(rig_is_alive(held));
-    kill(rig->relay, SIGCONT);
-    /* Asked to end at end − T/10 − T/3, and killed at end − T/10. */
     struct received exited = rig_expect(rig, WARDEN_EXITED, "tame");
-    ck_assert_uint_ge(exited.exited.ended_ms, end_ms - LEASE_MS / 10 - LEASE_MS / 3);
+    ck_assert_uint_ge(exited.exited.ended_ms, end_ms - STOP_MARGIN_MS);
     ck_assert_int_eq(exited.exited.signal, SIGTERM);
     ck_assert_uint_eq(exited.exited.fenced, 1);
     rig_expect(rig, WARDEN_EMPTY, "tame");
+
+    end_ms = renew(rig, KILL_MARGIN_MS + SOON_MS, HOUR_MS);
+    rig_await_death(wild);
     rig_expect(rig, WARDEN_FENCED, NULL);
     exited = rig_expect(rig, WARDEN_EXITED, "wild");
-    ck_assert_uint_ge(exited.exited.ended_ms, end_ms - LEASE_MS / 10);
-    ck_assert_uint_lt(exited.exited.ended_ms, end_ms + LATE_MS);
+    ck_assert_uint_ge(exited.exited.ended_ms, end_ms - KILL_MARGIN_MS);
     ck_assert_int_eq(exited.exited.signal, SIGKILL);
     ck_assert_uint_eq(exited.exited.fenced, 1);
     rig_expect(rig, WARDEN_EMPTY, "wild");
+    ck_assert(rig_is_alive(held));
+    kill(rig->relay, SIGCONT);
     rig_free(rig);
 }
 END_TEST
@@ -71,9 +107,9 @@ START_TEST(the_fence_holds_while_there_is_no_agent)
         rig_lose_agent(rig);
         rig_await_ready(rig);
     }
-    uint64_t end_ms = rig_now_ms() + 2000;
-    rig_lease(rig, end_ms, 2000);
+    renew(rig, HOUR_MS, HOUR_MS);
     pid_t wild = start_fenced(rig, "wild", true, stubborn);
+    uint64_t end_ms = renew(rig, KILL_MARGIN_MS + SOON_MS, HOUR_MS);
     rig_lose_agent(rig);
     rig_await_death(wild);
     rig_await_agent(rig);
@@ -83,7 +119,6 @@ START_TEST(the_fence_holds_while_there_is_no_agent)
     rig_expect(rig, WARDEN_READY, NULL);
     struct received exited = rig_expect(rig, WARDEN_EXITED, "wild");
     ck_assert_uint_eq(exited.exited.fenced, 1);
-    ck_assert_uint_lt(exited.exited.ended_ms, end_ms + LATE_MS);
     rig_expect(rig, WARDEN_EMPTY, "wild");
     rig_free(rig);
 }
@@ -93,57 +128,38 @@ END_TEST
  * guardian's own deadline holds. */
 START_TEST(the_fence_holds_while_the_warden_is_halted)
 {
-    struct rig *rig = rig_open();
+    struct rig *rig = open_leased();
     if (rig->hello.weak) {
         rig_free(rig);
         return;
     }
-    uint64_t first_end_ms = rig_now_ms() + LEASE_MS - 300;
-    rig_lease(rig, first_end_ms, LEASE_MS);
     pid_t wild = start_fenced(rig, "wild", true, stubborn);
     pid_t held = start_fenced(rig, "held", false, sleeper);
-    uint64_t end_ms = first_end_ms + 300;
-    rig_lease(rig, end_ms, LEASE_MS);
-    rig_start_script(rig, "last", "exit 0"); /* once it is answered the lease has been handled */
-    rig_expect(rig, WARDEN_STARTED, "last");
-    rig_expect(rig, WARDEN_EXITED, "last");
-    rig_expect(rig, WARDEN_EMPTY, "last");
-    kill(rig->warden, SIGSTOP);
-    rig_await_death(wild);
-    uint64_t wild_ms = rig_now_ms();
-    ck_assert_uint_ge(wild_ms, end_ms - LEASE_MS / 20);
-    ck_assert_uint_lt(wild_ms, end_ms + LATE_MS);
+    renew(rig, LEASE_MS - SOON_MS, LEASE_MS); /* the next renewal must postpone this deadline */
+    expect_guardian_to_kill(rig, wild);
     ck_assert(rig_is_alive(held));
-    kill(rig->warden, SIGCONT);
     /* Once more with another lease: the guardian is there still. */
     for (int i = 0; i < 3; i++) { /* EXITED, EMPTY and FENCED, in the order of signal and timer */
         struct received received;
         ck_assert(rig_receive(rig, &received));
     }
-    end_ms = rig_now_ms() + LEASE_MS;
-    rig_lease(rig, end_ms, LEASE_MS);
-    wild = start_fenced(rig, "again", true, stubborn);
-    kill(rig->warden, SIGSTOP);
-    rig_await_death(wild);
-    ck_assert_uint_lt(rig_now_ms(), end_ms + LATE_MS);
+    renew(rig, HOUR_MS, HOUR_MS);
+    expect_guardian_to_kill(rig, start_fenced(rig, "again", true, stubborn));
     ck_assert(rig_is_alive(held));
-    kill(rig->warden, SIGCONT);
     rig_free(rig);
 }
 END_TEST
 
 START_TEST(a_warden_that_stays_halted_is_killed_after_its_fence)
 {
-    struct rig *rig = rig_open();
+    struct rig *rig = open_leased();
     if (!rig->hello.weak) {
-        rig_lease(rig, rig_now_ms() + LEASE_MS, LEASE_MS);
         pid_t web = start_fenced(rig, "web", true, sleeper);
-        kill(rig->warden, SIGSTOP);
+        uint64_t fenced_ms = halt_warden(rig);
         rig_await_death(web);
-        uint64_t fenced_ms = rig_now_ms();
         ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
-        ck_assert_uint_ge(rig_now_ms() - fenced_ms,
-                          4000); /* not one that was halted for a moment */
+        ck_assert_uint_ge(rig_now_ms(),
+                          fenced_ms + 4000); /* not one that was halted for a moment */
         rig_lose_agent(rig);
         rig_start_warden(rig);
         rig_await_ready(rig);
@@ -154,11 +170,10 @@ END_TEST
 
 START_TEST(a_warden_that_stays_halted_is_killed_although_it_had_nothing_to_fence)
 {
-    struct rig *rig = rig_open();
+    struct rig *rig = open_leased();
     if (!rig->hello.weak) {
-        rig_lease(rig, rig_now_ms() + LEASE_MS, LEASE_MS);
         start_fenced(rig, "held", false, sleeper);
-        kill(rig->warden, SIGSTOP);
+        halt_warden(rig);
         ck_assert_int_eq(rig_await_exit(rig), -SIGKILL);
         rig_lose_agent(rig);
         rig_start_warden(rig);
@@ -170,13 +185,9 @@ END_TEST
 
 START_TEST(a_warden_that_runs_again_in_time_is_not_killed)
 {
-    struct rig *rig = rig_open();
+    struct rig *rig = open_leased();
     if (!rig->hello.weak) {
-        rig_lease(rig, rig_now_ms() + LEASE_MS, LEASE_MS);
-        pid_t web = start_fenced(rig, "web", true, sleeper);
-        kill(rig->warden, SIGSTOP);
-        rig_await_death(web);
-        kill(rig->warden, SIGCONT);
+        expect_guardian_to_kill(rig, start_fenced(rig, "web", true, stubborn));
         /* Without a lease, and without anything to do: it answers all the same. */
         for (int i = 0; i < 80; i++) {
             usleep(100000);
@@ -190,10 +201,7 @@ END_TEST
 START_TEST(a_queued_start_is_rejected_after_the_lease_expires)
 {
     struct rig *rig = rig_open();
-    uint64_t end_ms = rig_now_ms() + LEASE_MS;
-    rig_lease(rig, end_ms, LEASE_MS);
-    rig_start_script(rig, "first", "exit 0");
-    rig_expect(rig, WARDEN_STARTED, "first");
+    uint64_t end_ms = renew(rig, 1000, 1000);
     kill(rig->warden, SIGSTOP);
     rig_start(
         rig, &(struct rig_child){
@@ -327,8 +335,7 @@ START_TEST(an_unkillable_process_is_reported_and_starves_the_watchdog)
     struct rig *rig = rig_new_watched(fifo, true);
     rig_await_ready(rig);
     await_feed(device);
-    uint64_t end_ms = rig_now_ms() + LEASE_MS;
-    rig_lease(rig, end_ms, LEASE_MS);
+    renew(rig, HOUR_MS, HOUR_MS);
     rig_start(rig, &(struct rig_child){.name = "undead",
                                        .epoch = 1,
                                        .incarnation = 1,
@@ -337,8 +344,11 @@ START_TEST(an_unkillable_process_is_reported_and_starves_the_watchdog)
                                        .command = undead});
     struct received started = rig_expect(rig, WARDEN_STARTED, "undead");
     pid_t keeper = (pid_t)rig_read_number(started.output[0]);
+    renew(rig, KILL_MARGIN_MS, HOUR_MS);
     rig_expect(rig, WARDEN_FENCED, NULL);
     rig_expect(rig, WARDEN_EXITED, "undead");
+    uint64_t end_ms = renew(rig, SOON_MS, LEASE_MS);
+    rig_expect(rig, WARDEN_FENCED, NULL);
     rig_expect(rig, WARDEN_UNKILLABLE, "undead");
     ck_assert_uint_ge(rig_now_ms(), end_ms);
     ck_assert_uint_eq(rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog.starved, 1);
@@ -377,7 +387,7 @@ START_TEST(a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all)
                                        .command = sleeper});
     pid_t pid = rig_expect(rig, WARDEN_STARTED, "web").started.pid;
     if (ptrace(PTRACE_SEIZE, pid, NULL, NULL) == 0) {
-        rig_lease(rig, rig_now_ms() + LEASE_MS, LEASE_MS);
+        rig_lease(rig, rig_now_ms() + SOON_MS, LEASE_MS);
         rig_expect(rig, WARDEN_FENCED, NULL);
         rig_expect(rig, WARDEN_UNKILLABLE, "web");
         ck_assert_uint_eq(rig_expect(rig, WARDEN_WATCHDOG, NULL).watchdog.starved, 1);
@@ -446,13 +456,13 @@ END_TEST
 
 START_TEST(a_renewal_moves_the_fence)
 {
-    struct rig *rig = rig_open();
-    uint64_t end_ms = rig_now_ms() + LEASE_MS / 2 + 300;
-    rig_renew(rig, end_ms - 300, LEASE_MS / 2, "");
-    pid_t tame = start_fenced(rig, "tame", true, sleeper);
-    rig_renew(rig, end_ms, LEASE_MS / 2, "");
-    rig_await_death(tame);
-    ck_assert_uint_ge(rig_now_ms(), end_ms - LEASE_MS / 2 / 10 - LEASE_MS / 2 / 3);
+    struct rig *rig = open_leased();
+    pid_t wild = start_fenced(rig, "wild", true, stubborn);
+    /* The child ignores the stop signal, so the warden has to go on to the kill by itself. */
+    renew(rig, LEASE_MS - SOON_MS, LEASE_MS);
+    uint64_t end_ms = renew(rig, LEASE_MS, LEASE_MS);
+    rig_await_death(wild);
+    ck_assert_uint_ge(rig_now_ms(), end_ms - LEASE_MS / 10);
     rig_free(rig);
 }
 END_TEST
@@ -472,8 +482,9 @@ START_TEST(a_start_is_rejected_if_too_little_of_the_lease_remains)
     expect_refused(rig, "early"); /* no lease yet */
     start_fenced(rig, "held", false, sleeper);
     /* Not yet the time of the kill, but it would be stopped at once. */
-    rig_lease(rig, rig_now_ms() + LEASE_MS / 10 + 200, LEASE_MS);
+    rig_lease(rig, rig_now_ms() + STOP_MARGIN_MS, HOUR_MS);
     expect_refused(rig, "margin");
+    rig_lease(rig, rig_now_ms() + KILL_MARGIN_MS, HOUR_MS);
     rig_expect(rig, WARDEN_FENCED, NULL);
     expect_refused(rig, "late");
     rig_lease(rig, rig_now_ms() + 1, LEASE_MS); /* over before anything can be done */
@@ -496,16 +507,13 @@ END_TEST
 /* The second time the warden is halted, and its guardian has to wake up earlier. */
 START_TEST(a_shorter_lease_brings_the_fence_forward)
 {
-    struct rig *rig = rig_open();
+    struct rig *rig = open_leased();
     bool halts = _i == 1 && !rig->hello.weak;
-    rig_renew(rig, rig_now_ms() + HOUR_MS, LEASE_MS, "");
     pid_t wild = start_fenced(rig, "wild", true, stubborn);
-    uint64_t end_ms = rig_now_ms() + 1000;
-    rig_renew(rig, end_ms, LEASE_MS, "");
+    uint64_t end_ms = renew(rig, 1000, LEASE_MS);
     if (halts) kill(rig->warden, SIGSTOP);
     rig_await_death(wild);
     ck_assert_uint_ge(rig_now_ms(), end_ms - LEASE_MS / 10);
-    ck_assert_uint_lt(rig_now_ms(), end_ms + LATE_MS);
     kill(rig->warden, SIGCONT);
     rig_free(rig);
 }
@@ -551,15 +559,21 @@ TCase *test_warden_fence(void)
     TCase *fence = open_case("fence");
     tcase_add_test(fence, the_fence_holds_while_the_agent_is_halted);
     tcase_add_test(fence, the_fence_holds_while_there_is_no_agent);
-    tcase_add_test(fence, the_fence_holds_while_the_warden_is_halted);
     tcase_add_test(fence, a_warden_that_stays_halted_is_killed_although_it_had_nothing_to_fence);
     return fence;
+}
+
+TCase *test_warden_guardian(void)
+{
+    TCase *guardian = open_case("guardian");
+    tcase_add_test(guardian, the_fence_holds_while_the_warden_is_halted);
+    tcase_add_test(guardian, a_warden_that_stays_halted_is_killed_after_its_fence);
+    return guardian;
 }
 
 TCase *test_warden_halted(void)
 {
     TCase *halted = open_case("halted");
-    tcase_add_test(halted, a_warden_that_stays_halted_is_killed_after_its_fence);
     tcase_add_test(halted, a_warden_that_runs_again_in_time_is_not_killed);
     return halted;
 }
@@ -567,15 +581,8 @@ TCase *test_warden_halted(void)
 TCase *test_warden_lease(void)
 {
     TCase *lease = open_case("lease");
-    tcase_add_loop_test(lease, a_queued_start_is_rejected_after_the_lease_expires, 0,
-                        2);
+    tcase_add_loop_test(lease, a_queued_start_is_rejected_after_the_lease_expires, 0, 2);
     tcase_add_test(lease, a_child_that_outlives_the_lease_is_restarted_after_it);
-    tcase_add_test(lease, the_watchdog_is_fed_until_a_clean_leave);
-    tcase_add_loop_test(lease, a_leave_disarms_the_watchdog_once_nothing_needs_the_fence, 0, 2);
-    tcase_add_test(lease, an_unkillable_process_is_reported_and_starves_the_watchdog);
-    tcase_add_test(lease, a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all);
-    tcase_add_loop_test(lease, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
-                        3);
     tcase_add_test(lease, a_renewal_moves_the_fence);
     tcase_add_test(lease, a_start_is_rejected_if_too_little_of_the_lease_remains);
     tcase_add_test(lease, a_lease_that_no_cluster_can_grant_is_refused);
@@ -583,4 +590,16 @@ TCase *test_warden_lease(void)
     tcase_add_test(lease, the_next_agent_receives_the_last_lease_with_its_note);
     tcase_add_test(lease, a_lease_on_the_main_socket_is_ignored_after_a_renewal);
     return lease;
+}
+
+TCase *test_warden_watchdog(void)
+{
+    TCase *watchdog = open_case("watchdog");
+    tcase_add_test(watchdog, the_watchdog_is_fed_until_a_clean_leave);
+    tcase_add_loop_test(watchdog, a_leave_disarms_the_watchdog_once_nothing_needs_the_fence, 0, 2);
+    tcase_add_test(watchdog, an_unkillable_process_is_reported_and_starves_the_watchdog);
+    tcase_add_test(watchdog, a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all);
+    tcase_add_loop_test(watchdog, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
+                        3);
+    return watchdog;
 }

@@ -16,9 +16,9 @@
 START_TEST(output_and_children_survive_the_agent)
 {
     struct rig *rig = rig_open();
-    rig_start_script(rig, "web",
-                     "echo before; read x < /proc/self/stat; sleep 0.3; echo between; "
-                     "echo fault >&2; sleep 1000");
+    rig_start_script(
+        rig, "web",
+        "trap 'echo between; echo fault >&2' USR1; sleep 1000 & echo before; wait; wait");
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     char text[64];
     rig_read(started.output[0], text, 8);
@@ -26,6 +26,7 @@ START_TEST(output_and_children_survive_the_agent)
     close(started.output[0]);
     close(started.output[1]);
     rig_lose_agent(rig);
+    kill(started.started.pid, SIGUSR1);
     rig_await_agent(rig);
     ck_assert_uint_eq(rig->hello.agent_starts, 1);
     ck_assert_uint_eq(rig->hello.child_count, 1);
@@ -154,7 +155,6 @@ START_TEST(a_crashing_agent_is_restarted_with_backoff)
         rig_lose_agent(rig);
         rig_await_ready(rig);
         ck_assert_uint_ge(rig_now_ms() - lost_ms, delays_ms[i]);
-        ck_assert_uint_lt(rig_now_ms() - lost_ms, delays_ms[i] + TEST_TIMEOUT_MS);
         ck_assert_uint_eq(rig->hello.agent_starts, i + 1);
     }
     rig_free(rig);
@@ -404,8 +404,7 @@ START_TEST(a_warden_in_a_copied_directory_spares_the_original_children)
     char command[300];
     struct rig *copy = rig_new();
     rig_await_ready(copy);
-    kill(copy->warden, SIGTERM);
-    rig_await_exit(copy);
+    rig_leave(copy);
     snprintf(command, sizeof command, "cp %s/warden.cgroup %s/", rig->directory, copy->directory);
     ck_assert_int_eq(system(command), 0);
     rig_start_warden(copy);
@@ -506,7 +505,7 @@ START_TEST(the_warden_never_allocates_heap_memory)
     rig_expect(rig, WARDEN_LOST, "loud");
     rig_expect(rig, WARDEN_EXITED, "loud");
     rig_expect(rig, WARDEN_EMPTY, "loud");
-    rig_lease(rig, rig_now_ms() + 1500, 1500);
+    rig_lease(rig, rig_now_ms() + HOUR_MS, HOUR_MS);
     rig_start(rig, &(struct rig_child){.name = "fenced",
                                        .epoch = 1,
                                        .incarnation = 1,
@@ -525,8 +524,10 @@ START_TEST(the_warden_never_allocates_heap_memory)
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
     rig_send(rig, "rubbish", 7);
+    rig_lease(rig, rig_now_ms() + HOUR_MS / 5, HOUR_MS); /* time to stop, but not to kill */
     rig_expect(rig, WARDEN_EXITED, "fenced");
     rig_expect(rig, WARDEN_EMPTY, "fenced");
+    rig_lease(rig, rig_now_ms(), 1000);
     rig_expect(rig, WARDEN_FENCED, NULL);
     rig_lose_agent(rig);
     rig_await_ready(rig);

@@ -7,6 +7,9 @@
 
 #define PATIENT_MS 60000 /* a stop that takes so long has waited in vain */
 
+/* Workers are signalled at half of this stop timeout, and have the other half to exit. */
+#define LAST_CALL_STOP_MS 8000
+
 static void start(struct rig *rig, const char *script, int64_t shutdown_ms)
 {
     rig_start(rig,
@@ -60,10 +63,12 @@ END_TEST
 START_TEST(leftover_processes_get_a_grace_period_after_a_clean_exit)
 {
     struct rig *rig = rig_open();
-    start(rig, WORKER " & sleep 0.3; exit 0", PATIENT_MS);
+    start(rig, "trap 'exit 0' USR1; " WORKER " & wait", PATIENT_MS);
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
+    expect_line(started.output[0], "up\n");
+    kill(started.started.pid, SIGUSR1);
     ck_assert_uint_ge(rig_expect(rig, WARDEN_EXITED, "web").exited.left, 1);
-    expect_line(started.output[0], "up\nsaved\n");
+    expect_line(started.output[0], "saved\n");
     ck_assert_int_eq(rig_expect(rig, WARDEN_EMPTY, "web").exited.sent_signal, SIGTERM);
     rig_free(rig);
 }
@@ -76,7 +81,7 @@ START_TEST(a_worker_gets_the_stop_signal_before_it_is_killed)
     start(rig, "trap 'echo trap; exit 0' TERM; " WORKER, PATIENT_MS);
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
-    rig_stop(rig, "web", SIGTERM, 4000);
+    rig_stop(rig, "web", SIGTERM, LAST_CALL_STOP_MS);
     expect_line(started.output[0], "saved\ntrap\n");
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 0);
     rig_expect(rig, WARDEN_EMPTY, "web");
@@ -90,7 +95,7 @@ START_TEST(a_worker_that_started_just_before_the_stop_is_asked_too)
     struct rig *rig = rig_open();
     start(rig, "trap 'exit 0' TERM; (echo up; exec sleep 1000)", PATIENT_MS);
     expect_line(rig_expect(rig, WARDEN_STARTED, "web").output[0], "up\n");
-    rig_stop(rig, "web", SIGTERM, 4000);
+    rig_stop(rig, "web", SIGTERM, LAST_CALL_STOP_MS);
     ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 0);
     rig_expect(rig, WARDEN_EMPTY, "web");
     rig_free(rig);
@@ -121,12 +126,14 @@ START_TEST(a_stop_can_be_given_more_time_and_then_less)
     start(rig, "trap 'echo asked' TERM; echo up; while :; do sleep 0.05; done", PATIENT_MS);
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     expect_line(started.output[0], "up\n");
+    kill(rig->warden, SIGSTOP); /* so that it reads both requests together */
     rig_stop(rig, "web", SIGTERM, 1500);
     struct warden_stop more = {.header = {.kind = WARDEN_STOP, .size = sizeof more},
                                .identity = {.name = "web", .epoch = 1, .incarnation = 1},
                                .extend = 1,
                                .kill_after_ms = PATIENT_MS};
     rig_send(rig, &more, sizeof more);
+    kill(rig->warden, SIGCONT);
     expect_line(started.output[0], "asked\n");
     usleep(2000000); /* nothing happens */
     ck_assert(rig_is_alive(started.started.pid));

@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <sys/types.h>
 
+#define HOUR_MS 3600000 /* the longest lease that a warden accepts */
+
 struct rig {
     pid_t warden;
     bool weak;            /* hides the cgroups from the warden */

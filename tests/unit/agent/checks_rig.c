@@ -2,6 +2,7 @@
 #include "agent/start/runner_order.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/folder.h"
+#include "tests/lib/stepped_clock.h"
 #include <check.h>
 #include <glib.h>
 #include <stdlib.h>
@@ -25,7 +26,6 @@ unsigned ready_count, unhealthy_count, text_count;
 char last[512];
 /* What is the loop's must outlive a test that an assertion has left from within the loop: where
  * tests share a process, the same stack is the next one's. */
-static uv_timer_t tick;
 static uv_tcp_t listener;
 static bool serving;
 const char *response;      /* NULL: it hangs */
@@ -65,18 +65,12 @@ static void on_event(const struct supervisor_event *event, void *data)
     child_checks_update(checks, "web");
 }
 
-static void on_tick(uv_timer_t *timer)
-{
-    (void)timer;
-}
-
 void checks_rig_set_up(void)
 {
+    stepped_clock_begin();
     struct child_checks_hooks hooks = {.watched = watched_of, .feed = on_event};
     directory = g_dir_make_tmp("brood-checks-XXXXXX", NULL);
     uv_loop_init(&loop);
-    uv_timer_init(&loop, &tick);
-    uv_timer_start(&tick, on_tick, 10, 10);
     runner_order_locate(WARDEN_PATH); /* no cgroups here, so a runner starts each command */
     launch = launch_new("n1", directory);
     checks = child_checks_open(&loop, launch, &hooks);
@@ -107,10 +101,10 @@ void checks_rig_set_up(void)
 
 void checks_rig_tear_down(void)
 {
+    stepped_clock_end();
     child_checks_close(checks);
     if (serving) uv_close((uv_handle_t *)&listener, NULL);
     serving = false;
-    uv_close((uv_handle_t *)&tick, NULL);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
     launch_free(launch);
@@ -121,8 +115,8 @@ void checks_rig_tear_down(void)
 void run_for(uint64_t duration_ms)
 {
     uint64_t end_ms = clock_boot_ms() + duration_ms;
-    while (clock_boot_ms() < end_ms)
-        uv_run(&loop, UV_RUN_ONCE);
+    for (; clock_boot_ms() < end_ms; stepped_clock_sleep(1))
+        uv_run(&loop, UV_RUN_NOWAIT);
 }
 
 /* Until `counter` has a value of at least `wanted`. */

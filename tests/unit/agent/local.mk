@@ -5,6 +5,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/lib/busy_daemon.c tests/lib/busy_daemon.h \
 	tests/lib/cases.c tests/lib/cases.h \
 	tests/lib/ports.c tests/lib/ports.h \
+	tests/lib/stepped_clock.c tests/lib/stepped_clock.h \
 	tests/lib/terms.c tests/lib/terms.h \
 	tests/unit/agent/checks_rig.c tests/unit/agent/checks_rig.h \
 	tests/unit/agent/fake_server.c tests/unit/agent/fake_server.h \
@@ -52,6 +53,7 @@ tests_unit_agent_test_agent_SOURCES = \
 tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/decide/endings.txt\" \
 	-DWARDEN_PATH=\"$(abs_top_builddir)/brood-warden\"
 EXTRA_tests_unit_agent_test_agent_DEPENDENCIES = brood-runner
+tests_unit_agent_test_agent_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=job_pool_wait
 tests_unit_agent_test_agent_LDADD = $(AGENT_LIBS) $(CHECK_LIBS)
 endif
 EXTRA_DIST += tests/unit/agent/decide/endings.txt

@@ -136,6 +136,7 @@ START_TEST(the_tail_of_a_stream_is_read)
     write_text(out_fd, "one\ntwo\nthree\n");
     struct got got;
     uv_run(&loop, UV_RUN_ONCE);
+    while (!logs_settle(logs, "web")) {}
     send_request("GET", "/v1/children/web/logs?stream=stdout&tail=2", &got);
     UNTIL(got.done);
     ck_assert_str_eq(got.text->str, "two\nthree\n");

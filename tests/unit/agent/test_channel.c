@@ -1,5 +1,6 @@
 #include "agent/messages/channel.h"
 #include "lib/base/clock.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <errno.h>
@@ -55,6 +56,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
+    stepped_clock_end();
     channels_close(channels);
     ck_assert_int_eq(uv_run(&loop, UV_RUN_DEFAULT), 0);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
@@ -76,7 +78,7 @@ static void listen_to(int fd)
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come", #condition);              \
             uv_run(&loop, UV_RUN_NOWAIT);                                                          \
             if (child >= 0) listen_to(child);                                                      \
-            g_usleep(500);                                                                         \
+            stepped_clock_sleep(1);                                                                \
         }                                                                                          \
     } while (0)
 
@@ -186,6 +188,7 @@ START_TEST(a_child_that_does_not_answer_is_not_waited_for)
     static struct result result, next;
     struct channel_order order = order_of("message", "body", "1", &result);
     enum channel_outcome refusal;
+    stepped_clock_begin();
     order.timeout_ms = 500;
     ck_assert_ptr_nonnull(channel_call(channels, &order, &refusal));
     UNTIL(strstr(received->str, "\"body\":1}\n") != NULL); /* it is not told what comes too late */
@@ -208,9 +211,10 @@ START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
     static struct result result[MANY];
     unsigned taken = 0;
     enum channel_outcome refusal = CHANNEL_DONE;
+    stepped_clock_begin();
     for (; taken < MANY; taken++) {
         struct channel_order order = order_of("message", "body", body, &result[taken]);
-        order.timeout_ms = 1000; /* the first ones are written long before, on a busy machine too */
+        order.timeout_ms = 500;
         if (channel_send(channels, &order, &refusal) == NULL) break;
         uv_run(&loop, UV_RUN_NOWAIT);
     }

@@ -132,7 +132,7 @@ START_TEST(a_check_command_gets_the_environment_of_the_child)
     char *seeing[] = {"sh", "-c", "test \"$BROOD_NAME\" = web && echo x >>\"$1\"", "sh", path};
     run_command(seeing, G_N_ELEMENTS(seeing), TEST_TIMEOUT_MS);
     g_autofree char *text = NULL;
-    for (int round = 0; round < 400; round++) {
+    for (int round = 0; round < TEST_TIMEOUT_MS / 50; round++) {
         g_free(g_steal_pointer(&text));
         if (g_file_get_contents(path, &text, NULL, NULL) && strlen(text) >= 6) break;
         run_for(50);
@@ -149,7 +149,8 @@ Suite *suite_check_command(void)
     TCase *tests = tcase_create("check command");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, checks_rig_set_up, checks_rig_tear_down);
-    tcase_add_loop_test(tests, a_failing_check_command_is_reported_with_the_reason, 0, (int)G_N_ELEMENTS(bad_commands));
+    tcase_add_loop_test(tests, a_failing_check_command_is_reported_with_the_reason, 0,
+                        (int)G_N_ELEMENTS(bad_commands));
     tcase_add_test(tests, a_successful_check_command_makes_the_child_ready);
     tcase_add_test(tests, a_command_runs_as_the_childs_user);
     tcase_add_test(tests, a_check_command_fails_if_its_user_does_not_exist);

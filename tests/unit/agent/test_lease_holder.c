@@ -3,6 +3,7 @@
 #include "agent/session/lease_holder.h"
 #include "lib/base/clock.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/lib/terms.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
@@ -28,6 +29,7 @@ static Brood__LeaseTerms *terms;
 
 static void set_up(void)
 {
+    stepped_clock_begin();
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     terms = terms_new(LEASE_MS, "abc", NULL);
     for (struct node *node = nodes; node < nodes + NODES; node++) {
@@ -38,6 +40,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
+    stepped_clock_end();
     for (struct node *node = nodes; node < nodes + NODES; node++) {
         lease_holder_close(node->holder);
         close(node->warden[0]);
@@ -49,7 +52,8 @@ static void tear_down(void)
 }
 
 #define UNTIL(condition)                                                                           \
-    for (uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS; !(condition); g_usleep(1000)) {    \
+    for (uint64_t limit_ms = clock_boot_ms() + TEST_TIMEOUT_MS; !(condition);                      \
+         stepped_clock_sleep(1)) {                                                                 \
         ck_assert_msg(clock_boot_ms() < limit_ms, "timeout: %s", #condition);                      \
         uv_run(&loop, UV_RUN_NOWAIT);                                                              \
     }
@@ -161,7 +165,7 @@ START_TEST(nodes_without_a_leader_extend_each_others_leases)
     for (unsigned i = 0; i < NODES; i++)
         grant(&nodes[i], OVERDUE_MS, LEASE_MS);
     uint64_t asked_ms = clock_boot_ms();
-    g_usleep(50000); /* a slow response does not make the lease longer */
+    stepped_clock_sleep(50); /* a slow response does not make the lease longer */
     for (struct node *node = nodes; node < nodes + NODES; node++) {
         UNTIL(is_extended(node));
         ck_assert_uint_ge(node->view.lease.end_ms, opened_ms + LEASE_MS);
@@ -181,7 +185,7 @@ START_TEST(a_witness_declines_if_it_has_a_leader_or_no_lease_leaves_or_has_no_wa
     b->leaving = _i == 2;
     if (_i == 3) shutdown(b->warden[1], SHUT_RDWR);
     uint64_t asked_ms = clock_boot_ms();
-    g_usleep(10000);                       /* tells a vouch from what came before */
+    stepped_clock_sleep(10);               /* tells a vouch from what came before */
     UNTIL(request_of(a).unreachable == 0); /* all have responded */
     ck_assert(!is_extended(a));
     ck_assert(!reports_vouching_since(b, asked_ms + 5));
@@ -196,7 +200,7 @@ START_TEST(a_response_that_comes_after_the_end_revives_nothing)
     grant(a, OVERDUE_MS, OVERDUE_MS + 200);
     uint64_t end_ms = a->view.lease.end_ms;
     while (clock_boot_ms() < end_ms)
-        g_usleep(10000);
+        stepped_clock_sleep(10);
     UNTIL(request_of(a).unreachable == 0);
     ck_assert_uint_eq(a->view.lease.end_ms, end_ms);
 }
@@ -278,7 +282,7 @@ START_TEST(a_new_agent_assumes_that_its_predecessor_has_just_vouched)
     open_holder(a, NULL);
     /* Without a lease it may have taken the name over from another machine at its registration. */
     for (int inherits = 0; inherits < 2; inherits++) {
-        g_usleep(10000);
+        stepped_clock_sleep(10);
         uint64_t before_ms = clock_boot_ms();
         if (inherits) {
             lease_holder_close(a->holder);

@@ -5,6 +5,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/files/folder.h"
 #include "lib/model/limits.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
@@ -43,6 +44,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
+    stepped_clock_end();
     close(out_fd), close(err_fd);
     logs_close(logs);
     uv_run(&loop, UV_RUN_DEFAULT);
@@ -285,19 +287,25 @@ START_TEST(a_stalled_disk_blocks_neither_the_child_nor_the_loop)
     g_autofree char *path = g_build_filename(directory, "web", NULL), *file = newest_file();
     g_autofree char *line = g_strnfill(1000, 'x');
     char buffer[4096];
-    uint64_t written = 0, end_ms = clock_boot_ms() + TEST_TIMEOUT_MS, longest_ms = 0;
+    uint64_t written = 0, end_ms = clock_boot_ms() + TEST_TIMEOUT_MS;
     line[999] = '\n';
     ck_assert_int_eq(g_mkdir(path, 0700), 0);
     ck_assert_int_eq(mkfifo(file, 0600), 0);
     int disk = open(file, O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    while (written < 4 * LIMIT_OUTPUT_CHILD_BYTES) {
-        uint64_t begun_ms = clock_boot_ms();
-        ck_assert_msg(begun_ms < end_ms, "the child waits for the disk");
-        if (write(out_fd, line, 1000) == 1000) written += 1000;
+    /* While the clock stands still, the child's pipe fills up and the loop keeps running. */
+    stepped_clock_begin();
+    while (write(out_fd, line, 1000) == 1000) {
+        written += 1000;
+        ck_assert_msg(written < 4 * LIMIT_OUTPUT_CHILD_BYTES, "the child gets no back pressure");
         uv_run(&loop, UV_RUN_NOWAIT);
-        longest_ms = MAX(longest_ms, clock_boot_ms() - begun_ms);
     }
-    ck_assert_uint_lt(longest_ms, LIMIT_OUTPUT_WAIT_MS); /* the loop never stood still */
+    stepped_clock_end();
+    while (written < 4 * LIMIT_OUTPUT_CHILD_BYTES) {
+        ck_assert_msg(clock_boot_ms() < end_ms, "the child waits for the disk");
+        if (write(out_fd, line, 1000) == 1000) written += 1000;
+        else g_usleep(1000);
+        uv_run(&loop, UV_RUN_NOWAIT);
+    }
     /* It goes on, and the child says something once all has been taken that waited. */
     g_autoptr(GString) text = g_string_new(NULL);
     while (text->len < LIMIT_OUTPUT_CHILD_BYTES || !g_str_has_suffix(text->str, " last\n")) {
@@ -639,8 +647,7 @@ Suite *suite_logs(void)
     tcase_add_test(files, a_tail_counts_only_lines_of_the_selected_streams);
     tcase_add_test(files, a_line_may_come_in_parts);
     tcase_add_test(files, a_line_of_one_stream_is_whole_though_the_other_one_speaks_meanwhile);
-    tcase_add_test(files,
-                   a_partial_line_is_shown_without_mixing_streams);
+    tcase_add_test(files, a_partial_line_is_shown_without_mixing_streams);
     tcase_add_test(files, each_process_begins_with_a_line_of_its_own);
     tcase_add_test(files, a_reader_without_follow_ignores_later_output);
     tcase_add_test(files, each_line_can_have_its_time);
@@ -662,8 +669,7 @@ Suite *suite_logs(void)
     tcase_add_test(files,
                    a_group_can_read_existing_rotated_and_recreated_files_until_that_is_withdrawn);
     tcase_add_test(files, the_journal_gets_whole_lines_with_their_fields);
-    tcase_add_test(files,
-                   a_stalled_journal_counts_dropped_lines_and_files_stay_complete);
+    tcase_add_test(files, a_stalled_journal_counts_dropped_lines_and_files_stay_complete);
     tcase_add_test(files, lines_that_an_absent_journal_refused_are_reported_when_it_is_back);
     suite_add_tcase(suite, files);
     return suite;

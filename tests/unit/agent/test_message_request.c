@@ -3,6 +3,7 @@
 #include "agent/agent_http.h"
 #include "lib/base/clock.h"
 #include "lib/client/client.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/suites.h"
 #include <fcntl.h>
@@ -40,6 +41,7 @@ static bool runs(const char *name, uint64_t epoch, void *data)
 
 static void set_up(void)
 {
+    stepped_clock_begin();
     directory = g_dir_make_tmp("brood-messages-XXXXXX", NULL);
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     logs = logs_open(&loop, directory, (struct logs_options){0}, NULL);
@@ -60,6 +62,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
+    stepped_clock_end();
     client_close(client, NULL, NULL);
     agent_http_close(http);
     channels_close(channels);
@@ -79,7 +82,7 @@ static void tear_down(void)
         while (!(condition)) {                                                                     \
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come", #condition);              \
             uv_run(&loop, UV_RUN_NOWAIT);                                                          \
-            g_usleep(200);                                                                         \
+            stepped_clock_sleep(1);                                                                \
         }                                                                                          \
     } while (0)
 

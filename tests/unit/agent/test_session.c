@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/client/endpoints.h"
 #include "tests/lib/ports.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/agent/fake_server.h"
 #include "tests/unit/agent/suites.h"
@@ -217,6 +218,7 @@ static void open_session(const char *servers)
 
 static void set_up(void)
 {
+    stepped_clock_begin();
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     plane = (struct control_plane){.first_index = 7};
     plane.server = fake_server_open(handle, &plane);
@@ -230,6 +232,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
+    stepped_clock_end();
     session_close(session);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
@@ -248,7 +251,7 @@ static void tear_down(void)
             ck_assert_msg(clock_boot_ms() < limit_ms, "%s did not come; heard: %s", #condition,    \
                           hook_log->str);                                                          \
             uv_run(&loop, UV_RUN_NOWAIT);                                                          \
-            g_usleep(1000);                                                                        \
+            stepped_clock_sleep(1);                                                                \
         }                                                                                          \
     } while (0)
 
@@ -552,8 +555,8 @@ END_TEST
 
 START_TEST(a_response_that_is_older_than_a_report_is_ignored)
 {
-    open_session(fake_server_address(plane.server));
     plane.first_index = 0; /* no assignments for now */
+    open_session(fake_server_address(plane.server));
     UNTIL(logged("registered"));
     put("job", true);
     UNTIL(logged("ended job")); /* applied at 6 */

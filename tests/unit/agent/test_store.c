@@ -4,6 +4,7 @@
 #include "lib/base/error.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/job_pool.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -19,6 +20,16 @@
 
 static char *directory;
 static struct store *store;
+static bool writes_time_out;
+
+/* A busy disk can exceed the store's write timeout, so it applies only where a test asks for it. */
+bool __real_job_pool_wait(struct job_pool *pool, int64_t timeout_ms);
+bool __wrap_job_pool_wait(struct job_pool *pool, int64_t timeout_ms);
+bool __wrap_job_pool_wait(struct job_pool *pool, int64_t timeout_ms)
+{
+    if (timeout_ms > 0 && !writes_time_out) timeout_ms = JOB_POOL_FOREVER;
+    return __real_job_pool_wait(pool, timeout_ms);
+}
 
 static void set_up(void)
 {
@@ -496,9 +507,11 @@ START_TEST(no_write_begins_while_another_one_hangs)
     g_autoptr(GError) error = NULL;
     save("web epoch=5");
     ck_assert_int_eq(mkfifo(path, 0600), 0);
+    writes_time_out = true;
     ck_assert(!store_save_servers(store, "a:1", "b:1", NULL));
     ck_assert(!store_forget(store, "web", &error));
     ck_assert(error_is(error, ERROR_AGAIN));
+    writes_time_out = false;
     int reader = open(path, O_RDONLY | O_CLOEXEC);
     while (!store_forget(store, "other", NULL))
         g_usleep(1000);

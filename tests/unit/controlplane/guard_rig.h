@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #define SERVERS_MAX 5
-#define VALUES_MAX 64
+#define VALUES_MAX 2048
 
 /* The state machine: the values in the order in which they were applied. */
 struct machine {

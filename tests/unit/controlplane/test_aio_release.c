@@ -1,4 +1,5 @@
 #include "controlplane/consensus/aio_release.h"
+#include "tests/lib/timeout.h"
 
 #include <check.h>
 #include <errno.h>
@@ -27,7 +28,7 @@ static bool context_lives(aio_context_t context)
 static void await_end(aio_context_t context)
 {
     struct timespec pause = {.tv_nsec = 2000000};
-    for (int i = 0; i < 5000 && context_lives(context); i++)
+    for (int i = 0; i < TEST_TIMEOUT_MS / 2 && context_lives(context); i++)
         nanosleep(&pause, NULL);
     ck_assert(!context_lives(context));
 }

@@ -425,8 +425,7 @@ int main(void)
     tcase_add_test(scenarios, a_server_never_stores_a_conflicting_member_list);
     tcase_add_test(scenarios, different_expectations_never_start_two_clusters);
     tcase_add_test(scenarios, a_server_that_runs_alone_is_not_joined_by_others);
-    tcase_add_loop_test(scenarios, mismatched_security_settings_name_the_required_flags,
-                        0, 2);
+    tcase_add_loop_test(scenarios, mismatched_security_settings_name_the_required_flags, 0, 2);
     tcase_add_test(scenarios, an_address_that_changed_after_others_agreed_on_it_is_noticed);
     tcase_add_loop_test(random, random_runs_start_all_with_the_same_members, 0, 8);
     tcase_add_loop_test(random, wrong_flags_never_split_connected_servers_into_two_clusters, 0, 8);

@@ -49,6 +49,9 @@ static void run_turns(uint64_t wait_ms, unsigned work_ms, unsigned limit_ms, uin
     struct busy busy = {.watch = loop_watch_open(&loop, limit_ms), .ms = work_ms};
     uv_timer_init(&loop, &timer);
     timer.data = &busy;
+    /* The first turn is not measured, so get it over with. */
+    uv_timer_start(&timer, do_nothing, UINT32_MAX, 0);
+    uv_run(&loop, UV_RUN_NOWAIT);
     uv_timer_start(&timer, be_busy, wait_ms, 0);
     uv_run(&loop, UV_RUN_DEFAULT);
     uv_timer_start(&timer, do_nothing, 0, 0); /* a loop without anything to do takes no turn */
@@ -65,8 +68,7 @@ START_TEST(a_slow_loop_iteration_is_logged_with_its_activities)
 {
     uint64_t longest_us = 0;
     g_log_set_writer_func(note_warning, NULL, NULL);
-    /* Late enough for the first turn, which is not measured, to be over. */
-    run_turns(300, 60, 20, &longest_us);
+    run_turns(0, 60, 20, &longest_us);
     ck_assert_uint_ge(warnings, 1);
     ck_assert_ptr_nonnull(strstr(last_warning, "the event loop was blocked for "));
     ck_assert_ptr_nonnull(strstr(last_warning, "taking a snapshot "));

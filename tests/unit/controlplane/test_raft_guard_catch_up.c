@@ -20,9 +20,21 @@ static void commit_entries(unsigned leader, unsigned count)
     for (unsigned i = 1; i <= count; i++) {
         struct raft_barrier *request = calloc(1, sizeof *request);
         ck_assert_int_eq(raft_barrier(raft, request, barrier_done), 0);
-        if (i % BATCH == 0 || i == count)
-            ck_assert(
-                raft_fixture_step_until_applied(&fixture, leader, raft_last_index(raft), 5000));
+    }
+    ck_assert(raft_fixture_step_until_applied(&fixture, leader, raft_last_index(raft), 5000));
+}
+
+/* Commits MANY entries in a few requests, because the fixture copies the log for every message. */
+static void commit_many(unsigned leader)
+{
+    for (unsigned count = 0; count < MANY; count += BATCH) {
+        struct raft_apply request = {0};
+        struct raft_buffer buffers[BATCH];
+        for (unsigned i = 0; i < BATCH; i++)
+            buffers[i] = (struct raft_buffer){raft_calloc(1, sizeof(uint64_t)), sizeof(uint64_t)};
+        ck_assert_int_eq(raft_guard_apply(guards[leader], &request, buffers, BATCH, NULL), 0);
+        raft_index last = raft_last_index(raft_of(leader));
+        ck_assert(raft_fixture_step_until_applied(&fixture, leader, last, 5000));
     }
 }
 
@@ -65,7 +77,7 @@ START_TEST(a_follower_that_missed_much_is_catching_up_until_it_keeps_up)
 {
     open_following(3);
     end_follower(0, 2);
-    commit_entries(0, MANY);
+    commit_many(0);
     wires[2].hold_append = true;
     start_follower(0, 2);
     ck_assert(catches_up_within(2, 1000));
@@ -116,7 +128,7 @@ START_TEST(a_follower_that_is_only_slow_is_not_catching_up)
 {
     open_following(3);
     raft_fixture_set_disk_latency(&fixture, 2, 3000);
-    commit_entries(0, MANY);
+    commit_many(0);
     ck_assert(!catches_up_within(2, 1000));
     ck_assert_uint_lt(raft_last_applied(raft_of(2)), BATCH);
     pass(3000);

@@ -372,8 +372,7 @@ TCase *rebalance_tests(void)
     tcase_add_test(tests, a_rebalance_respects_node_weights);
     tcase_add_test(tests, a_rebalance_skips_immovable_children);
     tcase_add_test(tests, a_rebalance_respects_apart_from);
-    tcase_add_test(tests,
-                   a_rebalance_satisfies_constraints_and_preferences);
+    tcase_add_test(tests, a_rebalance_satisfies_constraints_and_preferences);
     tcase_add_test(tests, a_rebalance_moves_ring_children_to_their_hash_node);
     tcase_add_test(tests, binpack_empties_the_emptier_node);
     tcase_add_test(tests, a_search_that_was_cut_short_resumes);

@@ -110,7 +110,7 @@ START_TEST(an_agent_fetches_assignments_and_reports_statuses)
 
     join_node();
     expect(201, "PUT", "/v1/children/db", SPEC);
-    async = send_async("GET", "/v1/names/web?wait=running&timeout_ms=10000", NULL);
+    async = send_async("GET", "/v1/names/web?wait=running&timeout_ms=600000", NULL);
     ck_assert_uint_eq(async_wait(async)->status, 404); /* there is nothing to wait for */
     epoch = start_child("web");
     response = expect(200, "GET", "/v1/names/web?wait=running", NULL);
@@ -128,7 +128,7 @@ START_TEST(an_agent_fetches_assignments_and_reports_statuses)
     expect(200, "POST", "/v1/children/web/signal", "{\"signal\":\"SIGHUP\"}");
 
     index = index_of(expect(200, "GET", "/v1/children/web", NULL));
-    async = send_async("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000", NULL);
+    async = send_async("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=600000", NULL);
     ck_assert_str_eq(text_of(assignment_of("web", index), "want"), "down");
     ck_assert(!async_is_done(async));
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
@@ -153,15 +153,12 @@ START_TEST(a_wait_that_cannot_succeed_fails_with_the_reason)
     epoch = start_child("web");
     expect_problem("timeout", NULL, "POST", "/v1/children/web/stop?wait=stopped&timeout_ms=100",
                    NULL);
-    async = send_async("DELETE", "/v1/children/web?wait&timeout_ms=10000", NULL);
-    for (int i = 0; i < 100 && !async_is_done(async); i++) {
-        response = expect(200, "GET", "/v1/children/web", NULL);
-        if (strstr(text_of(response->json, "reason"), "removed") != NULL) break;
-    }
+    async = send_async("DELETE", "/v1/children/web?wait&timeout_ms=600000", NULL);
+    wait_for_waiting(1);
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
     ck_assert_uint_eq(async_wait(async)->status, 204);
     epoch = start_child("bad");
-    async = send_async("GET", "/v1/names/bad?wait=running&timeout_ms=10000", NULL);
+    async = send_async("GET", "/v1/names/bad?wait=running&timeout_ms=600000", NULL);
     ck_assert_uint_eq(async_wait(async)->status, 200);
     report(
         "bad", epoch,

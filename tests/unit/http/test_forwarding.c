@@ -65,7 +65,7 @@ START_TEST(a_blocking_query_works_through_a_follower)
 {
     struct response *response = expect(201, "PUT", "/v1/children/web", SPEC);
     g_autofree char *path = g_strdup_printf(
-        "/v1/children?prefix=db&wait_ms=20000&index=%" G_GUINT64_FORMAT, index_of(response));
+        "/v1/children?prefix=db&wait_ms=600000&index=%" G_GUINT64_FORMAT, index_of(response));
     g_autofree char *stale = g_strdup_printf("%s&stale", path);
     struct async_request *async = send_async("GET", path, NULL);
     struct async_request *wants_stale = send_async("GET", stale, NULL);

@@ -1,5 +1,6 @@
 /* Messages to children, where the agent of their node is one that the test plays: what it receives,
  * and what becomes of responds that make no sense. */
+#include "tests/lib/timeout.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -108,7 +109,7 @@ static double start_talker(const char *name)
     double epoch = 0;
 
     expect(201, "PUT", path, TALKER);
-    for (int i = 0; i < 500 && !(epoch > 0); i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 20 && !(epoch > 0); i++) {
         epoch = number_of(expect(200, "GET", path, NULL)->json, "epoch");
         g_usleep(20000);
     }
@@ -146,16 +147,16 @@ static void tear_down(void)
 START_TEST(an_agent_gets_one_request_for_all_of_its_children_with_their_epochs)
 {
     double a = start_talker("a"), b = start_talker("b");
-    g_autofree char *wanted =
-        g_strdup_printf("{\"call\":true,\"timeout_ms\":700,\"to\":[{\"name\":\"a\",\"epoch\":%.0f},"
-                        "{\"name\":\"b\",\"epoch\":%.0f}],\"body\":{\"n\":1.50}}",
-                        a, b);
+    g_autofree char *wanted = g_strdup_printf(
+        "{\"call\":true,\"timeout_ms\":70000,\"to\":[{\"name\":\"a\",\"epoch\":%.0f},"
+        "{\"name\":\"b\",\"epoch\":%.0f}],\"body\":{\"n\":1.50}}",
+        a, b);
     struct response *response = NULL;
 
     respond_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"
                       "{\"name\":\"b\",\"status\":\"timeout\",\"code\":\"timeout\",\"detail\":\"\","
                       "\"ms\":700}]}");
-    response = expect(200, "POST", "/v1/groups/team/call?timeout_ms=700", "{ \"n\" : 1.50 }");
+    response = expect(200, "POST", "/v1/groups/team/call?timeout_ms=70000", "{ \"n\" : 1.50 }");
     ck_assert_str_eq(agent.heard, wanted);
     ck_assert_str_eq(response->body,
                      "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"

@@ -79,7 +79,8 @@ END_TEST
 TCase *problem_tests(void)
 {
     TCase *tests = tcase_create("problem");
-    tcase_add_loop_test(tests, every_fault_code_gives_a_complete_problem_document, FAULT_NONE + 1, FAULT_CODES);
+    tcase_add_loop_test(tests, every_fault_code_gives_a_complete_problem_document, FAULT_NONE + 1,
+                        FAULT_CODES);
     tcase_add_test(tests, a_problem_document_can_include_the_child);
     tcase_add_test(tests, a_text_cut_within_a_character_is_still_utf8);
     tcase_add_test(tests, indented_json_means_the_same);

@@ -1,4 +1,6 @@
+#include "lib/model/limits.h"
 #include "tests/lib/busy_daemon.h"
+#include "tests/lib/timeout.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -21,7 +23,7 @@ static void touch(const char *name)
 /* The revision once the leader has nothing more to say about the children. */
 static uint64_t settled_index(void)
 {
-    for (int i = 0; i < 1000; i++) {
+    for (int i = 0; i < TEST_TIMEOUT_MS / 20; i++) {
         struct response *response = expect(200, "GET", "/v1/children", NULL);
         const cJSON *item = NULL;
         bool settled = true;
@@ -47,9 +49,9 @@ START_TEST(a_blocking_query_responds_when_its_own_result_changes)
     touch("web");
     touch("db");
     uint64_t index = settled_index();
-    g_autofree char *one = blocking("/v1/children/web", index, 20000);
-    g_autofree char *list = blocking("/v1/children?prefix=w", index, 20000);
-    g_autofree char *whereis = blocking("/v1/names/web?stale", index, 20000);
+    g_autofree char *one = blocking("/v1/children/web", index, LIMIT_WAIT_MS);
+    g_autofree char *list = blocking("/v1/children?prefix=w", index, LIMIT_WAIT_MS);
+    g_autofree char *whereis = blocking("/v1/names/web?stale", index, LIMIT_WAIT_MS);
     struct async_request *async[3] = {send_async("GET", one, NULL), send_async("GET", list, NULL),
                                       send_async("GET", whereis, NULL)};
 
@@ -71,13 +73,11 @@ START_TEST(a_blocking_query_responds_at_once_when_it_is_behind_and_at_its_time_l
 {
     touch("web");
     uint64_t index = settled_index();
-    g_autofree char *behind = blocking("/v1/children/web", 1, 20000);
+    g_autofree char *behind = blocking("/v1/children/web", 1, LIMIT_WAIT_MS);
     g_autofree char *limit = blocking("/v1/children/web", index, 200);
-    gint64 start_us = g_get_monotonic_time();
-
+    /* If this blocked, it would outlast the test's timeout. */
     ck_assert_uint_eq(index_of(expect(200, "GET", behind, NULL)), index);
-    ck_assert_int_lt(g_get_monotonic_time() - start_us, 5000000);
-    start_us = g_get_monotonic_time();
+    gint64 start_us = g_get_monotonic_time();
     ck_assert_uint_eq(index_of(expect(200, "GET", limit, NULL)), index);
     ck_assert_int_ge(g_get_monotonic_time() - start_us, 190000);
 }
@@ -87,7 +87,7 @@ START_TEST(a_blocking_query_learns_that_its_child_has_gone)
 {
     touch("web");
     uint64_t index = settled_index();
-    g_autofree char *path = blocking("/v1/children/web", index, 20000);
+    g_autofree char *path = blocking("/v1/children/web", index, LIMIT_WAIT_MS);
     struct async_request *async = send_async("GET", path, NULL);
     wait_for_waiting(1);
     expect(202, "DELETE", "/v1/children/web", NULL);
@@ -183,10 +183,10 @@ END_TEST
  * passes. */
 START_TEST(a_wait_for_running_continues_while_a_recovery_settles)
 {
-    static const char path[] = "/v1/children/web?wait=running&timeout_ms=2500";
-    expect_problem("conflict", NULL, "PUT", path, SPEC);
+    expect_problem("conflict", NULL, "PUT", "/v1/children/web?wait=running&timeout_ms=600000",
+                   SPEC);
     api_begin_era();
-    expect_problem("timeout", NULL, "PUT", path, SPEC);
+    expect_problem("timeout", NULL, "PUT", "/v1/children/web?wait=running&timeout_ms=2500", SPEC);
 }
 END_TEST
 

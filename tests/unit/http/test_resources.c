@@ -207,8 +207,8 @@ START_TEST(a_blocking_query_on_a_group_returns_when_a_member_leaves)
     expect(201, "PUT", "/v1/children/a", SPEC);
     settle("a");
     struct response *response = expect(201, "PUT", "/v1/groups/red/members/a", NULL);
-    g_autofree char *path = g_strdup_printf("/v1/groups/red?wait_ms=20000&index=%" G_GUINT64_FORMAT,
-                                            index_of(response));
+    g_autofree char *path = g_strdup_printf(
+        "/v1/groups/red?wait_ms=600000&index=%" G_GUINT64_FORMAT, index_of(response));
     struct async_request *async = send_async("GET", path, NULL);
     wait_for_waiting(1);
     expect(201, "PUT", "/v1/children/other", SPEC);

@@ -332,8 +332,7 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_state_outlives_the_loss_of_the_node_that_was_to_get_it);
     tcase_add_test(tests, a_node_lost_before_the_answer_loses_the_question_and_not_the_child);
     tcase_add_test(tests, a_child_that_ends_after_its_answer_is_moved_with_its_state);
-    tcase_add_test(tests,
-                   a_move_during_delivery_keeps_the_state_for_the_next_process);
+    tcase_add_test(tests, a_move_during_delivery_keeps_the_state_for_the_next_process);
     tcase_add_test(tests, a_new_answer_replaces_a_state_that_waits);
     tcase_add_test(tests, a_stop_cancels_a_pending_handoff);
     tcase_add_test(tests, a_child_without_a_channel_any_more_drops_the_state);

@@ -129,8 +129,7 @@ Suite *suite_manifest(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_manifest_cannot_exceed_the_supervisor_limit);
     tcase_add_test(tests, a_manifest_needs_adopt_to_take_a_child_of_another_supervisor);
-    tcase_add_test(tests,
-                   an_omitted_setting_is_reset_only_if_a_manifest_set_it);
+    tcase_add_test(tests, an_omitted_setting_is_reset_only_if_a_manifest_set_it);
     tcase_add_test(tests, a_setting_confirmed_by_a_put_is_not_reset_by_a_manifest);
     tcase_add_test(tests, pruned_children_do_not_count_against_max_children);
     tcase_add_test(tests, a_max_children_that_a_manifest_takes_back_does_not_limit_it);

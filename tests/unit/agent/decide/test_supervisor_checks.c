@@ -239,8 +239,7 @@ Suite *suite_checked(void)
     tcase_add_test(tests, a_requested_stop_prevents_the_restart_of_an_unhealthy_child);
     tcase_add_test(tests, the_status_text_is_reported_until_the_process_exits);
     tcase_add_test(tests, readiness_survives_an_agent_restart);
-    tcase_add_loop_test(tests, a_job_over_its_time_limit_fails_regardless_of_its_exit_code, 0,
-                        2);
+    tcase_add_loop_test(tests, a_job_over_its_time_limit_fails_regardless_of_its_exit_code, 0, 2);
     tcase_add_test(tests, a_time_limit_holds_for_the_next_agent);
     tcase_add_test(tests, a_child_that_was_not_ready_is_asked_again_by_the_next_agent);
     tcase_add_test(tests, the_time_since_it_was_ready_counts_for_the_next_agent);

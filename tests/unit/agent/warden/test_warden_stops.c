@@ -14,7 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define LEASE_MS 10000
+#define LEASE_MS 3600000 /* so that no stall reaches a deadline */
 
 static unsigned looks; /* at all processes of the machine */
 static uint64_t tick_ms;

@@ -278,7 +278,8 @@ Suite *spec_form_suite(void)
     tcase_add_test(cases, the_canonical_form_keeps_non_default_values);
     tcase_add_test(cases, filling_defaults_sets_only_unset_fields);
     tcase_add_test(cases, the_canonical_form_normalises_umask_and_cwd);
-    tcase_add_loop_test(cases, a_spec_change_restarts_only_for_fields_that_require_it, 0, G_N_ELEMENTS(decisions));
+    tcase_add_loop_test(cases, a_spec_change_restarts_only_for_fields_that_require_it, 0,
+                        G_N_ELEMENTS(decisions));
     tcase_add_test(cases, every_spec_field_has_a_restart_test_case);
     suite_add_tcase(suite, cases);
     return suite;
