@@ -16,7 +16,7 @@
 #include "lib/base/random.h"
 #include "lib/base/time_zone.h"
 #include "lib/model/lease_terms.h"
-#include "raft_fsm/schedules.h"
+#include "raft_fsm/store/schedules.h"
 
 #define POLL_MS 100          /* between two ticks */
 #define ROUND_MS 10          /* of decisions in one turn: elections and renewals wait behind them */

@@ -1,5 +1,6 @@
 #include "controlplane/shared_state.h"
-#include "raft_fsm/access.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/access.h"
 
 #include "controlplane/consensus/raft_node.h"
 #include <pthread.h>

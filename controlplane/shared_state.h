@@ -3,7 +3,7 @@
 #define BROOD_CONTROLPLANE_SHARED_STATE_H
 
 #include "raft_fsm/fsm.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct raft_node;
 struct shared_state;

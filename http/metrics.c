@@ -14,9 +14,9 @@
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/runs.h"
-#include "raft_fsm/schedules.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/schedules.h"
 
 #include <string.h>
 

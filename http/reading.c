@@ -5,7 +5,7 @@
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 
 #include <string.h>
 

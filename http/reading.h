@@ -4,7 +4,7 @@
 #define BROOD_HTTP_READING_H
 
 #include "http/request.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* Waits as the parameters require, then calls the route's handler; or forwards the read; or
  * responds with a problem. */
@@ -15,8 +15,8 @@ void reading_pause(struct request *request, uint64_t pause_ms,
 /* Calls its handler once this server has reached a revision that the leader has reported. */
 void reading_reach(struct request *request, uint64_t revision);
 
-/* Was this index lost in a recovery (raft_fsm/era.h)? If so, responds with 409 `conflict`: the
- * client must start over. `field` names the parameter. */
+/* Was this index lost in a recovery (raft_fsm/store/era.h)? If so, responds with 409 `conflict`:
+ * the client must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
 
 /* ---- lists: {"items":[…],"next_cursor":…}, written item by item, since most items are cached text

@@ -5,9 +5,9 @@
 #include "lib/model/arena.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/memory.h"
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/runs.h"
 
 #include <stdlib.h>
 #include <string.h>

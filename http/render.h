@@ -3,7 +3,7 @@
 #define BROOD_HTTP_RENDER_H
 
 #include "controlplane/controlplane.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* References to a child and its node, which can be rendered after the read lock is released. */
 struct child_view {

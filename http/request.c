@@ -1,4 +1,5 @@
 #include "http/request.h"
+#include "raft_fsm/commands/permissions.h"
 
 #include "http/auth/sender.h"
 #include "http/forward.h"
@@ -10,7 +11,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 
@@ -615,12 +616,12 @@ static bool seal_secrets(struct request *request, Brood__Command *command)
     const struct http_options *options = &request->thread->server->options;
     struct fault fault;
     size_t count;
-    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    Brood__ChildSpec **specs = command_specs(command, &count);
     for (size_t i = 0; i < count; i++)
         secret_keys_seal(options->secret_keys, specs[i]);
-    if (!secrets_any_plain(command)) return true;
+    if (!secrets_any_plain(specs, count)) return true;
     const struct state *state = shared_state_read(request->thread->plane->state);
-    bool allowed = state_check_sealed(state, command, &fault) &&
+    bool allowed = state_check_sealed(state, specs, count, &fault) &&
                    check_keys_reported(state, options->server_id, &fault);
     shared_state_done(request->thread->plane->state);
     return allowed || response_fault(request, &fault);

@@ -6,7 +6,7 @@
 #include "http/render.h"
 #include "http/request.h"
 #include "lib/httpd/problem.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* JSON text; takes ownership of it (g_free). With request->etag set it carries an ETag, and a read
  * whose If-None-Match names it is 304. */

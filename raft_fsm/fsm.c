@@ -6,70 +6,17 @@
 #include "lib/model/arena.h"
 #include "lib/model/limits.h"
 #include "lib/model/message_check.h"
-#include "raft_fsm/access.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments/rollout.h"
-#include "raft_fsm/format.h"
-#include "raft_fsm/services/services_internal.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/rollout/engines.h"
+#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/state_internal.h"
+#include "raft_fsm/store/format.h"
+#include "raft_fsm/store/state_internal.h"
 #include <raft.h>
 #include <string.h>
 
 #define KIND(name) BROOD__COMMAND__KIND_##name
-
-static void apply_kind(struct state *state, const Brood__Command *command,
-                       struct apply_result *result)
-{
-    switch (command->kind_case) {
-    case KIND(PUT_SUPERVISOR): apply_put_supervisor(state, command->put_supervisor, result); return;
-    case KIND(DELETE_SUPERVISOR):
-        apply_delete_supervisor(state, command->delete_supervisor, result);
-        return;
-    case KIND(PUT_CHILD): apply_put_child(state, command->put_child, result); return;
-    case KIND(CHILD_REQUEST): apply_child_request(state, command->child_request, result); return;
-    case KIND(APPLY_MANIFEST): apply_apply_manifest(state, command->apply_manifest, result); return;
-    case KIND(DEPLOYMENT_REQUEST):
-        apply_deployment_request(state, command->deployment_request, result);
-        return;
-    case KIND(DEPLOYMENT_TIMEOUT):
-        apply_deployment_timeout(state, command->deployment_timeout, result);
-        return;
-    case KIND(SERVICE_REQUEST):
-        apply_service_request(state, command->service_request, result);
-        return;
-    case KIND(REGISTER_NODE): apply_register_node(state, command->register_node, result); return;
-    case KIND(NODE_CHANGE): apply_node_change(state, command->node_change, result); return;
-    case KIND(ASSIGN): apply_assign(state, command->assign, result); return;
-    case KIND(REPORT): apply_report(state, command->report, result); return;
-    case KIND(FORGET): apply_forget(state, command->forget, result); return;
-    case KIND(ADVANCE_SCHEDULES):
-        apply_advance_schedules(state, command->advance_schedules, result);
-        return;
-    case KIND(PUT_CLUSTER): apply_put_cluster(state, command->put_cluster, result); return;
-    case KIND(CREATE_TOKEN): apply_create_token(state, command->create_token, result); return;
-    case KIND(REVOKE_TOKEN): apply_revoke_token(state, command->revoke_token, result); return;
-    case KIND(ADD_SERVER): apply_add_server(state, command->add_server, result); return;
-    case KIND(REMOVE_SERVER): apply_remove_server(state, command->remove_server, result); return;
-    case KIND(PUT_SERVER_RELEASE):
-        apply_put_server_release(state, command->put_server_release, result);
-        return;
-    case KIND(PUT_MEMBER): apply_put_member(state, command->put_member, result); return;
-    case KIND(PUT_BLOB): apply_put_blob(state, command->put_blob, result); return;
-    case KIND(DELETE_BLOB): apply_delete_blob(state, command->delete_blob, result); return;
-    case KIND(PUT_NAME): apply_put_name(state, command->put_name, result); return;
-    case KIND(DELETE_NAME): apply_delete_name(state, command->delete_name, result); return;
-    case KIND(EXPIRE_NAMES): apply_expire_names(state, command->expire_names, result); return;
-    case KIND(REBALANCE): apply_rebalance(state, command->rebalance, result); return;
-    case KIND(RESEAL_SECRETS): apply_reseal_secrets(state, command->reseal_secrets, result); return;
-    case KIND(BEGIN_ERA): apply_begin_era(state, command->begin_era, result); return;
-    case KIND(SETTLE_ERA): apply_settle_era(state, command->settle_era, result); return;
-    /* An unknown or missing command is rejected identically on every server. */
-    case BROOD__COMMAND__KIND__NOT_SET: break;
-    default: break;
-    }
-    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "unknown kind of command");
-}
 
 /* ------------------------------------------------------------- idempotency */
 
@@ -182,116 +129,16 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     state->caller = command->caller;
     message_autofree Brood__Command *merged = NULL;
     if (command_merge_secrets(state, command, &merged, &result->fault))
-        apply_kind(state, merged != NULL ? merged : command, result);
+        command_apply(state, merged != NULL ? merged : command, result);
     if (result->fault.code == FAULT_NONE) command_note_secrets_keys(state, command);
     /* Indirect effects of an agent's report are not attributed to that node. */
     if (command->kind_case != KIND(DEPLOYMENT_REQUEST) &&
         command->kind_case != KIND(SERVICE_REQUEST))
         state->caller = NULL;
-    do { /* each of these can store a child that concerns the others */
-        per_node_review(state);
-        sibling_restarts_advance(state);
-        deployments_advance(state);
-        followers_advance(state);
-        moves_advance(state);
-        places_review(state);
-    } while (g_tree_nnodes(state->deployments->touched) > 0 ||
-             g_tree_nnodes(state->services->touched_nodes) > 0 ||
-             g_tree_nnodes(state->touched_followers) > 0 ||
-             waiting_moves_are_touched(state->waiting_moves));
+    engines_run(state);
     state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);
-}
-
-void state_try(const struct state *state, const Brood__Command *command,
-               struct apply_result *result)
-{
-    memset(result, 0, sizeof *result);
-    result->revision = state->revision;
-    message_autofree Brood__Command *merged = NULL;
-    if (!command_merge_secrets(state, command, &merged, &result->fault)) return;
-    if (merged != NULL) command = merged;
-    switch (command->kind_case) {
-    case KIND(PUT_SUPERVISOR): check_put_supervisor(state, command->put_supervisor, result); return;
-    case KIND(DELETE_SUPERVISOR):
-        check_delete_supervisor(state, command->delete_supervisor, result);
-        return;
-    case KIND(PUT_CHILD): check_put_child(state, command->put_child, result); return;
-    case KIND(CHILD_REQUEST): check_child_request(state, command->child_request, result); return;
-    case KIND(APPLY_MANIFEST):
-        plan_manifest(state, command->apply_manifest, access_is_preview(state, command), result);
-        return;
-    case KIND(DEPLOYMENT_REQUEST):
-        check_deployment_request(state, command->deployment_request, result);
-        return;
-    case KIND(SERVICE_REQUEST):
-        check_service_request(state, command->service_request, result);
-        return;
-    case KIND(REGISTER_NODE): check_register_node(state, command->register_node, result); return;
-    case KIND(NODE_CHANGE): check_node_change(state, command->node_change, result); return;
-    case KIND(REPORT): check_report(state, command->report, result); return;
-    case KIND(CREATE_TOKEN): check_create_token(state, command->create_token, result); return;
-    case KIND(REVOKE_TOKEN): check_revoke_token(state, command->revoke_token, result); return;
-    case KIND(ADD_SERVER): check_add_server(state, command->add_server, result); return;
-    case KIND(REMOVE_SERVER): check_remove_server(state, command->remove_server, result); return;
-    case KIND(PUT_SERVER_RELEASE):
-        check_put_server_release(state, command->put_server_release, result);
-        return;
-    case KIND(PUT_CLUSTER): check_put_cluster(state, command->put_cluster, result); return;
-    case KIND(PUT_MEMBER): check_put_member(state, command->put_member, result); return;
-    case KIND(PUT_BLOB): check_put_blob(state, command->put_blob, result); return;
-    case KIND(DELETE_BLOB): check_delete_blob(state, command->delete_blob, result); return;
-    case KIND(PUT_NAME): check_put_name(state, command->put_name, result); return;
-    case KIND(DELETE_NAME): check_delete_name(state, command->delete_name, result); return;
-    case KIND(RESEAL_SECRETS): check_reseal_secrets(state, command->reseal_secrets, result); return;
-    case KIND(REBALANCE): return; /* always allowed */
-    default:
-        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command does not support a dry run");
-        return;
-    }
-}
-
-bool check_condition(const Brood__Condition *condition, uint64_t modify_index, struct fault *fault)
-{
-    if (condition == NULL) return true;
-    if (condition->absent && modify_index != 0) {
-        return fault_set(fault, FAULT_PRECONDITION, "",
-                         "the resource already exists, and this request may only create it");
-    }
-    if (condition->present && modify_index == 0) {
-        return fault_set(
-            fault, FAULT_PRECONDITION, "",
-            "the resource does not exist, and this request applies only to an existing one");
-    }
-    if (condition->has_modify_index && condition->modify_index != modify_index) {
-        return modify_index == 0
-                   ? fault_set(fault, FAULT_PRECONDITION, "",
-                               "the resource does not exist, but the request expects index "
-                               "%" G_GUINT64_FORMAT,
-                               condition->modify_index)
-                   : fault_set(
-                         fault, FAULT_PRECONDITION, "",
-                         "the resource has changed: the request expects index %" G_GUINT64_FORMAT
-                         ", but the current index is %" G_GUINT64_FORMAT,
-                         condition->modify_index, modify_index);
-    }
-    return true;
-}
-
-void apply_result_clear(struct apply_result *result)
-{
-    child_unref(result->child);
-    node_unref(result->node);
-    token_unref(result->token);
-    supervisor_unref(result->supervisor);
-    service_unref(result->service);
-    name_unref(result->name);
-    message_free(result->registered);
-    message_free(result->grant);
-    if (result->plan != NULL) g_ptr_array_unref(result->plan);
-    if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
-    memset(result, 0, sizeof *result);
 }
 
 /* ------------------------------------------------------------- log entries */

@@ -1,78 +1,95 @@
 # raft_fsm: the replicated state machine. Pure; fsm.c joins it to libraft.
 noinst_LIBRARIES += raft_fsm/libraft_fsm.a
 raft_fsm_libraft_fsm_a_SOURCES = \
-	raft_fsm/access.c raft_fsm/access.h \
-	raft_fsm/blobs.c raft_fsm/blobs.h \
-	raft_fsm/child_map.c raft_fsm/child_map.h \
-	raft_fsm/data_locations.c raft_fsm/data_locations.h \
-	raft_fsm/era.c raft_fsm/era.h \
-	raft_fsm/events.c raft_fsm/events.h \
-	raft_fsm/external_names.c \
-	raft_fsm/flapping.c raft_fsm/flapping.h \
-	raft_fsm/followers.c raft_fsm/followers.h \
-	raft_fsm/format.h \
-	raft_fsm/fsm.c raft_fsm/fsm.h \
-	raft_fsm/groups.c \
-	raft_fsm/invariants.c \
-	raft_fsm/memory.c raft_fsm/memory.h \
-	raft_fsm/name_set.c raft_fsm/name_set.h \
-	raft_fsm/penalties.c raft_fsm/penalties.h \
-	raft_fsm/placement_warnings.c raft_fsm/placement_warnings.h \
-	raft_fsm/records.c raft_fsm/records.h \
-	raft_fsm/runs.c raft_fsm/runs.h \
-	raft_fsm/schedules.c raft_fsm/schedules.h \
-	raft_fsm/sealed_secrets.c raft_fsm/sealed_secrets.h \
-	raft_fsm/state.c raft_fsm/state.h \
-	raft_fsm/state_internal.h \
-	raft_fsm/state_servers.c \
-	raft_fsm/state_store.c \
-	raft_fsm/tokens.c raft_fsm/tokens.h \
-	raft_fsm/commands/apply_internal.h \
+	raft_fsm/child/admission.c raft_fsm/child/admission.h \
+	raft_fsm/child/assignment.c raft_fsm/child/assignment.h \
+	raft_fsm/child/budget.c raft_fsm/child/budget.h \
+	raft_fsm/child/child_requests.c raft_fsm/child/child_requests.h \
+	raft_fsm/child/child_specs.c raft_fsm/child/child_specs.h \
+	raft_fsm/child/due_runs.c raft_fsm/child/due_runs.h \
+	raft_fsm/child/lifecycle.c raft_fsm/child/lifecycle.h \
+	raft_fsm/child/misplaced.c raft_fsm/child/misplaced.h \
+	raft_fsm/child/moves.c raft_fsm/child/moves.h \
+	raft_fsm/child/overlap.c raft_fsm/child/overlap.h \
+	raft_fsm/child/prefetch.c raft_fsm/child/prefetch.h \
+	raft_fsm/child/restarts.c raft_fsm/child/restarts.h \
+	raft_fsm/child/run_progress.c raft_fsm/child/run_progress.h \
+	raft_fsm/child/sibling_order.c raft_fsm/child/sibling_order.h \
+	raft_fsm/child/sibling_restart.c raft_fsm/child/sibling_restart.h \
+	raft_fsm/child/spec_change.c raft_fsm/child/spec_change.h \
+	raft_fsm/child/start_elsewhere.c raft_fsm/child/start_elsewhere.h \
+	raft_fsm/child/state_handoff.c raft_fsm/child/state_handoff.h \
+	raft_fsm/child/supervision.c raft_fsm/child/supervision.h \
+	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/blobs.c \
 	raft_fsm/commands/children.c \
 	raft_fsm/commands/cluster.c \
+	raft_fsm/commands/command_table.c raft_fsm/commands/command_table.h \
+	raft_fsm/commands/conditions.c \
+	raft_fsm/commands/deployments.c \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
-	raft_fsm/commands/handoff.c \
+	raft_fsm/commands/handlers.h \
 	raft_fsm/commands/lease_settings.c \
 	raft_fsm/commands/manifest.c \
-	raft_fsm/commands/misplaced.c \
-	raft_fsm/commands/moves.c \
 	raft_fsm/commands/names.c \
 	raft_fsm/commands/nodes.c \
-	raft_fsm/commands/overlap.c \
-	raft_fsm/commands/prefetch.c \
+	raft_fsm/commands/permissions.c raft_fsm/commands/permissions.h \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/reseal.c \
-	raft_fsm/commands/restarts.c \
+	raft_fsm/commands/result.c raft_fsm/commands/result.h \
 	raft_fsm/commands/same_node_as.c \
 	raft_fsm/commands/schedules.c \
 	raft_fsm/commands/secrets.c \
 	raft_fsm/commands/services.c \
-	raft_fsm/commands/sibling_order.c \
-	raft_fsm/commands/sibling_restart.c \
-	raft_fsm/commands/spec_change.c \
-	raft_fsm/commands/start_elsewhere.c \
 	raft_fsm/commands/supervisors.c \
 	raft_fsm/commands/tokens.c \
-	raft_fsm/deployments/deploy.c \
-	raft_fsm/deployments/deployment_requests.c \
-	raft_fsm/deployments/deployment_snapshot.c \
-	raft_fsm/deployments/deployments.c raft_fsm/deployments/deployments.h \
-	raft_fsm/deployments/deployments_internal.h \
-	raft_fsm/deployments/history.c raft_fsm/deployments/history.h \
-	raft_fsm/deployments/rollback.c \
-	raft_fsm/deployments/rollout.c raft_fsm/deployments/rollout.h \
-	raft_fsm/deployments/rollout_pacer.c \
-	raft_fsm/deployments/steps.c \
-	raft_fsm/deployments/workload.c raft_fsm/deployments/workload.h \
-	raft_fsm/services/budget.c raft_fsm/services/budget.h \
-	raft_fsm/services/per_node.c \
-	raft_fsm/services/services.c raft_fsm/services/services.h \
-	raft_fsm/services/services_internal.h \
-	raft_fsm/services/waiting_moves.c raft_fsm/services/waiting_moves.h \
+	raft_fsm/fsm.c raft_fsm/fsm.h \
+	raft_fsm/rollout/deploy.c \
+	raft_fsm/rollout/engines.c raft_fsm/rollout/engines.h \
+	raft_fsm/rollout/per_node.c raft_fsm/rollout/per_node.h \
+	raft_fsm/rollout/rollback.c \
+	raft_fsm/rollout/rollout.c raft_fsm/rollout/rollout.h \
+	raft_fsm/rollout/rollout_pacer.c \
+	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
+	raft_fsm/rollout/steps.c \
+	raft_fsm/snapshot/deployment_snapshot.c raft_fsm/snapshot/deployment_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
-	raft_fsm/snapshot/snapshot_restore.c
+	raft_fsm/snapshot/snapshot_restore.c \
+	raft_fsm/store/access.c raft_fsm/store/access.h \
+	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
+	raft_fsm/store/changes.c raft_fsm/store/changes.h \
+	raft_fsm/store/child_map.c raft_fsm/store/child_map.h \
+	raft_fsm/store/data_locations.c raft_fsm/store/data_locations.h \
+	raft_fsm/store/defect.h \
+	raft_fsm/store/deployments.c raft_fsm/store/deployments.h \
+	raft_fsm/store/deployments_internal.h \
+	raft_fsm/store/era.c raft_fsm/store/era.h \
+	raft_fsm/store/events.c raft_fsm/store/events.h \
+	raft_fsm/store/external_names.c \
+	raft_fsm/store/flapping.c raft_fsm/store/flapping.h \
+	raft_fsm/store/followers.c raft_fsm/store/followers.h \
+	raft_fsm/store/format.h \
+	raft_fsm/store/groups.c \
+	raft_fsm/store/history.c raft_fsm/store/history.h \
+	raft_fsm/store/invariants.c \
+	raft_fsm/store/memory.c raft_fsm/store/memory.h \
+	raft_fsm/store/name_set.c raft_fsm/store/name_set.h \
+	raft_fsm/store/penalties.c raft_fsm/store/penalties.h \
+	raft_fsm/store/placement_warnings.c raft_fsm/store/placement_warnings.h \
+	raft_fsm/store/records.c raft_fsm/store/records.h \
+	raft_fsm/store/runs.c raft_fsm/store/runs.h \
+	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \
+	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \
+	raft_fsm/store/services.c raft_fsm/store/services.h \
+	raft_fsm/store/services_internal.h \
+	raft_fsm/store/state.c raft_fsm/store/state.h \
+	raft_fsm/store/state_internal.h \
+	raft_fsm/store/state_servers.c \
+	raft_fsm/store/state_store.c \
+	raft_fsm/store/tokens.c raft_fsm/store/tokens.h \
+	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
+	raft_fsm/store/workload.c raft_fsm/store/workload.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

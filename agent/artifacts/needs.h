@@ -1,5 +1,5 @@
 /* needs.h — tracks, from the assignments, which artifact directories each child needs or may roll
- * back to, and prefetches the artifacts of its next generation (raft_fsm/commands/prefetch.c).
+ * back to, and prefetches the artifacts of its next generation (raft_fsm/child/prefetch.c).
  * Nothing is stored on disk: the next agent finds the same assignments and directories. Loop thread
  * only. */
 #ifndef BROOD_AGENT_ARTIFACTS_NEEDS_H

@@ -8,7 +8,7 @@
 #include "lib/client/summed_file.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
-#include "raft_fsm/blobs.h"
+#include "raft_fsm/store/blobs.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

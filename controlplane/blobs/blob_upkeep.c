@@ -2,7 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/background.h"
-#include "raft_fsm/blobs.h"
+#include "raft_fsm/store/blobs.h"
 #include <stdatomic.h>
 
 #define ROUND_MS 1000

@@ -2,7 +2,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
-#include "raft_fsm/format.h"
+#include "raft_fsm/store/format.h"
 
 #include <errno.h>
 #include <fcntl.h>

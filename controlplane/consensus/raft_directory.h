@@ -31,7 +31,8 @@ struct raft_directory_mark {
     bool recovering; /* a recovery is unfinished, and the server must not run */
 };
 /* A missing mark means RAFT_DIRECTORY_FRESH. It is an error if the mark is missing although
- * libraft's files exist, if it is damaged, or if its format is too old (raft_fsm/format.h). */
+ * libraft's files exist, if it is damaged, or if its format is too old (raft_fsm/store/format.h).
+ */
 bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *mark,
                               GError **error);
 /* Durable when it returns. */

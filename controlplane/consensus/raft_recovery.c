@@ -5,7 +5,7 @@
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_node.h"
 #include "lib/base/error.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 
 #include <sys/random.h>
 

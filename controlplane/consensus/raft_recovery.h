@@ -12,10 +12,10 @@ struct raft_uv_transport raft_alone_transport(void);
 
 /* Makes the server of this directory the only member of its cluster: every entry in its log counts
  * as committed from now on, and what other servers had committed beyond that is lost. Then it
- * begins a new era of the state (raft_fsm/era.h), in which there is no other server. `raft` and
- * `http` are its addresses from now on; NULL: as before. If it is interrupted, the server does not
- * start until it has been repeated. The caller holds raft_directory_lock; the former members must
- * never run with their directories again. Blocks. */
+ * begins a new era of the state (raft_fsm/store/era.h), in which there is no other server. `raft`
+ * and `http` are its addresses from now on; NULL: as before. If it is interrupted, the server does
+ * not start until it has been repeated. The caller holds raft_directory_lock; the former members
+ * must never run with their directories again. Blocks. */
 bool raft_node_recover(const char *data_dir, const char *raft, const char *http, GError **error);
 
 struct raft_node_restore {
@@ -24,8 +24,8 @@ struct raft_node_restore {
     const uint8_t *records;  /* of a snapshot that snapshot_restore accepts */
     size_t size;
 };
-/* The state begins a new era (raft_fsm/era.h). The server does not start unless this completes. The
- * caller holds raft_directory_lock on an empty directory. Blocks. */
+/* The state begins a new era (raft_fsm/store/era.h). The server does not start unless this
+ * completes. The caller holds raft_directory_lock on an empty directory. Blocks. */
 bool raft_node_restore(const char *data_dir, const struct raft_node_restore *restore,
                        GError **error);
 

@@ -3,8 +3,8 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/records.h"
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/records.h"
+#include "raft_fsm/store/runs.h"
 #include <string.h>
 
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,

@@ -2,7 +2,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_AGENT_RESPONSES_H
 #define BROOD_CONTROLPLANE_DECIDE_AGENT_RESPONSES_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* A node's assignments that changed after `index` (0: all). Collect them under the state's lock;
  * they are references, so the response can be built without it. */

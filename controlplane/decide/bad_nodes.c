@@ -1,7 +1,7 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
-#include "raft_fsm/flapping.h"
+#include "raft_fsm/store/flapping.h"
 #include <string.h>
 
 struct evaluation {

@@ -3,7 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_COMMANDS_H
 #define BROOD_CONTROLPLANE_DECIDE_COMMANDS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* Appends a command and returns it. Its message of this kind is allocated, and empty. */
 Brood__Command *commands_add(GPtrArray *commands, Brood__Command__KindCase kind);

@@ -1,7 +1,7 @@
 #include "controlplane/decide/drain_deadlines.h"
 #include "controlplane/decide/commands.h"
-#include "raft_fsm/runs.h"
-#include "raft_fsm/services/waiting_moves.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/waiting_moves.h"
 
 struct tick {
     const struct state *state;

@@ -3,7 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_DRAIN_DEADLINES_H
 #define BROOD_CONTROLPLANE_DECIDE_DRAIN_DEADLINES_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* Appends a command (commands.h) for each node that has such a replica. `at_ms` is wall-clock time.
  * Cost: O(waiting moves). */

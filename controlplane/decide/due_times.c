@@ -2,7 +2,7 @@
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
 #include "lib/model/schedule/cron.h"
-#include "raft_fsm/schedules.h"
+#include "raft_fsm/store/schedules.h"
 
 /* Every server applies a command in one turn, and renewals wait behind the leader's work. */
 #define ITEMS_MAX 250

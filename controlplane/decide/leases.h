@@ -9,7 +9,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_LEASES_H
 #define BROOD_CONTROLPLANE_DECIDE_LEASES_H
 
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -158,8 +158,8 @@ struct brake_count {
 bool brake_tick(struct brake *brake, uint64_t now_ms, const struct brake_count *count);
 
 /* ---- The era watch decides when an era that began from an older copy of the state
- * (raft_fsm/era.h) is settled: once every lease that was granted before this leader knew of the era
- * is over. */
+ * (raft_fsm/store/era.h) is settled: once every lease that was granted before this leader knew of
+ * the era is over. */
 
 struct era_watch {
     uint64_t number;   /* the era that settles; 0: none does */

@@ -6,7 +6,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_NAME_LEASES_H
 #define BROOD_CONTROLPLANE_DECIDE_NAME_LEASES_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct name_leases;
 struct name_leases *name_leases_new(void);

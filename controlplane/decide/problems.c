@@ -5,10 +5,10 @@
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/access.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/runs.h"
 
 #include <string.h>
 

@@ -6,7 +6,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_PROBLEMS_H
 #define BROOD_CONTROLPLANE_DECIDE_PROBLEMS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 #define PROBLEMS_STEP_RECORDS 1000     /* that one step examines, roughly */
 #define PROBLEMS_PER_CODE_MAX 1000     /* further problems with the same code are only counted */

@@ -12,7 +12,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_REBALANCE_H
 #define BROOD_CONTROLPLANE_DECIDE_REBALANCE_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* Finds up to `limit` moves, in order. First it examines replicas and children with placement
  * rules, by name, starting after `after` (NULL: at the first), until its work budget is spent. If

@@ -5,9 +5,9 @@
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/followers.h"
-#include "raft_fsm/memory.h"
-#include "raft_fsm/services/waiting_moves.h"
+#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/waiting_moves.h"
 #include <string.h>
 
 /* The most node checks for constrained children in one search: a few milliseconds of the loop

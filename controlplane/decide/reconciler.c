@@ -5,9 +5,9 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/followers.h"
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/runs.h"
 #include <string.h>
 
 /* Up to this many unplaced children are retried whenever room may have appeared. If there are more,

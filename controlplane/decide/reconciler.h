@@ -6,7 +6,7 @@
 #define BROOD_CONTROLPLANE_DECIDE_RECONCILER_H
 
 #include "controlplane/decide/leases.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct reconciler;
 struct reconciler *reconciler_new(void);

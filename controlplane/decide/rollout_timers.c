@@ -1,7 +1,7 @@
 #include "controlplane/decide/rollout_timers.h"
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 
 /* A longer gap between two ticks does not count: a report of a crash may be waiting unread. */
 #define GAP_MAX_MS 500

@@ -6,7 +6,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_ROLLOUT_TIMERS_H
 #define BROOD_CONTROLPLANE_DECIDE_ROLLOUT_TIMERS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct rollout_timers;
 struct rollout_timers *rollout_timers_new(void);

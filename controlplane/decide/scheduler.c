@@ -6,10 +6,10 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/followers.h"
-#include "raft_fsm/memory.h"
-#include "raft_fsm/placement_warnings.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/placement_warnings.h"
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>

@@ -2,7 +2,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_SCHEDULER_H
 #define BROOD_CONTROLPLANE_DECIDE_SCHEDULER_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* The nodes as one round of decisions sees them: counts grow with each choice, so that many
  * children decided together are spread as if they had come one by one. Borrows the state, which

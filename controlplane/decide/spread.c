@@ -1,5 +1,5 @@
 #include "controlplane/decide/spread.h"
-#include "raft_fsm/services/services.h"
+#include "raft_fsm/store/services.h"
 
 const char *node_zone(const struct node_record *node)
 {

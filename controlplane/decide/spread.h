@@ -3,7 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_SPREAD_H
 #define BROOD_CONTROLPLANE_DECIDE_SPREAD_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* The value of the label `zone`, borrowed. The nodes without one form the zone "". */
 const char *node_zone(const struct node_record *node);

@@ -1,7 +1,7 @@
 #include "controlplane/decide/token_review.h"
 
-#include "raft_fsm/era.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/tokens.h"
 
 static uint64_t expiry_of(const Brood__Token *token)
 {

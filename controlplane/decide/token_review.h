@@ -6,7 +6,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_TOKEN_REVIEW_H
 #define BROOD_CONTROLPLANE_DECIDE_TOKEN_REVIEW_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* A token with a lifetime of up to this is meant to end, and raises no warning. */
 #define TOKEN_SHORT_LIFETIME_MS (UINT64_C(24) * 60 * 60 * 1000)

@@ -7,7 +7,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_WAITERS_H
 #define BROOD_CONTROLPLANE_DECIDE_WAITERS_H
 
-#include "raft_fsm/events.h"
+#include "raft_fsm/store/events.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

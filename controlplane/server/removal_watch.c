@@ -4,9 +4,9 @@
 #include "controlplane/server/cluster_client.h"
 #include "lib/base/clock.h"
 #include "lib/base/threads/background.h"
-#include "raft_fsm/format.h"
-#include "raft_fsm/sealed_secrets.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/format.h"
+#include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/tokens.h"
 
 #define POLL_MS 500
 #define SILENCE_MS 3000 /* of the leader, before the other servers are queried */

@@ -3,9 +3,9 @@
  * had no contact with a leader for a while, requests the member list from the others.
  *
  * The same thread keeps the servers' addresses in server.json, which may wait for the disk. It also
- * reports this server's release (raft_fsm/format.h), the ids of its secrets keys and the first
- * admin token of --admin-token-file to the leader. On the leader it polls the other servers for
- * controlplane/peer_reports.h. */
+ * reports this server's release (raft_fsm/store/format.h), the ids of its secrets keys and the
+ * first admin token of --admin-token-file to the leader. On the leader it polls the other servers
+ * for controlplane/peer_reports.h. */
 #ifndef BROOD_SERVER_REMOVAL_WATCH_H
 #define BROOD_SERVER_REMOVAL_WATCH_H
 

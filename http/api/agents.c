@@ -14,7 +14,7 @@
 #include "lib/model/message_check.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 

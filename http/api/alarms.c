@@ -8,10 +8,10 @@
 #include "lib/base/clock.h"
 #include "lib/model/json/json.h"
 #include "lib/model/lease_terms.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/schedules.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 #include <time.h>

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_ALARMS_H
 #define BROOD_HTTP_API_ALARMS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct http_thread;
 /* `alarm` is valid only during the call, but its code is a literal, listed in docs/openapi.yaml. */

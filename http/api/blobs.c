@@ -1,5 +1,5 @@
 /* blobs.c — the records of blobs. Their content is transferred by http/api/blobs/. */
-#include "raft_fsm/blobs.h"
+#include "raft_fsm/store/blobs.h"
 #include "controlplane/blobs/blob_store.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"

@@ -7,8 +7,8 @@
 #include "http/response.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/runs.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #define BROOD_HTTP_API_CHILD_WAIT_H
 
 #include "http/request.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* Reads the parameters, before anything is written; with ?wait they become the request's data. A
  * DELETE waits until the child is gone, whatever the value; a GET only for "running". False after

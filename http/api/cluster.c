@@ -11,8 +11,8 @@
 #include "lib/base/address.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/format.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/format.h"
 
 #include <string.h>
 

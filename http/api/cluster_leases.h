@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_CLUSTER_LEASES_H
 #define BROOD_HTTP_API_CLUSTER_LEASES_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct http_thread;
 

@@ -9,7 +9,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 
 #include <string.h>
 

@@ -6,8 +6,8 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/history.h"
 
 /* `child` is NULL for a service. For message_free. */
 static Brood__Generation *describe(const struct generation *generation,

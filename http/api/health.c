@@ -4,7 +4,7 @@
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "lib/model/auth/secret_sealing.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #ifndef BROOD_HTTP_API_LOG_PLACES_H
 #define BROOD_HTTP_API_LOG_PLACES_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include <stdbool.h>
 #include <stdint.h>
 

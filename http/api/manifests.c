@@ -9,7 +9,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec_diff.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 
 #include <string.h>
 

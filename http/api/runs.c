@@ -1,5 +1,5 @@
 /* runs.c — the retained runs of a child. */
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/runs.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/reading.h"

@@ -7,7 +7,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 #define BATCH_BYTES (LIMIT_COMMAND_BYTES / 2) /* of the items of one command */
 #define NAMES_SHOWN 10

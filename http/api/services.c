@@ -7,7 +7,7 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 
 #include <string.h>
 

@@ -6,6 +6,7 @@
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/sibling_order.h"
 
 #include <string.h>
 

@@ -7,7 +7,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/access.h"
+#include "raft_fsm/store/access.h"
 
 #include <string.h>
 

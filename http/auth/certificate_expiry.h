@@ -5,7 +5,7 @@
 #define BROOD_HTTP_AUTH_CERTIFICATE_EXPIRY_H
 
 #include "lib/tls/identity.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 struct agent_certificates;
 struct agent_certificates *agent_certificates_new(void);

@@ -10,7 +10,7 @@
 #include "lib/base/proxy.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 
 #include <string.h>
 

@@ -4,7 +4,7 @@
 #define BROOD_HTTP_AUTH_GATE_H
 
 #include "lib/model/limits.h"
-#include "raft_fsm/access.h"
+#include "raft_fsm/store/access.h"
 #include <netinet/in.h>
 
 struct request;
@@ -20,7 +20,7 @@ struct caller {
     bool proxied;                /* a trusted proxy has passed the request on */
     char hash[TOKEN_HASH_SIZE];  /* of its token; "": it has given none */
     struct token_record *record; /* NULL: it has no valid token */
-    const Brood__Token *rules;   /* for raft_fsm/access.h: the token, if it is a user's */
+    const Brood__Token *rules;   /* for raft_fsm/store/access.h: the token, if it is a user's */
     bool by_local_token;         /* which no other server knows */
 
     bool admitted;

@@ -1,9 +1,9 @@
 /* blobs.c — a blob is recorded once the servers have its file, and kept while a spec uses it. */
-#include "raft_fsm/blobs.h"
+#include "raft_fsm/store/blobs.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/handlers.h"
 
 bool check_put_blob(const struct state *state, const Brood__PutBlob *command,
                     struct apply_result *result)
@@ -60,19 +60,4 @@ void apply_delete_blob(struct state *state, const Brood__DeleteBlob *command,
     state->blobs->removed_index = state->revision;
     result->changed = true;
     state_add_event(state, BROOD__EVENT__TOPIC__BLOB, "removed", command->sha256, -1, -1, NULL);
-}
-
-bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
-                       struct fault *fault)
-{
-    for (size_t i = 0; i < spec->n_artifacts; i++) {
-        const char *sum = spec->artifacts[i]->blob;
-        if (sum == NULL || state_blob(state, sum) != NULL) continue;
-        g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
-        return fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
-                         "'%s' refers to blob %.64s, which was not found: upload the file with "
-                         "'brood push' first",
-                         spec->name, sum);
-    }
-    return true;
 }

@@ -1,8 +1,8 @@
 /* cluster.c — the cluster's servers and settings. The leader makes Raft's configuration follow the
  * list of servers: see controlplane/decide/membership.h. */
 #include "lib/model/limits.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 /* The server with this address, ignoring the one that is being replaced. */
 static const Brood__ServerRecord *find_by_address(const struct state *state, uint64_t replaces,

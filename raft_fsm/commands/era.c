@@ -2,9 +2,12 @@
  * era.h. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/data_locations.h"
 #include <string.h>
 
 static void note_era(struct state *state, const char *type, const char *reason)
@@ -107,7 +110,7 @@ static void resend_assignment(struct state *state, const struct child_record *ch
 {
     struct child_record *next = child_copy(child);
     next->wanted_index = state->revision;
-    state_store_child(state, next, NULL);
+    child_store(state, next, NULL);
 }
 
 /* The child is placed again, unless its policy forbids a second start. */
@@ -116,7 +119,7 @@ static void release_missing(struct state *state, const struct child_record *chil
     if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
         struct child_record *next = child_copy(child);
         string_set(&next->rare->given_up, "its outcome is unknown after the recovery");
-        state_store_child(state, next, NULL);
+        child_store(state, next, NULL);
     }
     child_release(state, state_child(state, child->name), RELEASE_NOT_FOUND, NULL);
 }
@@ -139,6 +142,16 @@ void era_reconcile_children(struct state *state, const char *node,
     }
 }
 
+static void rebind_to_stray(struct state *state, const char *node, const Brood__LiveChild *live)
+{
+    struct child_record *next = data_follow_stray(state, node, live);
+    if (next == NULL) return;
+    child_store(state, next, NULL);
+    g_autofree char *reason =
+        g_strdup_printf("its data is on '%s', where it last ran before the recovery", node);
+    state_note_child(state, next, "rebound", reason);
+}
+
 void era_record_strays(struct state *state, const char *node,
                        const Brood__AgentRegistration *registration,
                        const Brood__AgentRegistered *response, bool may_add)
@@ -157,7 +170,7 @@ void era_record_strays(struct state *state, const char *node,
     for (guint i = 0; i < strays->len; i++) {
         const Brood__LiveChild *live = strays->pdata[i];
         state_add_stray(state, live->name, node, live->epoch);
-        data_follow_stray(state, node, live);
+        rebind_to_stray(state, node, live);
     }
 }
 

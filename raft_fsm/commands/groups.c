@@ -1,7 +1,9 @@
 /* groups.c — children that join groups at run time, and leave them. */
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/changes.h"
 #include <string.h>
 
 bool check_put_member(const struct state *state, const Brood__PutMember *command,
@@ -49,7 +51,7 @@ void apply_put_member(struct state *state, const Brood__PutMember *command,
     struct child_record *next = child_copy(result->child);
     if (command->leave) child_leave(next, command->group);
     else child_join(next, command->group);
-    state_store_child(state, next, command->leave ? "group_left" : "group_joined");
+    child_store(state, next, command->leave ? "group_left" : "group_joined");
     if (state->apart > 0) place_touch(state, next->node, PLACE_NEIGHBOURS);
     child_unref(result->child);
     result->child = child_ref(next);

@@ -2,7 +2,7 @@
  * the leader derives from them (docs/guides/outages.md). */
 #include "lib/base/message.h"
 #include "lib/model/lease_terms.h"
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/handlers.h"
 #include <string.h>
 
 static bool check_range(bool is_set, int64_t value, int64_t low, int64_t high, const char *field,

@@ -7,8 +7,14 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
-#include "raft_fsm/deployments/rollout.h"
-#include "raft_fsm/services/services_internal.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/child/spec_change.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/engines.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/service_changes.h"
 #include <string.h>
 
 /* The context for checking a manifest. */
@@ -21,7 +27,6 @@ struct checking {
     GHashTable *joining; /* supervisor → how many children it gains */
     size_t leaving;      /* children that its own supervisor loses */
     size_t new_children, new_services;
-    bool is_preview;
 };
 
 static int32_t count_of(const struct checking *checking, const char *name)
@@ -61,7 +66,7 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     if (!g_hash_table_add(checking->named, spec->name))
         return fault_set(fault, FAULT_INVALID, "/children", "duplicate name");
     if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
-        (!checking->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
+        (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
         return false;
     if (!state_workload(state, spec->name, &old))
         return check_name_free(state, spec->name, "/children", fault);
@@ -603,8 +608,8 @@ static bool check_form(const struct checking *checking)
     return true;
 }
 
-bool plan_manifest(const struct state *state, const Brood__ApplyManifest *command, bool is_preview,
-                   struct apply_result *result)
+bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
+                          struct apply_result *result)
 {
     if (command->has_if_index && command->if_index < state->specs_index) {
         return fault_set(&result->fault, FAULT_PRECONDITION, "",
@@ -618,8 +623,7 @@ bool plan_manifest(const struct state *state, const Brood__ApplyManifest *comman
     g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
     g_autoptr(GHashTable) named = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
-    struct checking checking = {
-        state, command, result, rules, named, joining, .is_preview = is_preview};
+    struct checking checking = {state, command, result, rules, named, .joining = joining};
     if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking))
         return false;
     find_omitted(&checking);
@@ -628,12 +632,6 @@ bool plan_manifest(const struct state *state, const Brood__ApplyManifest *comman
     if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
         result->supervisor_action = "update";
     return check_plan(state, command, result);
-}
-
-bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
-                          struct apply_result *result)
-{
-    return plan_manifest(state, command, false, result);
 }
 
 static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command)
@@ -670,7 +668,11 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
                           struct apply_result *result)
 {
     if (!check_apply_manifest(state, command, result)) return;
-    deployment_of_manifest(state, command, result);
+    struct manifest_plan plan = {.steps = result->plan,
+                                 .has_changes = result->changed,
+                                 .updates_supervisor =
+                                     g_strcmp0(result->supervisor_action, "update") == 0};
+    result->deployment = deployment_of_manifest(state, command, &plan);
     put_its_supervisor(state, command);
     if (!manifest_is_gradual(command)) change_children(state, command, result);
     char **order = ordered_children(state, command, NULL);
@@ -679,5 +681,5 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
     if (result->deployment == state->revision)
         deployment_edit(state, state_deployment(state, result->deployment))->order = order;
     else g_strfreev(order);
-    deployments_advance(state);
+    engines_run_deployments(state);
 }

@@ -3,24 +3,13 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/commands/handlers.h"
 #include <string.h>
 
 static uint64_t modify_index(const struct name_record *record)
 {
     return record != NULL ? record->modify_index : 0;
-}
-
-bool check_name_free(const struct state *state, const char *name, const char *field,
-                     struct fault *fault)
-{
-    if (state_service(state, name) != NULL)
-        return fault_set(fault, FAULT_EXISTS, field, "a service named '%s' already exists", name);
-    const struct name_record *record = state_name(state, name);
-    if (record == NULL) return true;
-    return fault_set(fault, FAULT_EXISTS, field,
-                     "the name '%s' is already registered for an external process at %s", name,
-                     record->spec->address);
 }
 
 bool check_put_name(const struct state *state, const Brood__PutName *command,

@@ -1,23 +1,15 @@
 /* nodes.c — a node registers, falls silent, is lost, drained, edited or removed. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/flapping.h"
+#include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/overlap.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/flapping.h"
 #include <string.h>
 
 #define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood nodes set'"
-
-void node_settle_children(struct state *state, const char *node, bool newly_lost)
-{
-    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
-        struct child_record *next = child_copy(child);
-        child_settle(state, next);
-        if (next->state == child->state && !newly_lost) child_unref(next);
-        else state_store_child(state, next, "state");
-    }
-}
 
 /* ------------------------------------------------------------ registration */
 
@@ -198,7 +190,7 @@ static void stop_newer_children(struct state *state, const char *node)
         struct child_record *next = child_copy(child);
         shared_string_set(&next->reason, REFUSAL_OLD_AGENT);
         child_want_down(state, next, -1);
-        state_store_child(state, next, "state");
+        child_store(state, next, "state");
     }
 }
 
@@ -226,7 +218,7 @@ static void note_dead_children(struct state *state, const char *node,
         next->ready = false;
         next->pid = 0;
         child_settle(state, next);
-        state_store_child(state, next, "state");
+        child_store(state, next, "state");
     }
 }
 

@@ -1,5 +1,5 @@
 /* rebalance.c — records the start and the end of a rebalance. Its moves are ordinary requests. */
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/handlers.h"
 
 #define OUTAGE_MS (60 * 60 * 1000) /* how long after a total outage a join rebalances */
 

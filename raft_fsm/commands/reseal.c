@@ -2,11 +2,11 @@
  * generation, modify index or assignment changes, and no agent is notified. */
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments/deployments_internal.h"
-#include "raft_fsm/deployments/history.h"
-#include "raft_fsm/sealed_secrets.h"
-#include "raft_fsm/services/services_internal.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/services_internal.h"
 
 struct reseal {
     struct state *state;

@@ -1,6 +1,6 @@
 /* same_node_as.c — checks the targets of the specs that a command writes. */
 #include "lib/model/limits.h"
-#include "raft_fsm/commands/apply_internal.h"
+#include "raft_fsm/commands/handlers.h"
 #include <string.h>
 
 static const char *target_of(const Brood__ChildSpec *spec)

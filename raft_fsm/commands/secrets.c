@@ -2,11 +2,12 @@
  * applying it, so that two writes at once cannot undo each other's secrets. */
 #include "lib/model/auth/secrets.h"
 #include "lib/base/message.h"
-#include "raft_fsm/access.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments/deployments_internal.h"
-#include "raft_fsm/deployments/workload.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/commands/command_table.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/workload.h"
 #include <string.h>
 
 /* Whether every token that may write `requested` may also write `other`, which has the same
@@ -42,7 +43,7 @@ static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs,
 void command_note_secrets_keys(struct state *state, const Brood__Command *command)
 {
     size_t count;
-    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    Brood__ChildSpec **specs = command_specs(command, &count);
     for (size_t i = 0; i < count; i++) {
         for (size_t k = 0; k < specs[i]->n_secrets; k++) {
             const Brood__Secret *secret = specs[i]->secrets[k]->value;
@@ -55,13 +56,13 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
                            Brood__Command **merged, struct fault *fault)
 {
     size_t count;
-    Brood__ChildSpec **requested = secrets_specs_of(command, &count);
-    if (!state_check_sealed(state, command, fault)) return false;
+    Brood__ChildSpec **requested = command_specs(command, &count);
+    if (!state_check_sealed(state, requested, count, fault)) return false;
     /* A service request has no complete spec, and merges its secrets itself. */
     if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) return true;
     if (!touches_secrets(state, requested, count)) return true;
     message_autofree Brood__Command *copy = message_copy(&command->base);
-    Brood__ChildSpec **specs = secrets_specs_of(copy, &count);
+    Brood__ChildSpec **specs = command_specs(copy, &count);
     /* Only a token that could make the child print its secrets may test a guess. */
     bool compares = !access_is_preview(state, command);
     for (size_t i = 0; i < count; i++) {

@@ -4,91 +4,15 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/deployments/rollout.h"
-#include "raft_fsm/services/services_internal.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
 #define REQUEST(kind) BROOD__SERVICE_REQUEST__KIND__##kind
-
-/* ----------------------------------------------------------------- replicas */
-
-bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault)
-{
-    if (child == NULL || child->removing) return true;
-    if (child->spec->service != NULL)
-        return fault_set(fault, FAULT_CONFLICT, field,
-                         "'%s' is a replica of the service '%s', and cannot be changed or removed "
-                         "on its own: change, scale or remove '%s'",
-                         child->name, child->spec->service, child->spec->service);
-    return !child->rare->surge || fault_set(fault, FAULT_CONFLICT, field,
-                                            "'%s' is a surge replica (an extra replica during a "
-                                            "rollout) and cannot be changed or removed on its own",
-                                            child->name);
-}
-
-struct planning {
-    const struct state *state;
-    const struct spec *spec;
-    struct replica_plan *plan;
-    struct fault *fault;
-};
-
-static bool plan_replica(const char *name, const struct child_record *child, void *data)
-{
-    const struct planning *planning = data;
-    const struct spec *spec = planning->spec;
-    struct replica_plan *plan = planning->plan;
-    struct fault *fault = planning->fault;
-    plan->wanted += 1;
-    if (child != NULL && child->removing) child = NULL;
-    if (child != NULL && child_is_replica_of(child, spec->service)) {
-        plan->outdated += !spec_equal(child->spec, spec);
-        plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
-        plan->stopped += child->desired == BROOD__DESIRED__DESIRED_STOPPED;
-        plan->kept += 1;
-        return true;
-    }
-    if (child == NULL) {
-        plan->missing += 1;
-        plan->joining += 1;
-        return check_name_free(planning->state, name, plan->field, fault);
-    }
-    if (plan->adopted == NULL)
-        return fault_set(fault, FAULT_EXISTS, plan->field,
-                         "the service '%s' needs the name '%s' for a replica, but a child with "
-                         "that name already exists",
-                         spec->service, name);
-    plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
-    g_ptr_array_add(plan->adopted, (void *)child);
-    return check_not_managed(child, plan->field, fault);
-}
-
-/* Checks a change that leaves no replica that should run. Only a count of 0 is meant to do that. */
-static bool check_none_serves(const struct state *state, const struct spec *spec,
-                              const struct replica_plan *plan, struct fault *fault)
-{
-    g_autoptr(GPtrArray) present = workload_children(state, spec->service);
-    for (guint i = 0; i < present->len; i++) {
-        const struct child_record *child = present->pdata[i];
-        if (!child_serves(child)) continue;
-        return fault_set(fault, FAULT_CONFLICT, plan->field,
-                         "this would remove '%s' and leave '%s' without a running replica: %s",
-                         child->name, spec->service,
-                         plan->wanted > 0 ? "the remaining replicas are stopped; start one first"
-                                          : "no node meets the service's placement.require");
-    }
-    return true;
-}
-
-bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
-                   struct replica_plan *plan, struct fault *fault)
-{
-    if (!replicas_each_wanted(state, spec, count, plan_replica,
-                              &(struct planning){state, spec, plan, fault}))
-        return false;
-    return count == 0 || plan->stopped < plan->wanted ||
-           check_none_serves(state, spec, plan, fault);
-}
 
 /* ------------------------------------------------ requests for all replicas */
 

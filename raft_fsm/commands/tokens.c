@@ -1,10 +1,10 @@
 /* tokens.c — creates and revokes tokens, and exchanges a join token for a node token. */
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/tokens.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/commands/apply_internal.h"
-#include "raft_fsm/deployments/rollout.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/rollout.h"
 #include <string.h>
 
 static void note(struct state *state, const Brood__Token *token, const char *type)

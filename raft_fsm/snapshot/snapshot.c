@@ -1,11 +1,12 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/deployments/deployments_internal.h"
-#include "raft_fsm/deployments/history.h"
-#include "raft_fsm/state_internal.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/snapshot/deployment_snapshot.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/tokens.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,7 @@
 #ifndef BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_H
 #define BROOD_RAFT_FSM_SNAPSHOT_SNAPSHOT_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -39,5 +39,7 @@ void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that its format
  * (format.h) is too old or too new for this release. The latter is ERROR_TOO_NEW. */
 struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error);
+/* Appends the length of the record, then the record. */
+void snapshot_append(GByteArray *bytes, const Brood__SnapshotRecord *record);
 
 #endif

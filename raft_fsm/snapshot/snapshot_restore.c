@@ -3,14 +3,16 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/artifact.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/deployments/deployments_internal.h"
-#include "raft_fsm/deployments/history.h"
-#include "raft_fsm/format.h"
-#include "raft_fsm/services/services_internal.h"
+#include "raft_fsm/snapshot/deployment_snapshot.h"
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/state_internal.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/format.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/tokens.h"
 #include <string.h>
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
@@ -326,8 +328,7 @@ struct state *snapshot_restore(const uint8_t *bytes, size_t size, GError **error
     size_t at = 0;
     while (fault == NULL && at < size)
         fault = restore_next(state, bytes, size, &at);
-    g_tree_remove_all(state->restarting); /* already advanced before the snapshot */
-    g_tree_remove_all(state->touched_places);
+    changes_discard(state); /* loading the records has set marks */
     if (fault == NULL) fault = state_check_invariants(state);
     if (fault == NULL) return state;
     if (fault == too_new) error_set(error, ERROR_TOO_NEW, "%s", too_new);

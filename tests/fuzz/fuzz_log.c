@@ -1,6 +1,6 @@
 /* fuzz_log.c — any bytes as an entry of the log: it is refused, or the state keeps its invariants
  * and can be saved. */
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/fuzz_state.h"
 

@@ -1,7 +1,7 @@
 /* raft_rig_cluster.c — the test's view of the members. */
 #include "lib/base/files/folder.h"
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include "tests/integration/peer_files.h"
 #include "tests/integration/raft_rig.h"
 #include "tests/lib/ports.h"

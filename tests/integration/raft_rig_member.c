@@ -1,6 +1,6 @@
 /* raft_rig_member.c — the process that runs a node. */
 #include "raft_fsm/snapshot/snapshot.h"
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include "tests/integration/raft_rig.h"
 
 #include <inttypes.h>

@@ -3,6 +3,7 @@ tarball."""
 
 import os
 import re
+import subprocess
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 NOT_SOURCE = re.compile(r"\.(?!ci$)|build(?!-aux$)|brood-|autom4te|__pycache__|corpus$")
@@ -34,6 +35,16 @@ def read(path):
 def place(path, match):
     """FILE:LINE of a match in the text of `path`."""
     return "%s:%d" % (path, match.string.count("\n", 0, match.start()) + 1)
+
+
+def symbols(objects, *options):
+    """(object, symbol) of each line that `nm` prints."""
+    done = subprocess.run(
+        ["nm", "-A", *options, *objects], capture_output=True, text=True, check=True
+    )
+    for line in done.stdout.splitlines():
+        place, _, symbol = line.rpartition(" ")
+        yield place.split(":")[0], symbol.partition("@")[0]
 
 
 def verdict(count, things, faults):

@@ -3,7 +3,7 @@
 #ifndef BROOD_SIMULATION_FAKE_CHANNEL_H
 #define BROOD_SIMULATION_FAKE_CHANNEL_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* Called when a world begins and when it ends. */
 void fake_channels_open(void);

@@ -1,7 +1,7 @@
 #include "tests/simulation/lease_checks.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/network.h"

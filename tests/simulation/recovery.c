@@ -1,6 +1,6 @@
 #include "tests/simulation/recovery.h"
-#include "raft_fsm/era.h"
 #include "raft_fsm/fsm.h"
+#include "raft_fsm/store/era.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/server.h"
 

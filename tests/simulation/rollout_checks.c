@@ -1,7 +1,7 @@
 #include "tests/simulation/rollout_checks.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/world.h"
 #include <inttypes.h>

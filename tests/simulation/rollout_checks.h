@@ -11,7 +11,7 @@
 #ifndef BROOD_SIMULATION_ROLLOUT_CHECKS_H
 #define BROOD_SIMULATION_ROLLOUT_CHECKS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 
 /* The services that are checked. */
 #define SERVICE_COUNTED "app"

@@ -3,7 +3,7 @@
 #ifndef BROOD_SIMULATION_ROLLOUTS_H
 #define BROOD_SIMULATION_ROLLOUTS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include "tests/simulation/world.h"
 
 void rollouts_open(void);

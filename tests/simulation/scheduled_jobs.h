@@ -3,7 +3,7 @@
 #ifndef BROOD_SIMULATION_SCHEDULED_JOBS_H
 #define BROOD_SIMULATION_SCHEDULED_JOBS_H
 
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include "tests/simulation/kernel.h"
 
 #define SCHEDULED_PREFIX "cron-" /* of their names */

@@ -6,6 +6,7 @@
  *     simulate [--trace] SCENARIO.txt...  hand-written scenarios: see scenario.h
  *     simulate --shrink N                 the fewest faults with which seed N still fails */
 #include "lib/base/files/folder.h"
+#include "raft_fsm/store/defect.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/run.h"
 #include "tests/simulation/scenario.h"
@@ -33,8 +34,8 @@ static double processor_seconds(void)
 
 static void on_log(const char *domain, GLogLevelFlags level, const char *text, void *data)
 {
-    (void)domain;
     (void)data;
+    if (g_strcmp0(domain, DEFECT_LOG_DOMAIN) == 0) world_fail("%s", text);
     if (level & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL)) fprintf(stderr, "%s\n", text);
     trace("%s", text);
     if (strcmp(text, "this server is now the leader") == 0) coverage_count(COVERED_ELECTION);

@@ -7,7 +7,7 @@
 #include "http/response.h"
 #include "lib/client/call.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/blobs.h"
+#include "raft_fsm/store/blobs.h"
 
 #define POLL_MS 500
 /* A copy is abandoned after this many consecutive polls in which Raft cannot reach its server. */

@@ -4,7 +4,7 @@
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/blobs.h"
+#include "raft_fsm/store/blobs.h"
 
 #define RESPONSE_MS 2000
 

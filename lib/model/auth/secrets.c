@@ -71,24 +71,8 @@ void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b)
     b->n_secrets = count;
 }
 
-Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count)
+bool secrets_any_plain(Brood__ChildSpec *const *specs, size_t count)
 {
-    switch (command->kind_case) {
-    case BROOD__COMMAND__KIND_PUT_CHILD: *count = 1; return &command->put_child->spec;
-    case BROOD__COMMAND__KIND_APPLY_MANIFEST:
-        *count = command->apply_manifest->n_children;
-        return command->apply_manifest->children;
-    case BROOD__COMMAND__KIND_SERVICE_REQUEST:
-        *count = command->service_request->spec != NULL;
-        return &command->service_request->spec;
-    default: *count = 0; return NULL;
-    }
-}
-
-bool secrets_any_plain(const Brood__Command *command)
-{
-    size_t count;
-    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
     for (size_t i = 0; i < count; i++)
         for (size_t k = 0; k < specs[i]->n_secrets; k++)
             if (secret_is_plain(specs[i]->secrets[k]->value)) return true;

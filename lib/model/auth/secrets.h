@@ -48,9 +48,7 @@ bool secrets_merge_blindly(Brood__ChildSpec *spec, const Brood__ChildSpec *store
 void secrets_follow(Brood__ChildSpec *spec, const Brood__ChildSpec *from,
                     const Brood__ChildSpec *to);
 
-/* The specs that a command writes; borrowed. */
-Brood__ChildSpec **secrets_specs_of(const Brood__Command *command, size_t *count);
-/* Whether one of them has a value that is not sealed. */
-bool secrets_any_plain(const Brood__Command *command);
+/* Whether one of the specs has a value that is not sealed. */
+bool secrets_any_plain(Brood__ChildSpec *const *specs, size_t count);
 
 #endif

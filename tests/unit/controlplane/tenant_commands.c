@@ -2,8 +2,8 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/tokens.h"
 
 #define PICK(draw, pool) ((pool)[below(draw, G_N_ELEMENTS(pool))])
 #define ONE_OF(draw, ...) PICK(draw, ((const char *const[]){__VA_ARGS__}))

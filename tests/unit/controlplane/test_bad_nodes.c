@@ -2,7 +2,7 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/message.h"
-#include "raft_fsm/penalties.h"
+#include "raft_fsm/store/penalties.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

@@ -4,9 +4,9 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/data_locations.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/tokens.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

@@ -3,7 +3,7 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/rebalance.h"
 #include "lib/base/message.h"
-#include "raft_fsm/flapping.h"
+#include "raft_fsm/store/flapping.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* Whether a lease runs, is silent or is over. Time is a number here. The node under test is "x". */
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/witness_reports.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <stdlib.h>

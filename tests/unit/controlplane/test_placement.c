@@ -2,7 +2,7 @@
 #include "controlplane/decide/rebalance.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/replica.h"
-#include "raft_fsm/memory.h"
+#include "raft_fsm/store/memory.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* What counts as a problem, from the commands that lead to it. Time is a number here. */
 #include "controlplane/decide/problems.h"
 #include "lib/base/message.h"
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

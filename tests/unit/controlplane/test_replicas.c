@@ -3,7 +3,7 @@
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/message.h"
-#include "raft_fsm/services/services.h"
+#include "raft_fsm/store/services.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

@@ -3,10 +3,10 @@
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/runs.h"
-#include "raft_fsm/schedules.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/schedules.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 

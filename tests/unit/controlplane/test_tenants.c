@@ -1,7 +1,8 @@
 /* Two tenants. "shop" issues random commands with a scoped token, and the leader and the agents act
  * on them. Nothing that belongs to "bank" changes, including what its names resolve to, and "shop"
  * gains no other scope, user or secret. docs/guides/tokens.md has the rules and their exceptions.
- * scope_mutants shows that these tests fail without any one of the checks in raft_fsm/access.c.
+ * scope_mutants shows that these tests fail without any one of the checks in
+ * raft_fsm/commands/permissions.c.
  */
 #include "controlplane/decide/due_times.h"
 #include "controlplane/decide/name_leases.h"
@@ -9,9 +10,10 @@
 #include "controlplane/decide/rollout_timers.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/access.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/records.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/records.h"
 #include "tests/unit/controlplane/tenant_commands.h"
 #include <inttypes.h>
 #include <stdlib.h>

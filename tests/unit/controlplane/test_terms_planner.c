@@ -1,6 +1,6 @@
 /* How the leader chooses witnesses, and moves the lease terms towards the settings. */
 #include "controlplane/decide/terms_planner.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Which tokens an admin is warned about, and who learns their names. */
 #include "controlplane/decide/token_review.h"
 #include "lib/base/message.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/tokens.h"
 #include "tests/unit/controlplane/decisions.h"
 
 #define DAY_MS TOKEN_SHORT_LIFETIME_MS

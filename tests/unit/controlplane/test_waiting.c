@@ -1,6 +1,6 @@
 /* Children that fit nowhere are placed once somebody has made room, and no node has changed. */
 #include "controlplane/decide/scheduler.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <time.h>
 

@@ -5,7 +5,7 @@
 #include "controlplane/server/server.h"
 #include "http/http_server.h"
 #include "http/http_thread.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include "tests/lib/ports.h"
 #include "tests/lib/timeout.h"
 

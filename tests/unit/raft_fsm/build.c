@@ -4,9 +4,16 @@
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/era.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/defect.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
+
+/* In every test program that builds commands. */
+__attribute__((constructor)) static void make_defects_fatal(void)
+{
+    g_log_set_fatal_mask(DEFECT_LOG_DOMAIN, G_LOG_LEVEL_CRITICAL);
+}
 
 static Brood__Command *command_new(Brood__Command__KindCase kind)
 {
@@ -381,7 +388,7 @@ Brood__Command *deployment_timeout(uint64_t deployment, uint64_t stable_index,
 Brood__Command *sealed_by(const char *key, Brood__Command *command)
 {
     size_t count;
-    Brood__ChildSpec **specs = secrets_specs_of(command, &count);
+    Brood__ChildSpec **specs = command_specs(command, &count);
     for (size_t i = 0; key != NULL && i < count; i++) {
         Brood__Secret *secret = specs[i]->n_secrets > 0 ? specs[i]->secrets[0]->value : NULL;
         if (secret == NULL || !secret_is_plain(secret)) continue;

@@ -29,6 +29,7 @@ Suite *suite_properties(void);
 Suite *suite_start_elsewhere(void);
 Suite *suite_spec_change(void);
 Suite *suite_node_returns(void);
+Suite *suite_defects(void);
 Suite *suite_era(void);
 Suite *suite_lease_settings(void);
 Suite *suite_wording(void);

@@ -10,6 +10,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_child_map.c \
 	tests/unit/raft_fsm/test_children.c \
 	tests/unit/raft_fsm/test_cluster.c \
+	tests/unit/raft_fsm/test_defects.c \
 	tests/unit/raft_fsm/test_era.c \
 	tests/unit/raft_fsm/test_handoff.c \
 	tests/unit/raft_fsm/test_lease_settings.c \
@@ -36,4 +37,5 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_tokens.c \
 	tests/unit/raft_fsm/test_wording.c
 tests_unit_raft_fsm_test_raft_fsm_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS) -lpthread
+tests_unit_raft_fsm_test_raft_fsm_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=deployment_advance
 endif

@@ -4,7 +4,7 @@
 #ifndef BROOD_TESTS_UNIT_RAFT_FSM_ROLLOUT_RIG_H
 #define BROOD_TESTS_UNIT_RAFT_FSM_ROLLOUT_RIG_H
 
-#include "raft_fsm/deployments/deployments.h"
+#include "raft_fsm/store/deployments.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind

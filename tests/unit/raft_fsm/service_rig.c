@@ -1,7 +1,7 @@
 #include "tests/unit/raft_fsm/service_rig.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/deployments/history.h"
+#include "raft_fsm/store/history.h"
 
 static bool collect_name(const struct child_record *child, void *names)
 {

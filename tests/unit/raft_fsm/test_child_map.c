@@ -1,4 +1,4 @@
-#include "raft_fsm/child_map.h"
+#include "raft_fsm/store/child_map.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #include <pthread.h>

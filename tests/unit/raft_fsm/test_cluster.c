@@ -1,6 +1,6 @@
 /* The servers of the control plane: who is taken in, and that no id is used twice. */
 #include "lib/base/error.h"
-#include "raft_fsm/format.h"
+#include "raft_fsm/store/format.h"
 #include "tests/unit/raft_fsm/build.h"
 
 #define TOKEN "0123456789abcdef"

@@ -2,7 +2,7 @@
  */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

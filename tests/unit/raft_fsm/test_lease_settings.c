@@ -1,6 +1,6 @@
 /* The lease settings, the maintenance window, and the lease terms, also while an era settles. */
-#include "raft_fsm/era.h"
-#include "raft_fsm/state_internal.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/state_internal.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/raft_fsm/build.h"
 

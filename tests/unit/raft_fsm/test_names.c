@@ -1,5 +1,5 @@
 /* Names for what brood does not run, and what failed on a node: how they come, stay and go. */
-#include "raft_fsm/penalties.h"
+#include "raft_fsm/store/penalties.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

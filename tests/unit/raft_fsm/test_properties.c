@@ -3,9 +3,9 @@
  */
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
-#include "raft_fsm/followers.h"
-#include "raft_fsm/memory.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Deployments, command by command. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/deployments/history.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/history.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* The runs of a job, and what has to wait for them. */
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/runs.h"
+#include "raft_fsm/store/runs.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 
 #define ASK(kind) DO(child_request("job", BROOD__CHILD_REQUEST__KIND__##kind, NULL))

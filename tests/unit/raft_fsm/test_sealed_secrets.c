@@ -2,9 +2,9 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/deployments/history.h"
-#include "raft_fsm/format.h"
-#include "raft_fsm/sealed_secrets.h"
+#include "raft_fsm/store/format.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include "tests/unit/raft_fsm/rollout_rig.h"
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* Services: revisions, rollbacks, secrets, and the rights that a rollout needs. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/deployments/history.h"
-#include "raft_fsm/tokens.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/tokens.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* How the parts of a restart meet other commands; over nodes and agents: tests/integration. */
-#include "raft_fsm/state.h"
+#include "raft_fsm/store/state.h"
 #include "tests/unit/raft_fsm/build.h"
 
 static struct state *state;

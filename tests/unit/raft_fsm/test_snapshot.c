@@ -1,6 +1,6 @@
 #include "lib/base/message.h"
-#include "raft_fsm/format.h"
-#include "raft_fsm/state_internal.h"
+#include "raft_fsm/store/format.h"
+#include "raft_fsm/store/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"
 
 START_TEST(a_restored_state_gives_the_same_bytes)

@@ -1,7 +1,7 @@
 /* What another spec does to a child: the plan says it beforehand, whatever the child is doing. And
  * what is remembered of a child's failures goes with the life that they were about. */
 #include "lib/base/message.h"
-#include "raft_fsm/penalties.h"
+#include "raft_fsm/store/penalties.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

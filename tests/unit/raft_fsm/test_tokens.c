@@ -2,9 +2,10 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/access.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/era.h"
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/era.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

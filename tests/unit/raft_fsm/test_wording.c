@@ -3,8 +3,8 @@
  * Apart from their reasons, the two states must stay equal. */
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
-#include "raft_fsm/deployments/deployments.h"
-#include "raft_fsm/state_internal.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/state_internal.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 

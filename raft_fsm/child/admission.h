@@ -1,0 +1,37 @@
+/* admission.h — checks whether a child may be created or changed. Commands use them for a
+ * request, and rollouts again at each step. Each returns false and sets `fault` if the answer is
+ * no. Pure. */
+#ifndef BROOD_RAFT_FSM_CHILD_ADMISSION_H
+#define BROOD_RAFT_FSM_CHILD_ADMISSION_H
+
+#include "raft_fsm/store/state.h"
+
+/* Refuses a supervisor that is being removed. Accepts NULL. */
+bool check_supervisor_stays(const struct supervisor_record *supervisor, const char *field,
+                            struct fault *fault);
+struct room_request {
+    const char *supervisor;
+    const Brood__SupervisorSpec *spec; /* set by the same command; NULL: the stored one counts */
+    size_t joining, leaving;           /* children */
+    const char *field;                 /* the field to report if there are too many children */
+};
+/* The supervisor exists, is not being removed, and stays within its max_children. */
+bool check_supervisor_room(const struct state *state, const struct room_request *request,
+                           struct fault *fault);
+/* May a deployment or a service give this spec to that name now? max_children is not checked: surge
+ * replicas and the children that are deleted last may exceed it for a while. */
+bool check_child_room(const struct state *state, const char *name, const struct spec *spec,
+                      struct fault *fault);
+/* Whether `count` more children fit within the cluster's limit. */
+bool check_cluster_room(const struct state *state, size_t count, const char *field,
+                        struct fault *fault);
+/* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
+bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault);
+/* Checks that every blob in the spec exists. The fault names `field`, or the artifact if NULL. */
+bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
+                       struct fault *fault);
+/* Whether a child or service may be created with this name. Does not check existing children. */
+bool check_name_free(const struct state *state, const char *name, const char *field,
+                     struct fault *fault);
+
+#endif

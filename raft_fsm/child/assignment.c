@@ -1,0 +1,477 @@
+#include "raft_fsm/child/assignment.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/overlap.h"
+#include "raft_fsm/child/prefetch.h"
+#include "raft_fsm/child/restarts.h"
+#include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/child/start_elsewhere.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+/* A child whose local restart budget was spent waits before it is tried again, longer each time. */
+#define EXHAUSTED_WAIT_MS 2000
+/* After this time without exhausting the budget again, the delay is reset. */
+#define EXHAUSTED_FORGET_MS 600000
+
+/* A child that cannot start at all is retried sooner: what is missing may return at any time. */
+#define UNSTARTABLE_WAIT_MAX_MS 30000
+
+static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
+{
+    uint64_t wait_ms = EXHAUSTED_WAIT_MS;
+    for (uint32_t i = 1; i < times && wait_ms < max_ms; i++)
+        wait_ms *= 2;
+    return MIN(wait_ms, max_ms);
+}
+
+bool child_was_displaced(const struct state *state, const struct child_record *child)
+{
+    return child->rare->exhausted > 0 &&
+           child->rare->not_before_ms + EXHAUSTED_FORGET_MS >= state->stamp_ms;
+}
+
+/* The effects of a release other than the child's new record. */
+struct consequence {
+    enum restart_limit limit;
+    bool restart;     /* of its siblings, by its supervisor's strategy */
+    uint64_t wait_ms; /* the delay before that restart */
+    char *reason;     /* why all of them stop; NULL: they do not */
+};
+
+/* The child used up its local restart budget, or has none because it restarts with its siblings. */
+static void release_to_restart(struct state *state, struct child_record *next, uint32_t ends,
+                               struct consequence *consequence)
+{
+    bool often = false;
+    shared_string_set(&next->reason, next->reported_reason);
+    consequence->limit = child_count_restarts(state, next, ends);
+    if (consequence->limit != RESTARTS_KEPT) {
+        consequence->reason = g_strdup(next->rare->given_up);
+        child_give_up(state, next, consequence->reason);
+        return;
+    }
+    g_autofree char *out_of_retries = child_out_of_retries(next);
+    if (out_of_retries != NULL) {
+        child_give_up(state, next, out_of_retries);
+        return;
+    }
+    uint64_t min_wait_ms = child_min_wait_ms(next);
+    if (next->ordered) {
+        uint64_t wait_ms = child_wait_ms(next, &often);
+        child_transition(next, ON_RELEASED);
+        consequence->restart = true;
+        consequence->wait_ms = MAX(wait_ms, min_wait_ms);
+        if (often) string_set(&next->rare->avoid_node, next->previous_node);
+        return;
+    }
+    string_set(&next->rare->avoid_node, next->previous_node);
+    if (!child_was_displaced(state, next)) next->rare->exhausted = 0;
+    next->rare->exhausted += 1;
+    child_transition(next, ON_CRASHED);
+    uint64_t wait_ms = exhausted_wait_ms(next->rare->exhausted, child_may_start_later(next)
+                                                                    ? UNSTARTABLE_WAIT_MAX_MS
+                                                                    : LIMIT_RESTART_WAIT_MS);
+    next->rare->not_before_ms = state->stamp_ms + MAX(wait_ms, min_wait_ms);
+    next->rare->restart_at_ms = next->rare->not_before_ms;
+}
+
+/* The agent ended the assignment: the child completed, failed, spent its budget or was fenced. */
+static void release_by_status(struct state *state, struct child_record *next,
+                              const Brood__ChildStatus *status, uint32_t ends,
+                              struct consequence *consequence)
+{
+    const char *reason = next->reported_reason;
+    if (status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED) {
+        if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+            child_give_up(state, next, "stopped because its node's lease expired");
+            return;
+        }
+        child_transition(next, ON_NODE_LOST);
+        shared_string_set(&next->reason, "stopped because its node's lease expired");
+        consequence->restart = next->ordered;
+        return;
+    }
+    if (status->limit_reached && status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
+        child_transition(next, ON_RELEASED);
+        shared_string_set(&next->reason, reason);
+        consequence->restart = next->ordered;
+        return;
+    }
+    if (status->limit_reached) {
+        release_to_restart(state, next, ends, consequence);
+        return;
+    }
+    if (status->state == BROOD__CHILD_STATE__COMPLETED) {
+        child_transition(next, ON_SUCCEEDED);
+        next->rare->ended_at_ms = state->at_ms;
+        next->rare->exhausted = 0;
+        shared_string_set(&next->reason, reason);
+        return;
+    }
+    if (status->state == BROOD__CHILD_STATE__FAILED) {
+        if (child_tries_elsewhere(state, next)) {
+            child_transition(next, ON_RELEASED);
+            shared_string_set(&next->reason, reason);
+            return;
+        }
+        if (child_may_start_later(next)) {
+            STRINGS_CLEAR(next->rare, tried_nodes);
+            if (ends == 0) next->rare->streak += 1; /* a failed start counts too */
+            release_to_restart(state, next, MAX(ends, 1), consequence);
+            return;
+        }
+        g_autofree char *text = child_tried_reason(next, reason);
+        child_give_up(state, next, text);
+        return;
+    }
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && next->incarnation > 0) {
+        child_give_up(state, next, "its agent was stopped");
+        return;
+    }
+    child_transition(next, ON_RELEASED); /* for example, its agent shut down */
+    shared_string_set(&next->reason, "");
+}
+
+static void release_with_node(struct state *state, struct child_record *next,
+                              enum release_reason why, const char *node,
+                              struct consequence *consequence)
+{
+    g_autofree char *reason =
+        g_strdup_printf(why == RELEASE_NODE_LOST ? "its node '%s' was lost"
+                                                 : "its node '%s' has restarted or is gone",
+                        node);
+    next->failure = BROOD__CHILD_STATUS__FAILURE__LOST;
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        child_give_up(state, next, reason);
+        return;
+    }
+    child_transition(next, ON_NODE_LOST);
+    shared_string_set(&next->reason, reason);
+    consequence->restart = next->ordered;
+}
+
+/* After a restart, move, update or drain, the child is placed again at once. If a move or a drain
+ * interrupted its back-off, it waits for the rest of that first. */
+static void release_to_place(const struct state *state, const struct child_record *old,
+                             struct child_record *next)
+{
+    bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->rare->streak > 0 &&
+                 old->rare->restart_at_ms > state->stamp_ms;
+    if (old->assigned_generation != old->generation && child_was_displaced(state, old))
+        shared_string_set(&next->previous_node, NULL);
+    child_transition(next, waits ? ON_CRASHED : ON_RELEASED);
+    next->rare->exhausted = 0;
+    STRINGS_CLEAR(next->rare, tried_nodes);
+    if (!waits) {
+        next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+        shared_string_set(&next->reason, "");
+        return;
+    }
+    next->failure = old->failure;
+    next->rare->not_before_ms =
+        MIN(old->rare->restart_at_ms, state->stamp_ms + LIMIT_RESTART_WAIT_MS);
+    next->rare->restart_at_ms = next->rare->not_before_ms;
+    shared_string_set(&next->reason, old->reported_reason);
+}
+
+/* The child has stopped during a restart of its siblings. */
+static void release_with_siblings(struct state *state, struct child_record *next,
+                                  const Brood__ChildStatus *status, bool was_wanted)
+{
+    bool by_itself = was_wanted && status != NULL && !status->limit_reached &&
+                     !child_may_start_later(next) &&
+                     (status->state == BROOD__CHILD_STATE__COMPLETED ||
+                      status->state == BROOD__CHILD_STATE__FAILED);
+    struct consequence none = {0};
+    if (by_itself) { /* and its policy does not restart it */
+        release_by_status(state, next, status, 0, &none);
+    } else if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY) {
+        child_give_up(state, next, "it was stopped with its siblings");
+    } else {
+        const struct supervisor_record *supervisor =
+            state_supervisor(state, next->spec->supervisor);
+        g_autofree char *reason =
+            g_strdup_printf("waiting for its turn to start: %s", supervisor->restart_reason);
+        child_transition(next, ON_RELEASED);
+        next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+        shared_string_set(&next->reason, reason);
+    }
+}
+
+static const char *hook_error(const Brood__ChildStatus *status)
+{
+    return status != NULL && status->runner != NULL ? status->runner->hook_trouble : NULL;
+}
+
+/* A reload, a stop that needed SIGKILL and a failed hook of a stop get events of their own, because
+ * the child's reason is soon overwritten or removed. */
+static void note_outcomes(struct state *state, const struct child_record *child,
+                          const Brood__ChildStatus *status)
+{
+    if (status == NULL) return;
+    if (status->reloaded_index > child->rare->reloaded_index) {
+        const char *error = status->reload_trouble;
+        state_note_child(state, child, error != NULL ? "reload_failed" : "reloaded",
+                         error != NULL ? error : "");
+    }
+    if (status->last_exit == NULL ||
+        (child->has_exit && child->exit_at_ms == status->last_exit->at))
+        return;
+    if (hook_error(status) != NULL)
+        state_note_child(state, child, "hook_failed", hook_error(status));
+    if (status->stop_trouble == NULL) return;
+    state->kills += 1;
+    state_note_child(state, child, "killed", status->stop_trouble);
+}
+
+static void release_stopped(struct child_record *next, const Brood__ChildStatus *status)
+{
+    const char *error = status != NULL ? status->stop_trouble : NULL;
+    const char *warning = error != NULL ? error : hook_error(status);
+    g_autofree char *reason =
+        g_strconcat(REASON_STOPPED, warning != NULL ? ", but " : NULL, warning, NULL);
+    child_transition(next, ON_STOP_ENDED);
+    next->failure = error != NULL ? BROOD__CHILD_STATUS__FAILURE__STOP_TIMEOUT
+                                  : BROOD__CHILD_STATUS__FAILURE__NONE;
+    shared_string_set(&next->reason, reason);
+    string_set(&next->rare->given_up, NULL);
+    next->rare->stopped_by_supervisor = false;
+}
+
+/* A copy of the record without its assignment. The caller sets its state. */
+static struct child_record *without_node(struct state *state, const struct child_record *child,
+                                         enum release_reason why, const Brood__ChildStatus *status,
+                                         uint32_t *ends, bool *was_wanted)
+{
+    struct child_record *next = child_copy(child);
+    *ends = 0;
+    if (status != NULL) {
+        *ends = child_note_ends(next, child, status);
+        child_copy_status(next, status);
+        run_note_status(next, status);
+        handoff_apply_end(state, next, status);
+    }
+    data_apply_end(next, status);
+    handoff_give_up(state, next, "its node was lost before the child responded to the hand-off");
+    if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
+    *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
+    child_set_prefetch(next, NULL);
+    child_end_move_wait(next);
+    shared_string_set(&next->previous_node, child->node);
+    shared_string_set(&next->node, NULL);
+    string_set(&next->rare->misplaced, NULL);
+    next->rare->misplaced_by = 0;
+    next->want_down = next->held = false;
+    next->rare->stop_within_ms = -1;
+    next->pid = 0;
+    next->ready = next->unkillable = false;
+    STRINGS_CLEAR(next->rare, limits_in_force);
+    string_set(&next->rare->status_text, NULL);
+    string_set(&next->rare->last_failure, NULL);
+    next->rare->restart_at_ms = 0;
+    next->rare->signal_index = 0;
+    string_set(&next->rare->signal, NULL);
+    next->rare->reload_index = next->rare->reloaded_index = 0;
+    string_set(&next->rare->reload_error, NULL);
+    return next;
+}
+
+/* Its data location is kept, so that must be up to date. */
+static void release_removed(struct state *state, const struct child_record *child,
+                            const Brood__ChildStatus *status)
+{
+    if (child->rare->data != NULL) {
+        struct child_record *next = child_copy(child);
+        data_apply_end(next, status);
+        child_store(state, next, NULL);
+        child = next;
+    }
+    state_remove_child(state, child->name);
+}
+
+/* A job that was being stopped for a drain. It may have completed before its node learned that. */
+static void release_drained(struct state *state, const struct child_record *child,
+                            struct child_record *next, const Brood__ChildStatus *status)
+{
+    if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED) {
+        if (child->assigned_generation != child->generation) release_to_place(state, child, next);
+        else release_by_status(state, next, status, 0, &(struct consequence){0});
+        return;
+    }
+    next->failure = BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
+    child_give_up(state, next, "its node was drained");
+    g_autofree char *text =
+        g_strdup_printf("the job '%s' was stopped before it had finished", child->name);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "job_interrupted", child->node,
+                    BROOD__NODE_STATE__NODE_DRAINING, -1, text);
+}
+
+void child_release(struct state *state, const struct child_record *child, enum release_reason why,
+                   const Brood__ChildStatus *status)
+{
+    g_assert(child->node != NULL && (why == RELEASE_ENDED) == (status != NULL));
+    struct consequence consequence = {.limit = RESTARTS_KEPT};
+    uint32_t ends;
+    note_outcomes(state, child, status);
+    if (child->removing) {
+        release_removed(state, child, status);
+        return;
+    }
+    bool was_wanted;
+    struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
+    if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+        release_stopped(next, status);
+    } else if (next->rare->given_up != NULL) {
+        g_autofree char *reason = g_strdup(next->rare->given_up);
+        child_give_up(state, next, reason);
+    } else if (next->rare->turn == TURN(WAITS)) {
+        release_with_siblings(state, next, status, was_wanted);
+    } else if (run_is_interrupted(next)) {
+        release_drained(state, child, next, status);
+    } else if (!was_wanted || why == RELEASE_NOT_FOUND) {
+        release_to_place(state, child, next);
+    } else if (why == RELEASE_ENDED) {
+        release_by_status(state, next, status, ends, &consequence);
+    } else {
+        release_with_node(state, next, why, child->node, &consequence);
+    }
+    penalties_note(state, child, next, status);
+    run_end_attempt(state, child, next, status);
+    child_store(state, next, "released");
+    if (consequence.limit == RESTARTS_STOP_ALL) {
+        supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
+    } else if (consequence.restart) {
+        sibling_restart_begin(state, next,
+                              consequence.wait_ms > 0 ? state->stamp_ms + consequence.wait_ms : 0);
+    }
+    g_free(consequence.reason);
+}
+
+static bool collect_name(const struct child_record *child, void *data)
+{
+    g_ptr_array_add(data, g_strdup(child->name));
+    return true;
+}
+
+void node_release_children(struct state *state, const char *node, enum release_reason why,
+                           bool held_too)
+{
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    state_each_assigned(state, node, 0, collect_name, names);
+    for (guint i = 0; i < names->len; i++) {
+        /* Look it up again: releasing one child can begin a restart that changes its siblings. */
+        const struct child_record *child = state_child(state, g_ptr_array_index(names, i));
+        bool still = child != NULL && g_strcmp0(child->node, node) == 0;
+        if (still && (held_too || !child->held)) child_release(state, child, why, NULL);
+    }
+}
+
+/* ------------------------------------------------------------------ reports */
+
+static bool same_ports(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    if (child->port_count != status->n_ports) return false;
+    for (size_t i = 0; i < status->n_ports; i++) {
+        if (child->ports[i].number != status->ports[i]->value ||
+            strcmp(child->ports[i].label, status->ports[i]->key) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_unchanged(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    return child->reported_state == status->state && child->incarnation == status->incarnation &&
+           child->pid == status->pid && child->ready == status->ready &&
+           child->unkillable == status->unkillable &&
+           child->rare->restart_at_ms == status->restart_at && child->failure == status->failure &&
+           child->rare->reloaded_index == status->reloaded_index &&
+           g_strcmp0(child->reported_reason, status->reason != NULL ? status->reason : "") == 0 &&
+           (status->last_exit == NULL || child->exit_at_ms == status->last_exit->at) &&
+           g_strcmp0(child->rare->status_text, status->status_text) == 0 &&
+           g_strcmp0(child->rare->last_failure, status->last_failure) == 0 &&
+           same_ports(child, status);
+}
+
+bool child_apply_status(struct state *state, const char *node, const Brood__ChildStatus *status)
+{
+    const struct child_record *child =
+        status->name != NULL ? state_child(state, status->name) : NULL;
+    if (child == NULL || child->node == NULL || strcmp(child->node, node) != 0 ||
+        child->epoch != status->epoch) {
+        bool over = state_apply_stray_status(state, node, status);
+        return overlap_apply_response(state, node, status) || over; /* the assignment has ended */
+    }
+    /* Accept the end even from an agent that has forgotten the incarnation: it reports the end only
+     * once. */
+    if (status->ended) {
+        child_release(state, child, RELEASE_ENDED, status);
+        return true;
+    }
+    if (status->incarnation < child->incarnation) return false; /* a stale status */
+    bool hands_over = handoff_has_changes(child, status);
+    bool unchanged = is_unchanged(child, status);
+    if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
+        !data_has_changes(child, status))
+        return false;
+    note_outcomes(state, child, status);
+    struct child_record *next = child_copy(child);
+    uint32_t ends = child_note_ends(next, child, status);
+    enum restart_limit limit = RESTARTS_KEPT;
+    child_copy_status(next, status);
+    run_note_status(next, status);
+    if (!next->want_down) limit = child_count_restarts(state, next, ends);
+    if (limit != RESTARTS_KEPT) {
+        shared_string_set(&next->reason, next->rare->given_up);
+        child_want_down(state, next, -1);
+    } else {
+        child_settle(state, next);
+    }
+    handoff_apply_status(state, next, status);
+    prefetch_apply_status(state, next, status);
+    data_apply_status(next, status);
+    bool moves = next->want_down && !child->want_down;
+    const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
+    child_store(state, next, unchanged && !moves ? NULL : type);
+    if (limit == RESTARTS_STOP_ALL)
+        supervisor_stop_all(state, next->spec->supervisor, next->rare->given_up);
+    return true;
+}
+
+/* --------------------------------------------------------------- placements */
+
+void child_assign(struct state *state, const struct child_record *child,
+                  const Brood__Assign__Item *item)
+{
+    struct child_record *next = child_copy(child);
+    next->restarts = child_restarts(child);
+    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
+    shared_string_set(&next->node, item->node);
+    next->no_node_fits = false;
+    next->epoch = state->revision;
+    next->wanted_index = state->revision;
+    next->assigned_generation = next->generation;
+    next->memory_bytes = next->spec->memory_bytes;
+    next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
+    next->incarnation = 0;
+    next->rare->ends = 0;
+    next->reported_state = BROOD__CHILD_STATE__STARTING;
+    shared_string_set(&next->reported_reason, "");
+    next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    next->rare->restart_at_ms = 0;
+    string_set(&next->rare->move_to, NULL);
+    string_set(&next->rare->avoid_node, NULL);
+    string_set(&next->rare->handoff_error, NULL);
+    child_end_overlap(next, item->node); /* its agent kills the older process first */
+    child_transition(next, ON_PLACED);
+    child_settle(state, next);
+    data_follow_assignment(state, next);
+    child_store(state, next, "assigned");
+}

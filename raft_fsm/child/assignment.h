@@ -1,0 +1,30 @@
+/* assignment.h — an assignment from start to end: placement, the agent's reports, release. */
+#ifndef BROOD_RAFT_FSM_CHILD_ASSIGNMENT_H
+#define BROOD_RAFT_FSM_CHILD_ASSIGNMENT_H
+
+#include "raft_fsm/store/state.h"
+
+/* Begins a new epoch of the stored child on item->node. The caller has checked that the node fits.
+ */
+void child_assign(struct state *state, const struct child_record *child,
+                  const Brood__Assign__Item *item);
+/* Applies what the agent of `node` reports about one child. Returns false if the status is outdated
+ * or contains nothing new. */
+bool child_apply_status(struct state *state, const char *node, const Brood__ChildStatus *status);
+/* Whether the child recently changed nodes because it used up its local restart budget. If so, a
+ * new program has no reason to prefer the current node. */
+bool child_was_displaced(const struct state *state, const struct child_record *child);
+/* Ends an assignment whose processes are gone. What happens next depends on why. */
+enum release_reason {
+    RELEASE_ENDED,     /* the agent reported it, in `status` */
+    RELEASE_NODE_LOST, /* the lease has expired */
+    RELEASE_NODE_GONE, /* its node rebooted, left, or was confirmed dead */
+    RELEASE_NOT_FOUND, /* after a recovery, its agent does not have it */
+};
+void child_release(struct state *state, const struct child_record *child, enum release_reason why,
+                   const Brood__ChildStatus *status);
+/* The same for all of a node's children. Held children are released only with `held_too`. */
+void node_release_children(struct state *state, const char *node, enum release_reason why,
+                           bool held_too);
+
+#endif

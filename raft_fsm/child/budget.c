@@ -1,0 +1,101 @@
+#include "raft_fsm/child/budget.h"
+#include "lib/model/limits.h"
+
+/* The replicas of one service, or the members of one group. */
+struct peers {
+    size_t serving, missed, stranded;
+    char awaited[LIMIT_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
+};
+
+struct census {
+    const struct budget *budget;
+    struct peers *peers;
+};
+
+void budget_open(struct budget *budget, const struct state *state, absence_judge judge, void *data)
+{
+    *budget = (struct budget){state, judge, data,
+                              g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free)};
+}
+
+void budget_close(struct budget *budget)
+{
+    g_hash_table_unref(budget->sets);
+}
+
+static bool is_surplus(const struct state *state, const struct child_record *child)
+{
+    const struct service_record *service = state_service_of(state, child);
+    return service != NULL && !child->rare->surge && replica_is_surplus(state, service, child);
+}
+
+static void add_missed(struct peers *peers, const char *name)
+{
+    if (peers->missed++ == 0) g_strlcpy(peers->awaited, name, sizeof peers->awaited);
+}
+
+static bool count_peer(const struct child_record *peer, void *data)
+{
+    const struct census *census = data;
+    const struct budget *budget = census->budget;
+    struct peers *peers = census->peers;
+    peers->serving += child_serves(peer);
+    if (!child_is_missed(peer) || peer->rare->surge || is_surplus(budget->state, peer)) return true;
+    enum absence absence =
+        budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
+    if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
+    peers->stranded += absence == ABSENCE_UNPLACED;
+    if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
+        g_strlcpy(peers->awaited, peer->name, sizeof peers->awaited);
+    return true;
+}
+
+static struct peers *peers_of(struct budget *budget, const char *name, bool is_service)
+{
+    g_autofree char *key = g_strconcat(is_service ? "service:" : "group:", name, NULL);
+    struct census census = {budget, g_hash_table_lookup(budget->sets, key)};
+    if (census.peers != NULL) return census.peers;
+    census.peers = g_new0(struct peers, 1);
+    if (is_service) state_each_replica(budget->state, name, NULL, count_peer, &census);
+    else state_each_member(budget->state, name, NULL, count_peer, &census);
+    g_hash_table_insert(budget->sets, g_steal_pointer(&key), census.peers);
+    return census.peers;
+}
+
+/* A surplus replica is not needed afterwards, but it may be serving in place of a missing one. */
+static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool surplus)
+{
+    if (peers->missed + !surplus > max_unavailable) return false;
+    bool must_serve_on = peers->stranded > 0 || (surplus && peers->missed > 0);
+    return !must_serve_on || peers->serving > 1;
+}
+
+const char *budget_take(struct budget *budget, const struct child_record *child,
+                        uint32_t max_unavailable)
+{
+    if (max_unavailable == 0 || !child_serves(child)) return NULL;
+    g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
+    if (child->spec->service != NULL)
+        g_ptr_array_add(sets, peers_of(budget, child->spec->service, true));
+    for (guint i = 0; i < groups->len; i++)
+        g_ptr_array_add(sets, peers_of(budget, groups->pdata[i], false));
+    /* Lowering a count implies that the groups may have fewer members. */
+    bool surplus = is_surplus(budget->state, child);
+    for (guint i = 0; i < (surplus ? 1 : sets->len); i++) {
+        const struct peers *peers = sets->pdata[i];
+        if (!can_spare(peers, max_unavailable, surplus)) return peers->awaited;
+    }
+    for (guint i = 0; i < sets->len; i++) {
+        struct peers *peers = sets->pdata[i];
+        peers->serving -= 1;
+        if (!surplus) add_missed(peers, child->name);
+    }
+    return NULL;
+}
+
+uint32_t budget_limit(const struct state *state, const struct child_record *child)
+{
+    const struct service_record *service = state_service_of(state, child);
+    if (service == NULL) return 0;
+    return service->update != NULL ? service->update->max_parallel : 1;
+}

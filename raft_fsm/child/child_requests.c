@@ -1,0 +1,266 @@
+#include "raft_fsm/child/child_requests.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/restarts.h"
+#include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+static bool check_move_to(const struct state *state, const struct child_record *child,
+                          const Brood__ChildSpec *spec, GHashTable *apart, const char *to,
+                          struct fault *fault)
+{
+    const struct node_record *node = state_node(state, to);
+    const char *constraint;
+    if (node == NULL) return fault_set(fault, FAULT_NOT_FOUND, "/node", "node '%s' not found", to);
+    const char *refusal = state_node_refuses(node, spec, &constraint);
+    if (refusal == NULL && g_hash_table_contains(apart, to)) {
+        refusal = "conflicts with apart_from";
+        constraint = g_hash_table_lookup(apart, to);
+    }
+    if (refusal == NULL && state_memory_fits(state, node, child)) return true;
+    if (refusal == NULL) {
+        g_autofree char *shortage =
+            memory_shortage_text(state_node_memory(state, node), child, child->spec->memory_bytes);
+        return fault_set(fault, FAULT_CONFLICT, "/node",
+                         "cannot move '%s' to '%s': " REFUSAL_MEMORY ": %s", child->name, to,
+                         shortage);
+    }
+    return fault_set(fault, FAULT_CONFLICT, "/node", "cannot move '%s' to '%s': %s%s%s%s",
+                     child->name, to, refusal, constraint != NULL ? " '" : "",
+                     constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
+}
+
+static bool check_binding(const struct state *state, const struct child_record *child,
+                          const char *to, struct fault *fault)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding == NULL || (to != NULL && data_is_on(binding, state_node(state, to)))) return true;
+    return fault_set(fault, FAULT_CONFLICT, "/rebind",
+                     "'%s' is bound to its data on '%s', and brood does not move data; run 'brood "
+                     "move %s%s%s --rebind' to start it with whatever data the new node has",
+                     child->name, binding->node, child->name, to != NULL ? " " : "",
+                     to != NULL ? to : "");
+}
+
+/* This must be possible while the node of the data is unavailable, as it usually is then. */
+static bool cancels_rebind(const struct child_record *child, const Brood__ChildRequest *command)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    return binding != NULL && binding->rebind && !command->rebind &&
+           g_strcmp0(command->node, binding->node) == 0;
+}
+
+static bool check_move(const struct state *state, const struct child_record *child,
+                       const Brood__ChildRequest *command, struct fault *fault)
+{
+    const char *to = command->node;
+    if (cancels_rebind(child, command)) return true;
+    bool ends_wait = command->rebind && child_awaits_data(child);
+    if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
+    if (child->rare->pinned_node != NULL) {
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot move '%s': the service '%s' runs one replica on each node, and "
+                         "this replica belongs to '%s'",
+                         child->name, child->spec->service, child->rare->pinned_node);
+    }
+    if (child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !ends_wait) {
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot move '%s': it is temporary (restart: temporary)", child->name);
+    }
+    if (child->spec->follows != NULL) {
+        const char *node = state_target_node(state, child->spec->follows);
+        if (to != NULL ? g_strcmp0(to, node) != 0
+                       : !follower_is_left_behind(state, child) && !ends_wait)
+            return fault_set(fault, FAULT_CONFLICT, "",
+                             "'%s' must run on the same node as '%s': move that child instead, and "
+                             "both will move",
+                             child->name, child->spec->follows);
+        to = node;
+    }
+    if (!command->rebind && !check_binding(state, child, to, fault)) return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
+    if (to != NULL) return check_move_to(state, child, spec, apart, to, fault);
+    const Brood__DataLocation *binding = child_binding(child);
+    const char *from = binding != NULL ? binding->node : child->node;
+    if (from == NULL) return true;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (strcmp(at.node->name, from) != 0 && !g_hash_table_contains(apart, at.node->name) &&
+            state_node_refuses(at.node, spec, NULL) == NULL &&
+            state_memory_fits(state, at.node, child))
+            return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
+                     child->name);
+}
+
+static bool check_reload(const struct state *state, const struct child_record *child,
+                         struct fault *fault)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    if (!spec_can_reload(spec))
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "cannot reload '%s': its spec has neither reload.signal nor reload.commands",
+            child->name);
+    if (child->node != NULL && node_is_too_old(state_node(state, child->node), child->spec->level))
+        return fault_set(fault, FAULT_CONFLICT, "", "cannot reload '%s': " REFUSAL_OLD_AGENT,
+                         child->name);
+    if (child->state == BROOD__CHILD_STATE__RUNNING) return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s", child->name,
+                     json_enum_name(&brood__child_state__descriptor, (int)child->state));
+}
+
+bool child_request_check(const struct state *state, const struct child_record *child,
+                         const Brood__ChildRequest *command, struct fault *fault)
+{
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE)
+        return check_not_managed(child, "", fault);
+    if (child->removing)
+        return fault_set(fault, FAULT_CONFLICT, "", "the child '%s' is being removed", child->name);
+    if (!check_schedule_request(child, command->kind, fault)) return false;
+    switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__MOVE: return check_move(state, child, command, fault);
+    case BROOD__CHILD_REQUEST__KIND__RELOAD: return check_reload(state, child, fault);
+    case BROOD__CHILD_REQUEST__KIND__SIGNAL:
+        if (child->node == NULL || child->pid == 0) {
+            return fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running: it is %s",
+                             child->name,
+                             json_enum_name(&brood__child_state__descriptor, (int)child->state));
+        }
+        return true;
+    default: return true;
+    }
+}
+
+static bool is_waiting_locally(const struct child_record *child)
+{
+    return child->node != NULL && !child->want_down && child->state == BROOD__CHILD_STATE__BACKOFF;
+}
+
+static const char *apply_start(struct state *state, const struct child_record *old,
+                               struct child_record *next)
+{
+    next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    if (old->node == NULL) {
+        if (old->state == BROOD__CHILD_STATE__PENDING || old->state == BROOD__CHILD_STATE__LOST)
+            return NULL;
+        child_make_pending(state, next);
+        return "start";
+    }
+    if (is_waiting_locally(old)) { /* a new epoch starts at once, without the rest of the wait */
+        child_reset_restarts(state, next);
+        shared_string_set(&next->reason, "start requested");
+        child_want_down(state, next, -1);
+        return "start";
+    }
+    if (old->rare->given_up != NULL) { /* it starts once it has stopped */
+        child_reset_restarts(state, next);
+        shared_string_set(&next->reason, "start requested");
+        return "start";
+    }
+    return old->desired == BROOD__DESIRED__DESIRED_RUNNING ? NULL : "start";
+}
+
+static const char *apply_stop(struct state *state, const struct child_record *old,
+                              struct child_record *next)
+{
+    if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) return NULL;
+    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
+    if (old->node != NULL) {
+        shared_string_set(&next->reason, REASON_STOPPED);
+        child_want_down(state, next, -1);
+    } else if (old->state != BROOD__CHILD_STATE__COMPLETED &&
+               old->state != BROOD__CHILD_STATE__FAILED) {
+        child_set_idle(next, ON_CANCELLED);
+        shared_string_set(&next->reason, REASON_STOPPED);
+    }
+    return "stop";
+}
+
+static const char *apply_restart(struct state *state, const struct child_record *old,
+                                 struct child_record *next)
+{
+    if (old->node == NULL) return apply_start(state, old, next);
+    next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    child_reset_restarts(state, next);
+    shared_string_set(&next->reason, "restart requested");
+    if (!old->want_down) child_want_down(state, next, -1);
+    return "restart";
+}
+
+static const char *apply_move(struct state *state, const struct child_record *old,
+                              struct child_record *next, const Brood__ChildRequest *command)
+{
+    const char *node = command->node;
+    bool is_there = node != NULL && g_strcmp0(node, old->node) == 0 && !old->want_down &&
+                    !state_node(state, node)->draining;
+    /* A child that runs on the target node has found its data, so no rebind is needed. */
+    bool rebinds = command->rebind && child_binding(old) != NULL &&
+                   !(is_there && old->state == BROOD__CHILD_STATE__RUNNING);
+    if (next->rare->data != NULL) next->rare->data->rebind = rebinds;
+    if (is_there && !rebinds) {
+        bool was_rebound = child_binding(old) != NULL && child_binding(old)->rebind;
+        if (!old->rare->move_waits && !was_rebound) return NULL;
+        child_cancel_move(state, next);
+        return "move";
+    }
+    string_set(&next->rare->move_to, node);
+    STRINGS_CLEAR(next->rare, tried_nodes); /* the operator overrides them */
+    string_set(&next->rare->avoid_node, node == NULL ? old->node : NULL);
+    if (old->node != NULL && !old->want_down) child_request_move(state, old, next);
+    if (rebinds && old->node == NULL && old->state == BROOD__CHILD_STATE__PENDING &&
+        old->rare->turn != TURN(WAITS))
+        child_set_idle(next, ON_STARTED); /* its reason is out of date */
+    return rebinds ? "rebind" : "move";
+}
+
+bool child_request_apply(struct state *state, const struct child_record *old,
+                         const Brood__ChildRequest *command)
+{
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE) {
+        child_remove(state, old);
+        return true;
+    }
+    struct child_record *next = child_copy(old);
+    const char *event = NULL;
+    switch (command->kind) {
+    case BROOD__CHILD_REQUEST__KIND__START: event = apply_start(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__STOP: event = apply_stop(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__RESTART: event = apply_restart(state, old, next); break;
+    case BROOD__CHILD_REQUEST__KIND__MOVE: event = apply_move(state, old, next, command); break;
+    case BROOD__CHILD_REQUEST__KIND__SIGNAL:
+        string_set(&next->rare->signal, command->signal);
+        next->rare->signal_index = state->revision;
+        next->wanted_index = state->revision;
+        event = "signal";
+        break;
+    case BROOD__CHILD_REQUEST__KIND__RELOAD:
+        next->rare->reload_index = next->wanted_index = state->revision;
+        event = "reload";
+        break;
+    case BROOD__CHILD_REQUEST__KIND__TRIGGER: event = schedule_trigger(state, next); break;
+    case BROOD__CHILD_REQUEST__KIND__PAUSE: event = schedule_pause(next); break;
+    case BROOD__CHILD_REQUEST__KIND__RESUME: event = schedule_resume(state, next); break;
+    case BROOD__CHILD_REQUEST__KIND__DISMISS:
+        next->rare->failed_run = 0;
+        event = old->rare->failed_run != 0 ? "dismiss" : NULL;
+        break;
+    default: break;
+    }
+    if (event == NULL) {
+        child_unref(next);
+        return false;
+    }
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__START ||
+        command->kind == BROOD__CHILD_REQUEST__KIND__RESTART)
+        run_begin_after_stop(state, next);
+    child_store(state, next, event);
+    return true;
+}

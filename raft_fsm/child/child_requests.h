@@ -1,0 +1,17 @@
+/* child_requests.h — requests to one child, from a user or from a rollout: start, stop, restart,
+ * move, signal, reload and remove. Pure. */
+#ifndef BROOD_RAFT_FSM_CHILD_CHILD_REQUESTS_H
+#define BROOD_RAFT_FSM_CHILD_CHILD_REQUESTS_H
+
+#include "raft_fsm/store/state.h"
+
+/* Whether the request is valid for this child now; sets `fault` if not. Ignores the request's name
+ * and condition. */
+bool child_request_check(const struct state *state, const struct child_record *child,
+                         const Brood__ChildRequest *command, struct fault *fault);
+/* Carries out a valid request, and returns whether anything has changed. The caller must hold a
+ * reference to `old`, the stored record. */
+bool child_request_apply(struct state *state, const struct child_record *old,
+                         const Brood__ChildRequest *command);
+
+#endif

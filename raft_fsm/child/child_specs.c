@@ -1,0 +1,217 @@
+#include "raft_fsm/child/child_specs.h"
+#include "lib/base/message.h"
+#include "lib/model/arena.h"
+#include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/prefetch.h"
+#include "raft_fsm/child/restarts.h"
+#include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/child/spec_change.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+/* `next` has its new spec. A spec from a deployment is not yet known to run well. */
+static void begin_generation(const struct state *state, struct child_record *next,
+                             struct history *history)
+{
+    uint64_t deployment = state->deployments->acting;
+    const struct service_record *service = state_service_of(state, next);
+    const struct change *change = history != NULL ? state_change(state, next->name) : NULL;
+    history_unref(next->lineage.history);
+    next->generation += 1;
+    next->lineage = (struct lineage){.history = history,
+                                     .at_ms = state->at_ms,
+                                     .deployment = deployment,
+                                     .ran_well = deployment == 0 && service == NULL};
+    if (change != NULL && change->target == next->spec && change->returns_to < next->generation)
+        next->lineage.returns_to = (uint32_t)change->returns_to;
+    if (service != NULL) child_set_revision(next, service->revision);
+}
+
+/* Takes ownership of `spec`. */
+static void replace_spec(const struct state *state, struct child_record *next, struct spec *spec)
+{
+    if (strcmp(next->spec->supervisor, spec->supervisor) != 0 ||
+        next->spec->scheduled != spec->scheduled) {
+        next->rare->turn = TURN(NONE); /* it no longer restarts with its former siblings */
+        next->rare->stopped_by_supervisor = false;
+    }
+    if (next->node != NULL && next->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
+        spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
+        next->held = true; /* the old process outlives the lease, and may no longer overlap */
+    }
+    spec_unref(next->spec);
+    next->spec = spec;
+    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
+}
+
+/* The new child takes over the assignment that is ending, so the name cannot run twice. It inherits
+ * nothing else, except for the location of its data. */
+static struct child_record *successor_of(struct state *state, const struct child_record *removed,
+                                         struct spec *spec)
+{
+    struct child_record *next = child_copy(removed);
+    replace_spec(state, next, spec);
+    next->removing = next->has_run = false;
+    next->restarts = 0;
+    next->wanted_index = state->revision;
+    next->rare->order_index = 0;
+    STRINGS_CLEAR(next->rare, joined);
+    STRINGS_CLEAR(next->rare, kept_folders);
+    runs_clear(next);
+    g_clear_pointer(&next->rare->schedule, message_free);
+    child_set_handoff_state(next, NULL, 0);
+    if (next->rare->data != NULL) next->rare->data->rebind = false;
+    child_reset_restarts(state, next);
+    penalties_forget(state, next->name);
+    shared_string_set(&next->reason, "waiting for the removed child of the same name to stop");
+    return next;
+}
+
+void child_create(struct state *state, const char *name, struct spec *spec,
+                  const struct child_origin *origin)
+{
+    const struct child_record *removed = state_child(state, name), *live = origin->stands_in_for;
+    g_assert(removed == NULL || removed->removing);
+    struct child_record *next =
+        removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
+    begin_generation(state, next, NULL);
+    next->create_index = state->revision;
+    next->place = state->made++;
+    next->desired =
+        origin->stopped ? BROOD__DESIRED__DESIRED_STOPPED : BROOD__DESIRED__DESIRED_RUNNING;
+    if (removed == NULL && origin->stopped) {
+        child_transition(next, ON_CANCELLED);
+        shared_string_set(&next->reason, REASON_STOPPED);
+    }
+    string_set(&next->rare->pinned_node, origin->pinned_node);
+    /* It has no other node, so pending children must not take the memory of a new one first. */
+    const struct node_record *own = removed == NULL && origin->pinned_node != NULL
+                                        ? state_node(state, origin->pinned_node)
+                                        : NULL;
+    if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
+    next->rare->surge = live != NULL;
+    schedule_reset(state, next);
+    data_inherit(state, next);
+    if (origin->revision != 0) child_set_revision(next, origin->revision);
+    if (live != NULL && spec_equal(live->spec, spec))
+        child_set_revision(next, live->lineage.revision);
+    next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
+    if (!next->ordered) next->rare->turn = TURN(NONE);
+    if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
+    child_store(state, next, "created");
+    if (next->ordered && next->state == BROOD__CHILD_STATE__PENDING)
+        sibling_restart_admit(state, next);
+}
+
+/* A spec that is written directly is assumed to be good. But a change of only the secrets does not
+ * mark a release as good. */
+static void update_lineage(const struct state *state, struct child_record *next,
+                           const struct child_record *old)
+{
+    struct workload workload;
+    if (next->spec->service != NULL || !state_workload(state, old->name, &workload) ||
+        workload.child == NULL) {
+        begin_generation(state, next, NULL);
+        return;
+    }
+    bool ran_well = workload.newest.lineage.ran_well = workload_ran_well(state, &workload);
+    begin_generation(state, next, history_extend(&workload.newest, next->spec));
+    if (!ran_well && spec_is_same_release(old->spec, next->spec)) next->lineage.ran_well = false;
+}
+
+/* Failures under the old spec say nothing about the new one. */
+static void forget_failures(struct state *state, struct child_record *next, bool restarts)
+{
+    uint32_t exhausted = next->rare->exhausted;
+    bool displaced = restarts && child_was_displaced(state, next);
+    next->has_run = next->has_run && !restarts;
+    child_reset_restarts(state, next);
+    /* A child that is bound by this spec is bound to the node where it ran last. */
+    if (displaced && next->node == NULL && !next->spec->bound)
+        shared_string_set(&next->previous_node, NULL);
+    if (displaced && next->node != NULL)
+        next->rare->exhausted = exhausted; /* until it has stopped */
+    penalties_forget(state, next->name);
+}
+
+/* A child without a process stops waiting out the old spec's back-off. */
+static void update_idle(struct state *state, struct child_record *next, const Brood__PlanStep *step,
+                        bool restarts, bool changes_life)
+{
+    /* The completed run was of a different program. */
+    if (restarts && next->desired == BROOD__DESIRED__DESIRED_STOPPED &&
+        next->state == BROOD__CHILD_STATE__COMPLETED) {
+        child_set_idle(next, ON_CANCELLED);
+        shared_string_set(&next->reason, REASON_STOPPED);
+    }
+    bool waits = next->desired == BROOD__DESIRED__DESIRED_RUNNING && next->rare->ended_at_ms == 0;
+    if (step->restarts || (waits && changes_life)) child_make_pending(state, next);
+}
+
+static void update_assigned(struct state *state, struct child_record *next,
+                            const Brood__PlanStep *step, bool restarts)
+{
+    next->wanted_index = state->revision; /* a new shutdown_ms applies even during a stop */
+    if (next->want_down || next->prefetch != NULL) return;
+    /* A runner that waits for the data does not learn that the child is no longer bound. */
+    if (restarts || (child_awaits_data(next) && !next->spec->bound)) {
+        shared_string_set(&next->reason, REASON_UPDATED);
+        child_want_down(state, next, -1);
+        return;
+    }
+    next->assigned_generation = next->generation; /* the agent adopts the new policies */
+    if (step->reloads) next->rare->reload_index = state->revision;
+    if (step->moves) child_move_away(state, next, step->reason, -1, true);
+}
+
+void child_update(struct state *state, const struct child_record *old,
+                  const Brood__ChildSpec *message, struct spec *spec, const Brood__PlanStep *step)
+{
+    struct arena arena;
+    arena_begin(&arena);
+    const Brood__ChildSpec *stored = child_unpack_spec(old, old->spec, &arena.allocator);
+    const Brood__ChildSpec *before = stored;
+    Brood__PlanStep alone = BROOD__PLAN_STEP__INIT;
+    if (step == NULL) {
+        plan_update(state, old, stored, message, &alone);
+        step = &alone;
+    }
+    if (old->prefetch != NULL)
+        before = child_unpack_spec(old, child_assigned_spec(old), &arena.allocator);
+    struct child_record *next = child_copy(old);
+    bool restarts = spec_needs_restart(before, message);
+    bool changes_life = restarts || spec_changes_life(before, message);
+    replace_spec(state, next, spec);
+    update_lineage(state, next, old);
+    if (restarts) child_keep_folder(next, before);
+    prefetch_review(state, next, old, before, message);
+    if (changes_life) forget_failures(state, next, restarts);
+    if (!spec->channel) handoff_drop_state(state, next, "its spec no longer has a channel");
+    if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
+    else update_assigned(state, next, step, restarts);
+    runs_follow_spec(state, old, next, restarts);
+    schedule_follow_spec(state, next, stored, message);
+    data_follow_spec(state, next);
+    child_store(state, next, "updated");
+    g_free(alone.reason);
+    arena_end(&arena);
+}
+
+void child_change_spec(struct state *state, const struct child_record *child,
+                       const struct spec *spec)
+{
+    if (spec_equal(child->spec, spec)) return;
+    struct arena arena;
+    arena_begin(&arena);
+    struct child_record *old = child_ref(child); /* the unpacked spec borrows its name */
+    child_update(state, old, child_unpack_spec(old, spec, &arena.allocator), spec_ref(spec), NULL);
+    child_unref(old);
+    arena_end(&arena);
+}

@@ -1,0 +1,26 @@
+/* child_specs.h — creates children, and gives existing children a new spec. Pure. */
+#ifndef BROOD_RAFT_FSM_CHILD_CHILD_SPECS_H
+#define BROOD_RAFT_FSM_CHILD_CHILD_SPECS_H
+
+#include "raft_fsm/store/state.h"
+
+/* Gives the stored child `old` a different spec, with the effects in `step`. If `step` is NULL,
+ * they are planned here. Takes ownership of `spec`, the stored form of `message`. */
+void child_update(struct state *state, const struct child_record *old,
+                  const Brood__ChildSpec *message, struct spec *spec, const Brood__PlanStep *step);
+/* Gives a child the spec of its deployment, which it then shares. */
+void child_change_spec(struct state *state, const struct child_record *child,
+                       const struct spec *spec);
+/* What a deployment or a service knows of a new child besides its spec. */
+struct child_origin {
+    const struct child_record *stands_in_for; /* it is the surge replica of this child; or NULL */
+    const char *pinned_node;                  /* or NULL */
+    uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
+    bool stopped;
+};
+/* Takes ownership of `spec`. If a child with that name is still being removed, the new child starts
+ * once the old one has stopped. */
+void child_create(struct state *state, const char *name, struct spec *spec,
+                  const struct child_origin *origin);
+
+#endif

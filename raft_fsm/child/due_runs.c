@@ -1,0 +1,271 @@
+#include "raft_fsm/child/due_runs.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/state_internal.h"
+
+#define REQUEST(kind) BROOD__CHILD_REQUEST__KIND__##kind
+#define OVERLAP(policy) BROOD__SCHEDULE__OVERLAP__##policy
+
+/* With `missed: skip`, a run may still be this late, so that an election does not cancel it. */
+#define LATENESS_TOLERATED_MS 60000
+#define ERROR_RETRY_MS 60000
+
+#define REASON_RECOVERED                                                                           \
+    "the cluster was recovered from an older copy, and this run may already have happened"
+
+/* ----------------------------------------------------------------- outcomes */
+
+static void omit(struct state *state, struct child_record *next, const struct omission *omission)
+{
+    Brood__ScheduleRecord *record = next->rare->schedule;
+    if (omission->state == RUN(SKIPPED)) record->skipped += omission->count;
+    else record->missed += omission->count;
+    run_omit(state, next, omission);
+}
+
+static void omit_one(struct state *state, struct child_record *next, uint64_t due_at_ms,
+                     Brood__Run__State outcome, const char *reason)
+{
+    omit(state, next, &(struct omission){outcome, due_at_ms, due_at_ms, 1, reason});
+}
+
+/* Why no due time starts a run at present; NULL if one can. */
+static const char *suspension_of(const struct child_record *child)
+{
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) return "the job was stopped";
+    return child->rare->schedule->paused ? "the schedule was paused" : NULL;
+}
+
+/* Why the overlap policy allows no further run at present; NULL if it allows one. */
+static const char *overlap_refusal(const struct child_record *child,
+                                   const Brood__Schedule *schedule)
+{
+    if (child_current_run(child) == NULL) return NULL;
+    if (schedule->overlap == OVERLAP(SKIP)) return "the previous run had not ended";
+    return child_queued_run(child) != NULL ? "another run was already queued" : NULL;
+}
+
+/* The overlap policy must allow it. */
+static void begin(struct state *state, struct child_record *next, const Brood__Schedule *schedule,
+                  uint64_t due_at_ms)
+{
+    bool replaces = schedule->overlap == OVERLAP(REPLACE) && child_current_run(next) != NULL;
+    run_begin(state, next, due_at_ms);
+    if (replaces) run_replace(state, next, "it was replaced by the next run");
+}
+
+/* ---------------------------------------------------------------- due times */
+
+static void handle_older(struct state *state, struct child_record *next,
+                         const Brood__AdvanceSchedules__Item *item)
+{
+    struct omission omission = {RUN(MISSED), item->older_first_at, item->older_last_at,
+                                item->older_count,
+                                "the leader did not start the run before the next run was due"};
+    if (item->older_first_at <= next->rare->schedule->unknown_until_at) {
+        omission.reason = REASON_RECOVERED;
+    } else if (suspension_of(next) != NULL) {
+        omission.state = RUN(SKIPPED);
+        omission.reason = suspension_of(next);
+    }
+    omit(state, next, &omission);
+}
+
+static bool is_too_late(const struct state *state, const Brood__Schedule *schedule,
+                        uint64_t due_at_ms)
+{
+    uint64_t limit_ms = (uint64_t)schedule->missed_deadline_ms;
+    if (schedule->missed == BROOD__MISSED__POLICY__SKIP)
+        limit_ms = MIN(limit_ms, LATENESS_TOLERATED_MS);
+    return state->stamp_ms > due_at_ms + limit_ms;
+}
+
+/* Possible only after rewind_to_present. */
+static bool has_run(const struct child_record *child, uint64_t due_at_ms)
+{
+    for (size_t i = 0; i < child->rare->n_runs; i++)
+        if (child->rare->runs[i]->due_at == due_at_ms && child->rare->runs[i]->due_count == 0)
+            return true;
+    return false;
+}
+
+static void handle_newest(struct state *state, struct child_record *next, uint64_t due_at_ms)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    const char *suspension = suspension_of(next), *overlap = overlap_refusal(next, spec->schedule);
+    if (due_at_ms <= next->rare->schedule->unknown_until_at) {
+        omit_one(state, next, due_at_ms, RUN(MISSED), REASON_RECOVERED);
+    } else if (has_run(next, due_at_ms)) {
+        omit_one(state, next, due_at_ms, RUN(SKIPPED),
+                 "this run was already started earlier, when the leader's clock was ahead");
+    } else if (suspension != NULL) {
+        omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
+    } else if (is_too_late(state, spec->schedule, due_at_ms)) {
+        omit_one(state, next, due_at_ms, RUN(MISSED),
+                 "the leader did not start the run before its deadline");
+    } else if (overlap != NULL) {
+        omit_one(state, next, due_at_ms, RUN(SKIPPED), overlap);
+    } else {
+        next->rare->schedule->started += 1;
+        begin(state, next, spec->schedule, due_at_ms);
+    }
+}
+
+static void mark_handled(Brood__ScheduleRecord *record, uint64_t due_at_ms)
+{
+    record->last_due_at = due_at_ms;
+    record->handled_until_at = due_at_ms;
+}
+
+void schedule_advance(struct state *state, const struct child_record *child,
+                      const Brood__AdvanceSchedules__Item *item)
+{
+    struct child_record *next = child_copy(child);
+    Brood__ScheduleRecord *record = next->rare->schedule;
+    if (item->older_count > 0) {
+        handle_older(state, next, item);
+        mark_handled(record, item->older_last_at);
+    }
+    if (item->due_at != 0) {
+        handle_newest(state, next, item->due_at);
+        mark_handled(record, item->due_at);
+    }
+    record->version = state->revision;
+    record->next_due_at = item->next_due_at;
+    record->utc_offset_s = item->utc_offset_s;
+    string_set(&record->error, item->error);
+    record->retry_at = item->error != NULL ? state->stamp_ms + ERROR_RETRY_MS : 0;
+    child_store(state, next, item->older_count > 0 || item->due_at != 0 ? "due" : "schedule");
+}
+
+/* -------------------------------------------------------------------- specs */
+
+void schedule_set_idle(const struct state *state, struct child_record *next)
+{
+    g_assert(next->node == NULL);
+    child_set_idle(next, ON_NOT_DUE);
+    shared_string_set(&next->reason, "waiting for its next due time");
+    next->rare->ended_at_ms = MAX(state->at_ms, 1); /* so that it is not placed */
+}
+
+void schedule_reset(struct state *state, struct child_record *next)
+{
+    Brood__ScheduleRecord *record = next->rare->schedule;
+    if (record != NULL && record->next_due_at != 0 && record->next_due_at <= state->stamp_ms) {
+        omit_one(state, next, record->next_due_at, RUN(MISSED),
+                 "the schedule was changed before a leader started the run");
+        mark_handled(record, record->next_due_at);
+    }
+    if (!next->spec->scheduled) {
+        g_clear_pointer(&next->rare->schedule, message_free);
+        return;
+    }
+    if (record == NULL)
+        record = next->rare->schedule = message_new(&brood__schedule_record__descriptor);
+    record->version = state->revision;
+    record->handled_until_at = MAX(record->handled_until_at, state->stamp_ms);
+    record->next_due_at = record->retry_at = 0;
+    string_set(&record->error, NULL);
+}
+
+static bool have_same_due_times(const Brood__Schedule *a, const Brood__Schedule *b)
+{
+    if (a == NULL || b == NULL) return a == b;
+    return g_strcmp0(a->cron, b->cron) == 0 && a->every_ms == b->every_ms &&
+           g_strcmp0(a->time_zone, b->time_zone) == 0;
+}
+
+void schedule_follow_spec(struct state *state, struct child_record *next,
+                          const Brood__ChildSpec *before, const Brood__ChildSpec *after)
+{
+    if (next->spec->scheduled != (next->rare->schedule != NULL) ||
+        !have_same_due_times(before->schedule, after->schedule))
+        schedule_reset(state, next);
+}
+
+/* ----------------------------------------------------------------- requests */
+
+static bool check_trigger(const struct child_record *child, struct fault *fault)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
+        return fault_set(fault, FAULT_CONFLICT, "", "'%s' is stopped: run 'brood start %s' first",
+                         child->name, child->name);
+    const char *refusal = overlap_refusal(child, spec->schedule);
+    return refusal == NULL ||
+           fault_set(fault, FAULT_CONFLICT, "", "'%s' was not triggered: %s", child->name, refusal);
+}
+
+bool check_schedule_request(const struct child_record *child, Brood__ChildRequest__Kind kind,
+                            struct fault *fault)
+{
+    bool needs_schedule =
+        kind == REQUEST(TRIGGER) || kind == REQUEST(PAUSE) || kind == REQUEST(RESUME);
+    if (!child->spec->scheduled)
+        return !needs_schedule ||
+               fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
+    if (kind == REQUEST(RESTART))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' has a schedule: run 'brood trigger %s' to start it now", child->name,
+                         child->name);
+    return kind != REQUEST(TRIGGER) || check_trigger(child, fault);
+}
+
+const char *schedule_trigger(struct state *state, struct child_record *next)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    begin(state, next, spec->schedule, 0);
+    return "trigger";
+}
+
+const char *schedule_pause(struct child_record *next)
+{
+    if (next->rare->schedule->paused) return NULL;
+    next->rare->schedule->paused = true;
+    return "pause";
+}
+
+/* Makes the leader compute due times from the present again. The runs of later due times stay in
+ * the child's records, where has_run finds them. */
+static void rewind_to_present(struct state *state, struct child_record *next)
+{
+    Brood__ScheduleRecord *record = next->rare->schedule;
+    record->unknown_until_at = MIN(record->unknown_until_at, state->stamp_ms);
+    if (record->handled_until_at <= state->stamp_ms) return;
+    record->handled_until_at = state->stamp_ms;
+    record->last_due_at = 0;
+    schedule_reset(state, next);
+}
+
+const char *schedule_resume(struct state *state, struct child_record *next)
+{
+    /* Ending a pause is routine, and does not confirm that the leader's clock is correct. */
+    if (next->rare->schedule->paused) next->rare->schedule->paused = false;
+    else if (schedule_is_ahead(next, state->stamp_ms)) rewind_to_present(state, next);
+    else return NULL;
+    return "resume";
+}
+
+/* ----------------------------------------------------------------- recovery */
+
+static bool collect(const struct child_record *child, void *children)
+{
+    g_ptr_array_add(children, child_ref(child));
+    return true;
+}
+
+void schedules_begin_era(struct state *state)
+{
+    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_scheduled(state, collect, children);
+    for (guint i = 0; i < children->len; i++) {
+        struct child_record *next = child_copy(children->pdata[i]);
+        Brood__ScheduleRecord *record = next->rare->schedule;
+        record->unknown_until_at = MAX(record->unknown_until_at, state->stamp_ms);
+        runs_cancel_waiting(state, next, REASON_RECOVERED);
+        child_store(state, next, "schedule");
+    }
+}

@@ -1,0 +1,145 @@
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/overlap.h"
+#include "raft_fsm/child/prefetch.h"
+#include "raft_fsm/child/restarts.h"
+#include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workload.h"
+
+void child_store(struct state *state, struct child_record *next, const char *type)
+{
+    runs_follow_child(state, next);
+    if (next->node == NULL && !child_wants_to_run(next)) next->memory_bytes = 0;
+    workloads_note_child(state, state_child(state, next->name), next);
+    state_store_child(state, next, type);
+}
+
+void child_settle(const struct state *state, struct child_record *next)
+{
+    g_assert(next->node != NULL);
+    const struct node_record *node = state_node(state, next->node);
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
+        node->state == BROOD__NODE_STATE__NODE_LOST) {
+        const char *what =
+            node->state == BROOD__NODE_STATE__NODE_SILENT
+                ? "silent, so it is unknown whether the child is still running"
+            : next->held ? "lost; the child is held there until it is confirmed to have stopped"
+                         : "lost";
+        g_autofree char *reason = g_strdup_printf("its node '%s' is %s", node->name, what);
+        child_transition(next, ON_UNREACHABLE);
+        shared_string_set(&next->reason, reason);
+        return;
+    }
+    if (next->want_down) {
+        /* Keep the reason for the stop, unless the node's silence has overwritten it. */
+        if (next->state == BROOD__CHILD_STATE__UNKNOWN)
+            shared_string_set(&next->reason, "stop requested while its node was silent");
+        child_transition(next, ON_STOP_BEGUN);
+        if (next->unkillable) shared_string_set(&next->reason, next->reported_reason);
+        return;
+    }
+    if (node->leaving) {
+        g_autofree char *reason = g_strdup_printf("its node '%s' is shutting down", node->name);
+        child_transition(next, ON_STOP_BEGUN);
+        shared_string_set(&next->reason, next->unkillable ? next->reported_reason : reason);
+        return;
+    }
+    child_transition(next, ON_REPORTED);
+    shared_string_set(&next->reason, next->reported_reason);
+    if (next->prefetch != NULL) {
+        g_autofree char *reason = prefetch_reason(next);
+        shared_string_set(&next->reason, reason);
+    } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
+        shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
+    } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
+        g_autofree char *reason = move_wait_reason(state, next);
+        shared_string_set(&next->reason, reason);
+    } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->reason[0] == '\0') {
+        g_autofree char *overlap = overlap_reason(next);
+        shared_string_set(&next->reason, overlap != NULL                 ? overlap
+                                         : next->rare->misplaced != NULL ? next->rare->misplaced
+                                                                         : "");
+    }
+}
+
+void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
+{
+    handoff_give_up(state, next, "it was stopped before it responded to the hand-off request");
+    child_set_prefetch(next, NULL);
+    child_end_move_wait(next);
+    next->want_down = true;
+    next->wanted_index = state->revision;
+    /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
+    int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
+    if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
+    if (stop_within_ms >= 0) {
+        next->rare->stop_within_ms = next->rare->stop_within_ms < 0
+                                         ? stop_within_ms
+                                         : MIN(next->rare->stop_within_ms, stop_within_ms);
+    }
+    child_settle(state, next);
+}
+
+void child_set_idle(struct child_record *next, enum child_event event)
+{
+    child_transition(next, event);
+    next->no_node_fits = false;
+    shared_string_set(&next->reason, "");
+    next->rare->not_before_ms = 0;
+    next->rare->restart_at_ms = 0;
+    next->rare->exhausted = 0;
+    next->rare->ended_at_ms = 0;
+    next->failure = BROOD__CHILD_STATUS__FAILURE__NONE;
+    string_set(&next->rare->avoid_node, NULL);
+    STRINGS_CLEAR(next->rare, tried_nodes);
+}
+
+void child_make_pending(struct state *state, struct child_record *next)
+{
+    child_set_idle(next, ON_STARTED);
+    child_reset_restarts(state, next);
+}
+
+void child_remove(struct state *state, const struct child_record *child)
+{
+    if (child->node == NULL) {
+        state_remove_child(state, child->name);
+        return;
+    }
+    if (child->removing) return;
+    struct child_record *next = child_copy(child);
+    next->removing = true;
+    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
+    shared_string_set(&next->reason, "it is being removed");
+    child_want_down(state, next, -1);
+    child_store(state, next, "removing");
+}
+
+void child_give_up(const struct state *state, struct child_record *next, const char *reason)
+{
+    g_assert(next->node == NULL);
+    child_transition(next, ON_GIVEN_UP);
+    next->no_node_fits = false;
+    next->rare->ended_at_ms = state->at_ms;
+    bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+    g_autofree char *text =
+        stays ? g_strdup_printf("%s; run 'brood restart %s' to try again", reason, next->name)
+              : g_strdup(reason);
+    shared_string_set(&next->reason, text);
+    string_set(&next->rare->given_up, NULL);
+}
+
+void node_settle_children(struct state *state, const char *node, bool newly_lost)
+{
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        struct child_record *next = child_copy(child);
+        child_settle(state, next);
+        if (next->state == child->state && !newly_lost) child_unref(next);
+        else child_store(state, next, "state");
+    }
+}

@@ -1,0 +1,111 @@
+#include "raft_fsm/child/prefetch.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
+#include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+static char *folder_of(const Brood__ChildSpec *spec)
+{
+    return artifacts_folder(spec->artifacts, spec->n_artifacts);
+}
+
+void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
+                     const Brood__ChildSpec *before, const Brood__ChildSpec *after)
+{
+    struct prefetch prefetch = {.outgoing = child_assigned_spec(old), .index = state->revision};
+    if (child_is_left_to_finish(old)) {
+        child_set_prefetch(next, spec_needs_restart(before, after) ? &prefetch : NULL);
+        child_settle(state, next);
+        return;
+    }
+    if (old->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
+        return;
+    if (node_is_too_old(state_node(state, old->node), next->spec->level)) return; /* it leaves */
+    g_autofree char *has = folder_of(before);
+    g_autofree char *needs = folder_of(after);
+    child_set_prefetch(next, needs != NULL && g_strcmp0(has, needs) != 0 ? &prefetch : NULL);
+    /* In case it is rolled back to the running spec. */
+    next->has_run = next->has_run || next->pid != 0;
+    child_settle(state, next);
+}
+
+bool prefetch_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    const struct prefetch *prefetch = child->prefetch;
+    return prefetch != NULL && !spec_is_job(prefetch->outgoing) && !prefetch->done &&
+           status->fetched == prefetch->index &&
+           (status->fetch_trouble == NULL ||
+            g_strcmp0(status->fetch_trouble, prefetch->error) != 0);
+}
+
+/* A prefetch that a rollout left unfinished waits for the next deployment. Nothing paces it
+ * meanwhile, so all replicas would restart at once when the source becomes available again. A
+ * deployment that is no longer stored may have been a rollout. */
+static bool waits_for_rollout(const struct state *state, const struct child_record *child)
+{
+    const struct step *step = state_step(state, child->name);
+    if (step != NULL) return step->change->deployment->gradual;
+    if (child->lineage.deployment == 0) return false;
+    const struct deployment *ended = state_deployment(state, child->lineage.deployment);
+    return ended == NULL || ended->gradual;
+}
+
+void prefetch_apply_status(struct state *state, struct child_record *next,
+                           const Brood__ChildStatus *status)
+{
+    if (!prefetch_has_changes(next, status)) return;
+    if (status->fetch_trouble == NULL && !waits_for_rollout(state, next)) {
+        shared_string_set(&next->reason, REASON_UPDATED);
+        child_want_down(state, next, -1);
+        return;
+    }
+    string_set(&next->prefetch->error, status->fetch_trouble);
+    next->prefetch->done = status->fetch_trouble == NULL;
+    child_settle(state, next);
+    if (!next->prefetch->done) state_note_child(state, next, "fetch_failed", status->fetch_trouble);
+}
+
+bool prefetch_has_failed(const struct child_record *child)
+{
+    return child->prefetch != NULL && child->prefetch->error != NULL;
+}
+
+void prefetch_retry(struct state *state, const struct child_record *child)
+{
+    struct child_record *next = child_copy(child);
+    next->prefetch->index = next->wanted_index = state->revision;
+    string_set(&next->prefetch->error, NULL);
+    next->prefetch->done = false;
+    child_settle(state, next);
+    child_store(state, next, "state");
+}
+
+char *prefetch_reason(const struct child_record *child)
+{
+    const char *error = child->prefetch->error;
+    return g_strdup_printf("generation %" G_GUINT64_FORMAT " keeps running %s%s",
+                           child->assigned_generation,
+                           spec_is_job(child->prefetch->outgoing) ? "until it has finished"
+                           : error != NULL         ? "because the new artifacts cannot be fetched: "
+                           : child->prefetch->done ? "until the rollout replaces it"
+                                                   : "while the new artifacts are fetched",
+                           error != NULL ? error : "");
+}
+
+void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before)
+{
+    bool ran_well = next->has_run && next->failure == BROOD__CHILD_STATUS__FAILURE__NONE &&
+                    (next->node == NULL || next->ready);
+    if (!ran_well || before->n_artifacts == 0) return;
+    g_autofree char *folder = folder_of(before);
+    char *kept[LIMIT_KEPT_FOLDERS] = {folder};
+    size_t count = 1;
+    for (size_t i = 0; i < next->rare->n_kept_folders && count < LIMIT_KEPT_FOLDERS; i++)
+        if (strcmp(next->rare->kept_folders[i], folder) != 0)
+            kept[count++] = next->rare->kept_folders[i];
+    STRINGS_SET(next->rare, kept_folders, kept, count);
+}

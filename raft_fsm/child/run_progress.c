@@ -1,0 +1,332 @@
+#include "raft_fsm/child/run_progress.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/restarts.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------ records */
+
+static Brood__Run *last_record(const struct child_record *child)
+{
+    return child->rare->n_runs > 0 ? child->rare->runs[child->rare->n_runs - 1] : NULL;
+}
+
+static Brood__Run *add_run(const struct state *state, struct child_record *next, uint64_t due_at_ms)
+{
+    Brood__ChildRare *rare = next->rare;
+    Brood__Run *run = message_new(&brood__run__descriptor);
+    run->number = rare->n_runs > 0 ? last_record(next)->number + 1 : 1;
+    run->state = RUN(PENDING);
+    run->create_index = state->revision;
+    if (due_at_ms != 0) MESSAGE_SET(run, due_at, due_at_ms);
+    rare->runs = g_renew(Brood__Run *, rare->runs, rare->n_runs + 1);
+    rare->runs[rare->n_runs++] = run;
+    return run;
+}
+
+static void set_reason(Brood__Run *run, const char *reason)
+{
+    if (run->reason == brood__run__reason__default_value) run->reason = NULL; /* it is static */
+    string_set(&run->reason, reason);
+}
+
+/* Whether the run's due time will come again, because 'brood resume' has set the schedule back.
+ * This record is then what keeps it from running twice. */
+static bool ran_early(const struct child_record *child, const Brood__Run *run)
+{
+    const Brood__ScheduleRecord *schedule = child->rare->schedule;
+    return schedule != NULL && !run_is_omission(run) && run->due_at > schedule->handled_until_at;
+}
+
+/* Drops the oldest ended runs beyond keep_runs. The open failure stays, and so does the last run
+ * that was executed: a client may be about to read its outcome. */
+static void trim(struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    const Brood__Run *executed = NULL;
+    size_t ended = 0, kept = 0;
+    for (size_t i = 0; i < rare->n_runs; i++) {
+        if (run_is_open(rare->runs[i])) continue;
+        ended += 1;
+        if (!run_is_omission(rare->runs[i])) executed = rare->runs[i];
+    }
+    for (size_t i = 0; i < rare->n_runs; i++) {
+        Brood__Run *run = rare->runs[i];
+        bool is_old = !run_is_open(run) && ended-- > next->spec->keep_runs && !ran_early(next, run);
+        if (is_old && run != executed && run->number != rare->failed_run) message_free(run);
+        else rare->runs[kept++] = run;
+    }
+    rare->n_runs = kept;
+}
+
+void runs_clear(struct child_record *next)
+{
+    Brood__ChildRare *rare = next->rare;
+    while (rare->n_runs > 0)
+        message_free(rare->runs[--rare->n_runs]);
+    g_clear_pointer(&rare->runs, g_free);
+    rare->failed_run = rare->succeeded_at_ms = 0;
+}
+
+static void end_run(const struct state *state, struct child_record *next, Brood__Run *run,
+                    Brood__Run__State outcome, const char *reason)
+{
+    /* started_at also comes from the node's clock, and the node's report may have been delayed. */
+    bool has_exited = run->state == RUN(RUNNING) && run->exit != NULL;
+    MESSAGE_SET(run, ended_at, has_exited ? run->exit->at : state->at_ms);
+    run->state = outcome;
+    set_reason(run, reason);
+    run->has_failure =
+        outcome == RUN(FAILED) && next->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+    run->failure = run->has_failure ? next->failure : BROOD__CHILD_STATUS__FAILURE__NONE;
+    if (outcome == RUN(FAILED) && spec_is_job(next->spec)) next->rare->failed_run = run->number;
+    if (outcome != RUN(SUCCEEDED)) return;
+    next->rare->failed_run = 0;
+    next->rare->succeeded_at_ms = run->ended_at;
+}
+
+/* For an outcome that no event of the child's own state shows. */
+static void announce(struct state *state, const struct child_record *next, const Brood__Run *run)
+{
+    g_autofree char *text =
+        g_strdup_printf("run %" G_GUINT64_FORMAT " %s%s%s", run->number,
+                        json_enum_name(&brood__run__state__descriptor, (int)run->state),
+                        run->reason[0] != '\0' ? ": " : "", run->reason);
+    state_note_child(state, next, "run_ended", text);
+}
+
+/* ----------------------------------------------------------------- requests */
+
+static void make_pending(struct child_record *next)
+{
+    child_set_idle(next, ON_STARTED);
+    next->rare->stopped_by_supervisor = false;
+}
+
+void run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms)
+{
+    g_assert(next->spec->restart != BROOD__RESTART_POLICY__PERMANENT);
+    g_assert(next->desired == BROOD__DESIRED__DESIRED_RUNNING && child_queued_run(next) == NULL);
+    if (child_current_run(next) == NULL && next->node == NULL) make_pending(next);
+    add_run(state, next, due_at_ms);
+}
+
+void run_omit(struct state *state, struct child_record *next, const struct omission *omission)
+{
+    Brood__Run *run = last_record(next);
+    if (run == NULL || run->state != omission->state ||
+        strcmp(run->reason, omission->reason) != 0 || run->last_due_at >= omission->first_due_at_ms)
+        run = add_run(state, next, omission->first_due_at_ms);
+    MESSAGE_SET(run, due_count, run->due_count + omission->count);
+    MESSAGE_SET(run, last_due_at, omission->last_due_at_ms);
+    end_run(state, next, run, omission->state, omission->reason);
+    announce(state, next, run);
+}
+
+void run_replace(struct state *state, struct child_record *next, const char *reason)
+{
+    g_assert(child_queued_run(next) != NULL);
+    Brood__Run *run = child_open_run(next, 0);
+    if (run->state == RUN(PENDING)) {
+        end_run(state, next, run, RUN(STOPPED), reason);
+        announce(state, next, run);
+        if (next->node == NULL) make_pending(next);
+    } else if (!next->want_down) {
+        shared_string_set(&next->reason, reason);
+        child_want_down(state, next, -1);
+    }
+}
+
+void runs_cancel_waiting(struct state *state, struct child_record *next, const char *reason)
+{
+    for (size_t i = 0; i < next->rare->n_runs; i++) {
+        Brood__Run *run = next->rare->runs[i];
+        if (run->state != RUN(PENDING)) continue;
+        end_run(state, next, run, RUN(STOPPED), reason);
+        announce(state, next, run);
+    }
+}
+
+void run_begin_after_stop(struct state *state, struct child_record *next)
+{
+    const Brood__Run *run = child_current_run(next);
+    if (next->spec->scheduled) return;
+    if (next->want_down && child_wants_to_run(next) && run != NULL && run->state == RUN(RUNNING) &&
+        next->spec->restart != BROOD__RESTART_POLICY__PERMANENT && child_queued_run(next) == NULL)
+        run_begin(state, next, 0);
+}
+
+#define NOT_RETRIED "; it is not retried, because its spec has changed"
+
+/* The run is waiting for a retry, but its program has been replaced. */
+static void cancel_retry(struct state *state, const struct child_record *old,
+                         struct child_record *next, Brood__Run *run)
+{
+    g_autofree char *reason =
+        g_strconcat(run->reason[0] != '\0' ? run->reason : "it has not started", NOT_RETRIED, NULL);
+    next->failure = old->failure;
+    end_run(state, next, run, RUN(FAILED), reason);
+    announce(state, next, run);
+    if (next->spec->scheduled && child_current_run(next) == NULL)
+        child_give_up(state, next, reason);
+    else make_pending(next);
+}
+
+static void follow_new_program(struct state *state, const struct child_record *old,
+                               struct child_record *next)
+{
+    Brood__Run *run = child_open_run(next, 0);
+    if (run == NULL || next->spec->restart == BROOD__RESTART_POLICY__PERMANENT) return;
+    if (next->node != NULL) {
+        run_begin_after_stop(state, next);
+    } else if (run->attempts > 0 && spec_is_job(old->spec) && child_wants_to_run(next)) {
+        cancel_retry(state, old, next, run);
+    } else if (!next->spec->scheduled && !run->has_due_at && child_wants_to_run(next)) {
+        if (child_queued_run(next) == NULL) run_begin(state, next, 0);
+        run_replace(state, next, REASON_UPDATED);
+    }
+}
+
+void runs_follow_spec(struct state *state, const struct child_record *old,
+                      struct child_record *next, bool is_new_program)
+{
+    if (is_new_program) follow_new_program(state, old, next);
+    if (next->spec->scheduled && !old->spec->scheduled)
+        runs_cancel_waiting(state, next, "the job was given a schedule");
+}
+
+void run_interrupt(struct child_record *next)
+{
+    Brood__Run *run = child_open_run(next, 0);
+    if (run != NULL && run->state == RUN(RUNNING))
+        MESSAGE_SET(run, failure, BROOD__CHILD_STATUS__FAILURE__INTERRUPTED);
+}
+
+bool run_is_interrupted(const struct child_record *child)
+{
+    const Brood__Run *run = child_current_run(child);
+    return run != NULL && run->state == RUN(RUNNING) && run->has_failure;
+}
+
+/* -------------------------------------------------------- following the child */
+
+void run_note_status(struct child_record *next, const Brood__ChildStatus *status)
+{
+    Brood__Run *run = child_open_run(next, 0);
+    if (run == NULL || run->state != RUN(RUNNING)) return;
+    if (status->has_started_at && !run->has_started_at)
+        MESSAGE_SET(run, started_at, status->started_at);
+    if (status->last_exit == NULL) return;
+    message_free(run->exit);
+    run->exit = message_copy(&status->last_exit->base);
+}
+
+static void begin_attempt(const struct child_record *next, Brood__Run *run)
+{
+    run->state = RUN(RUNNING);
+    run->attempts += 1;
+    set_reason(run, "");
+    string_set(&run->node, next->node);
+    MESSAGE_SET(run, epoch, next->epoch);
+    MESSAGE_SET(run, generation, next->assigned_generation);
+    g_clear_pointer(&run->exit, message_free);
+    run->has_failure = false;
+}
+
+/* Whether `spec` allows another attempt. A transient child has used up its retries within one
+ * attempt. */
+static bool may_retry(const struct child_record *old, const struct child_record *next,
+                      const struct spec *spec, const Brood__Run *run)
+{
+    return spec_is_job(spec) && next->state == BROOD__CHILD_STATE__FAILED &&
+           run->attempts <= spec->retries && old->rare->given_up == NULL &&
+           next->rare->turn == TURN(NONE);
+}
+
+static void await_retry(const struct state *state, struct child_record *next, const Brood__Run *run)
+{
+    g_autofree char *reason = g_strdup_printf("attempt %u of %u has failed: %s", run->attempts,
+                                              next->spec->retries + 1, next->reason);
+    shared_string_set(&next->reason, reason);
+    child_transition(next, ON_RETRIED);
+    next->rare->ended_at_ms = 0;
+    next->rare->restart_at_ms = next->rare->not_before_ms =
+        state->stamp_ms + child_retry_wait_ms(next, run->attempts);
+}
+
+static void end_with_child(const struct state *state, struct child_record *next, Brood__Run *run)
+{
+    end_run(state, next, run,
+            next->state == BROOD__CHILD_STATE__COMPLETED ? RUN(SUCCEEDED)
+            : next->state == BROOD__CHILD_STATE__FAILED  ? RUN(FAILED)
+                                                         : RUN(STOPPED),
+            next->reason);
+}
+
+void run_end_attempt(struct state *state, const struct child_record *old, struct child_record *next,
+                     const Brood__ChildStatus *status)
+{
+    Brood__Run *run = child_open_run(next, 0);
+    if (run == NULL || run->state != RUN(RUNNING)) return;
+    bool is_job = spec_is_job(child_assigned_spec(old));
+    bool is_replaced =
+        old->want_down && (is_job || next->spec->scheduled || child_queued_run(next) != NULL);
+    if (old->assigned_generation != old->generation) {
+        if (may_retry(old, next, child_assigned_spec(old), run)) {
+            g_autofree char *reason = g_strconcat(next->reason, NOT_RETRIED, NULL);
+            shared_string_set(&next->reason, reason);
+        }
+    } else if (may_retry(old, next, next->spec, run)) {
+        await_retry(state, next, run);
+        run->state = RUN(PENDING);
+        set_reason(run, next->reason);
+        return;
+    }
+    if (status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED) {
+        end_run(state, next, run, RUN(SUCCEEDED), next->reported_reason); /* before any stop */
+    } else if (!child_wants_to_run(next)) {
+        end_with_child(state, next, run);
+    } else if (is_replaced) {
+        end_run(state, next, run, RUN(STOPPED), old->reason);
+    } else if (is_job && old->prefetch != NULL && !run->has_due_at) {
+        end_run(state, next, run, RUN(STOPPED), REASON_UPDATED); /* see runs_follow_spec */
+    } else {
+        run->state = RUN(PENDING); /* it is transient or has not started, and is placed again */
+        return;
+    }
+    bool has_successor =
+        child_current_run(next) != NULL || (old->prefetch != NULL && !next->spec->scheduled);
+    if (has_successor && next->rare->ended_at_ms != 0 && !next->rare->stopped_by_supervisor &&
+        next->desired == BROOD__DESIRED__DESIRED_RUNNING)
+        make_pending(next);
+    if (child_wants_to_run(next)) announce(state, next, run);
+}
+
+void runs_follow_child(const struct state *state, struct child_record *next)
+{
+    bool has_runs = child_assigned_spec(next)->restart != BROOD__RESTART_POLICY__PERMANENT;
+    Brood__Run *run;
+    if (!has_runs) {
+        while ((run = child_open_run(next, 0)) != NULL)
+            end_run(state, next, run, RUN(STOPPED), "the restart policy was changed to permanent");
+    } else if (child_wants_to_run(next) && next->spec->scheduled &&
+               child_open_run(next, 0) == NULL) {
+        /* Whatever made the child pending, only a due time or a trigger begins a run. */
+        if (next->node == NULL) schedule_set_idle(state, next);
+    } else if (child_wants_to_run(next)) {
+        if ((run = child_open_run(next, 0)) == NULL) run = add_run(state, next, 0);
+        if (run->state == RUN(PENDING) && next->node != NULL && !next->want_down)
+            begin_attempt(next, run);
+    } else if (next->node == NULL) {
+        while ((run = child_open_run(next, 0)) != NULL)
+            end_run(state, next, run,
+                    next->state == BROOD__CHILD_STATE__FAILED ? RUN(FAILED) : RUN(STOPPED),
+                    next->reason);
+    }
+    if (!spec_is_job(next->spec)) next->rare->failed_run = 0;
+    trim(next);
+}

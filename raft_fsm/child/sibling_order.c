@@ -1,0 +1,92 @@
+#include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/records.h"
+#include <stdlib.h>
+#include <string.h>
+
+static int compare_positions(const void *a, const void *b)
+{
+    const struct sibling *left = a, *right = b;
+    int supervisors = strcmp(left->supervisor, right->supervisor);
+    return supervisors != 0 ? supervisors : left->position < right->position ? -1 : 1;
+}
+
+static int compare_places(const void *a, const void *b)
+{
+    const struct sibling *left = a, *right = b;
+    if (strcmp(left->supervisor, right->supervisor) != 0) return compare_positions(a, b);
+    if (left->child != NULL && right->child != NULL)
+        return child_compare_order(left->child, right->child);
+    if (left->child != right->child) return left->child == NULL ? 1 : -1;
+    return compare_positions(a, b);
+}
+
+/* Sorts `siblings` by their position, and returns a copy that is sorted by their present place: the
+ * nth of the first gets the place of the nth of the second. For g_free. */
+static struct sibling *share_places(GArray *siblings)
+{
+    g_array_sort(siblings, compare_positions);
+    struct sibling *had = g_memdup2(siblings->data, siblings->len * sizeof *had);
+    if (had != NULL) qsort(had, siblings->len, sizeof *had, compare_places);
+    return had;
+}
+
+bool siblings_are_in_order(GArray *siblings)
+{
+    g_autofree struct sibling *had = share_places(siblings);
+    for (guint i = 0; i < siblings->len; i++)
+        if (had[i].position != g_array_index(siblings, struct sibling, i).position) return false;
+    return true;
+}
+
+void siblings_set_order(struct state *state, char *const *names)
+{
+    g_autoptr(GArray) siblings = g_array_new(FALSE, FALSE, sizeof(struct sibling));
+    for (size_t i = 0; names[i] != NULL; i++) {
+        const struct child_record *child = state_child(state, names[i]);
+        if (child == NULL || !child->ordered) continue;
+        struct sibling sibling = {child, child->spec->supervisor, i};
+        g_array_append_val(siblings, sibling);
+    }
+    g_autofree struct sibling *had = share_places(siblings);
+    g_autoptr(GPtrArray) changed = g_ptr_array_new();
+    for (guint i = 0; i < siblings->len; i++) {
+        const struct sibling *given = &g_array_index(siblings, struct sibling, i);
+        if (had[i].position == given->position) continue;
+        struct child_record *next = child_copy(given->child);
+        next->rare->order_index = child_order_index(had[i].child);
+        next->place = had[i].child->place;
+        g_ptr_array_add(changed, next);
+    }
+    for (guint i = 0; i < changed->len; i++) /* last, because storing frees the old records */
+        child_store(state, g_ptr_array_index(changed, i), NULL);
+}
+
+uint64_t child_order_index(const struct child_record *child)
+{
+    return child->rare->order_index != 0 ? child->rare->order_index : child->create_index;
+}
+
+int child_compare_order(const struct child_record *a, const struct child_record *b)
+{
+    uint64_t left = child_order_index(a), right = child_order_index(b);
+    if (left != right) return left < right ? -1 : 1;
+    if (a->place != b->place) return a->place < b->place ? -1 : 1;
+    return strcmp(a->name, b->name);
+}
+
+static int compare_siblings(const void *a, const void *b)
+{
+    return child_compare_order(*(struct child_record *const *)a, *(struct child_record *const *)b);
+}
+
+char **state_sibling_order(const struct state *state, const struct supervisor_record *supervisor)
+{
+    if (!supervisor_is_ordered(supervisor)) return NULL;
+    g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
+    g_ptr_array_sort(children, compare_siblings);
+    char **names = g_new0(char *, children->len + 1);
+    for (guint i = 0; i < children->len; i++)
+        names[i] = g_strdup(((const struct child_record *)children->pdata[i])->name);
+    return names;
+}

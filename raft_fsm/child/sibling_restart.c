@@ -1,0 +1,201 @@
+#include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+static void wait_for_turn(struct state *state, const struct child_record *child, const char *why)
+{
+    struct child_record *next = child_copy(child);
+    next->rare->turn = TURN(WAITS);
+    if (child->node != NULL) {
+        child_store(state, next, NULL);
+        return;
+    }
+    g_autofree char *reason = g_strdup_printf("waiting for its turn to start: %s", why);
+    child_transition(next, ON_QUEUED);
+    next->no_node_fits = false;
+    next->rare->not_before_ms = next->rare->restart_at_ms = 0;
+    shared_string_set(&next->reason, reason);
+    child_store(state, next, "state");
+}
+
+static void begin(struct state *state, const char *supervisor, enum sibling_step step,
+                  const char *reason, uint64_t not_before_ms, const char *event)
+{
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
+    if (next->step == SIBLINGS_IDLE) next->restart_begun_ms = state->stamp_ms;
+    if (next->step != SIBLINGS_STOPPING) next->step = step;
+    next->restart_not_before_ms = MAX(next->restart_not_before_ms, not_before_ms);
+    string_set(&next->restart_reason, reason);
+    state_store_supervision(state, next, event, reason);
+}
+
+void sibling_restart_begin(struct state *state, const struct child_record *cause,
+                           uint64_t not_before_ms)
+{
+    g_assert(cause->ordered);
+    const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->supervisor);
+    if (supervisor->removing) return;
+    bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
+    g_autofree char *name = g_strdup(supervisor->name);
+    g_autofree char *reason =
+        g_strdup_printf("'%s' has terminated: %s", cause->name, cause->reason);
+    g_autoptr(GPtrArray) children = state_supervised(state, name);
+    struct child_record *first = child_ref(cause);
+    begin(state, name, SIBLINGS_STOPPING, reason, not_before_ms, "restarting");
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        if (!child->ordered || (rest && child_compare_order(child, first) < 0)) continue;
+        if (child->node != NULL || child_wants_to_run(child)) wait_for_turn(state, child, reason);
+    }
+    child_unref(first);
+}
+
+void sibling_restart_admit(struct state *state, const struct child_record *child)
+{
+    g_assert(child->ordered && child->node == NULL);
+    static const char reason[] = "children are started in the order of their creation";
+    const struct supervisor_record *supervisor = state_supervisor(state, child->spec->supervisor);
+    if (supervisor->step == SIBLINGS_IDLE)
+        begin(state, child->spec->supervisor, SIBLINGS_STARTING, reason, 0, NULL);
+    wait_for_turn(state, child, reason);
+}
+
+static void end_turn(struct state *state, const struct child_record *child, const char *event)
+{
+    struct child_record *next = child_copy(child);
+    next->rare->turn = TURN(NONE);
+    child_store(state, next, event);
+}
+
+void sibling_restart_end(struct state *state, const char *supervisor)
+{
+    struct supervisor_record *next = supervisor_copy(state_supervisor(state, supervisor));
+    next->step = SIBLINGS_IDLE;
+    next->restart_begun_ms = next->restart_not_before_ms = 0;
+    string_set(&next->restart_reason, "");
+    state_store_supervision(state, next, NULL, NULL);
+}
+
+/* ------------------------------------------------------------------- steps */
+
+struct scan {
+    const struct child_record *stop;  /* the last that waits and has a node */
+    const struct child_record *start; /* the first that has a turn */
+};
+
+/* Gives a turn to children that have become placeable, and takes it from those that will not
+ * run. */
+static void gather(struct state *state, const struct supervisor_record *supervisor)
+{
+    g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
+    g_autofree char *reason = g_strdup(supervisor->restart_reason);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = g_ptr_array_index(children, i);
+        bool placeable = child->ordered && child->node == NULL && child_wants_to_run(child);
+        /* An update during the wait has cleared its reason. */
+        bool lacks_reason = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
+        if (placeable && (child->rare->turn == TURN(NONE) || lacks_reason))
+            wait_for_turn(state, child, reason);
+        else if (child->rare->turn != TURN(NONE) && child->node == NULL && !placeable)
+            end_turn(state, child, NULL);
+    }
+}
+
+static bool scan_child(const struct child_record *child, void *data)
+{
+    struct scan *scan = data;
+    if (child->rare->turn == TURN(NONE)) return true;
+    bool stops = child->rare->turn == TURN(WAITS) && child->node != NULL;
+    if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0))
+        scan->stop = child;
+    if (scan->start == NULL || child_compare_order(child, scan->start) < 0) scan->start = child;
+    return true;
+}
+
+/* Stops one child, unless that was done. */
+static void step_stop(struct state *state, const struct child_record *child, const char *why)
+{
+    if (child->want_down) return;
+    struct child_record *next = child_copy(child);
+    g_autofree char *reason =
+        child->rare->given_up != NULL
+            ? g_strdup(child->rare->given_up)
+            : g_strdup_printf("its supervisor is restarting its children: %s", why);
+    shared_string_set(&next->reason, reason);
+    child_want_down(state, next, -1);
+    child_store(state, next, "plan_stop");
+}
+
+static void step_start(struct state *state, const struct supervisor_record *supervisor,
+                       const struct child_record *child)
+{
+    struct child_record *next = child_copy(child);
+    struct supervisor_record *record = supervisor_copy(supervisor);
+    next->rare->turn = TURN(STARTS);
+    next->rare->not_before_ms = next->rare->restart_at_ms = 0;
+    shared_string_set(&next->reason, "");
+    if (record->restart_not_before_ms > state->stamp_ms) {
+        child_transition(next, ON_DELAYED);
+        next->rare->not_before_ms = next->rare->restart_at_ms = record->restart_not_before_ms;
+        shared_string_set(&next->reason, record->restart_reason);
+    }
+    record->restart_not_before_ms = 0;
+    state_store_supervision(state, record, NULL, NULL);
+    child_store(state, next, "plan_start");
+}
+
+static void set_step(struct state *state, const struct supervisor_record *supervisor,
+                     enum sibling_step step)
+{
+    struct supervisor_record *next = supervisor_copy(supervisor);
+    next->step = step;
+    state_store_supervision(state, next, "starting", next->restart_reason);
+}
+
+/* Takes one step. False if the restart has to wait for a child, or is done. */
+static bool advance(struct state *state, const char *name)
+{
+    const struct supervisor_record *supervisor = state_supervisor(state, name);
+    struct scan scan = {.stop = NULL};
+    if (supervisor == NULL || supervisor->step == SIBLINGS_IDLE) return false;
+    gather(state, supervisor);
+    supervisor = state_supervisor(state, name);
+    state_each_supervised(state, name, scan_child, &scan);
+    if (supervisor->step == SIBLINGS_STOPPING) {
+        if (scan.stop != NULL) {
+            step_stop(state, scan.stop, supervisor->restart_reason);
+            return false;
+        }
+        set_step(state, supervisor, SIBLINGS_STARTING);
+        return true;
+    }
+    if (scan.start == NULL) {
+        state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR,
+                        supervisor->reason[0] != '\0' ? "stopped" : "started", name, -1, -1,
+                        supervisor->restart_reason);
+        sibling_restart_end(state, name);
+        return false;
+    }
+    if (scan.start->rare->turn == TURN(WAITS)) {
+        step_start(state, supervisor, scan.start);
+        return false;
+    }
+    if (scan.start->state != BROOD__CHILD_STATE__RUNNING) return false;
+    end_turn(state, scan.start, NULL);
+    return true;
+}
+
+void sibling_restarts_advance(struct state *state)
+{
+    if (g_tree_nnodes(state->restarting) == 0) return;
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    for (GTreeNode *at = g_tree_node_first(state->restarting); at != NULL;
+         at = g_tree_node_next(at))
+        g_ptr_array_add(names, g_strdup(g_tree_node_key(at)));
+    for (guint i = 0; i < names->len; i++) {
+        while (advance(state, g_ptr_array_index(names, i))) {}
+    }
+    g_tree_remove_all(state->restarting);
+}

@@ -1,0 +1,26 @@
+/* spec_change.h — plans the effects of a new spec on its child. A dry run shows this plan and the
+ * real command follows it, so the two cannot differ. */
+#ifndef BROOD_RAFT_FSM_CHILD_SPEC_CHANGE_H
+#define BROOD_RAFT_FSM_CHILD_SPEC_CHANGE_H
+
+#include "raft_fsm/store/state.h"
+
+/* Appends one step per spec, in order. Evaluates apart_from as if all the specs were applied. */
+void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+               GPtrArray *plan);
+/* Gives the first `count` steps the warnings about their specs. `planned` is as in node_survey. */
+void plan_add_warnings(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+                       GHashTable *planned, GPtrArray *plan);
+/* Plans the update of a single child. Fills in only the fields of the step that have an effect:
+ * restarts, moves, reloads, and the reason, which the caller frees. `stored` is the unpacked spec
+ * of `old`. */
+void plan_update(const struct state *state, const struct child_record *old,
+                 const Brood__ChildSpec *stored, const Brood__ChildSpec *spec,
+                 Brood__PlanStep *step);
+/* The caller fills in the other fields. */
+Brood__PlanStep *plan_step_new(const char *name, const char *action);
+/* Stores copies of both specs, from which the response's diff is computed. */
+void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before,
+                         const struct spec *after);
+
+#endif

@@ -1,0 +1,47 @@
+#include "raft_fsm/child/start_elsewhere.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/memory.h"
+#include <string.h>
+
+static void add_tried(struct child_record *next, const char *node)
+{
+    Brood__ChildRare *rare = next->rare;
+    if (child_has_tried(next, node)) return;
+    rare->tried_nodes = g_renew(char *, rare->tried_nodes, rare->n_tried_nodes + 1);
+    rare->tried_nodes[rare->n_tried_nodes++] = g_strdup(node);
+}
+
+bool child_tries_elsewhere(const struct state *state, struct child_record *next)
+{
+    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
+        !failure_is_of_node(next->failure))
+        return false;
+    add_tried(next, next->previous_node);
+    if (next->rare->n_tried_nodes >= LIMIT_TRIED_NODES) return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (!child_has_tried(next, at.node->name) &&
+            node_refuses_child(at.node, next, spec, NULL) == NULL &&
+            follower_refusal(state, next, at.node) == NULL &&
+            state_memory_fits(state, at.node, next))
+            return true;
+    return false;
+}
+
+bool child_may_start_later(const struct child_record *next)
+{
+    return next->has_run && next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+           failure_is_of_node(next->failure);
+}
+
+char *child_tried_reason(const struct child_record *child, const char *reason)
+{
+    if (child->rare->n_tried_nodes < 2) return g_strdup(reason);
+    GString *text = g_string_new(reason);
+    for (size_t i = 0; i < child->rare->n_tried_nodes; i++)
+        g_string_append_printf(text, "%s%s", i == 0 ? " (tried on " : ", ",
+                               child->rare->tried_nodes[i]);
+    return g_string_free(g_string_append_c(text, ')'), FALSE);
+}

@@ -1,0 +1,14 @@
+/* start_elsewhere.h — a child that a node could not start at all is tried on a few others. */
+#ifndef BROOD_RAFT_FSM_CHILD_START_ELSEWHERE_H
+#define BROOD_RAFT_FSM_CHILD_START_ELSEWHERE_H
+
+#include "raft_fsm/store/state.h"
+
+/* Records the failed node, and returns whether another one should try. */
+bool child_tries_elsewhere(const struct state *state, struct child_record *next);
+/* Whether a failure to start may be transient, because the child has run with this spec before. */
+bool child_may_start_later(const struct child_record *next);
+/* The reason for giving up, with the nodes that tried if there are several. For g_free. */
+char *child_tried_reason(const struct child_record *child, const char *reason);
+
+#endif

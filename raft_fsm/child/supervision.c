@@ -1,0 +1,55 @@
+#include "raft_fsm/child/supervision.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/store/state_internal.h"
+
+bool supervisor_has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
+{
+    message_autofree Brood__SupervisorSpec *canonical = supervisor_canonical_copy(spec);
+    return message_equal(&record->spec->base, &canonical->base);
+}
+
+/* Notifies the agents whether they or the state machine restart these children from now on. */
+static void set_order(struct state *state, const char *supervisor, bool ordered)
+{
+    g_autoptr(GPtrArray) children = state_supervised(state, supervisor);
+    if (!ordered && state_supervisor(state, supervisor)->step != SIBLINGS_IDLE)
+        sibling_restart_end(state, supervisor);
+    for (guint i = 0; i < children->len; i++) {
+        struct child_record *next = child_copy(g_ptr_array_index(children, i));
+        next->ordered = child_is_ordered_by(next, state_supervisor(state, supervisor));
+        bool waited = !ordered && next->rare->turn != TURN(NONE) && next->node == NULL;
+        if (waited) {
+            shared_string_set(&next->reason, "");
+            next->no_node_fits = false;
+        }
+        if (!ordered) next->rare->turn = TURN(NONE);
+        if (next->node != NULL) next->wanted_index = state->revision;
+        child_store(state, next, waited || next->node != NULL ? "strategy" : NULL);
+    }
+}
+
+static void set_spec(struct supervisor_record *record, const Brood__SupervisorSpec *spec)
+{
+    if (supervisor_has_spec(record, spec)) return; /* the restart count stays */
+    message_free(record->spec);
+    record->spec = supervisor_canonical_copy(spec);
+    g_clear_pointer(&record->window, message_free); /* a new limit counts from 0 */
+    string_set(&record->reason, "");
+}
+
+void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool by_manifest)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, spec->name);
+    struct supervisor_record *next =
+        slot != NULL ? supervisor_copy(slot->record) : supervisor_record_new(spec);
+    if (slot == NULL) next->create_index = state->revision;
+    bool was_ordered = supervisor_is_ordered(next);
+    next->by_manifest = by_manifest;
+    set_spec(next, spec);
+    bool now_ordered = supervisor_is_ordered(next);
+    state_store_supervisor(state, next, slot == NULL ? "created" : "updated");
+    if (was_ordered != now_ordered) set_order(state, spec->name, now_ordered);
+}

@@ -1,0 +1,14 @@
+/* supervision.h — stores the settings of a supervisor, and applies a change of its strategy to
+ * its children. Pure. */
+#ifndef BROOD_RAFT_FSM_CHILD_SUPERVISION_H
+#define BROOD_RAFT_FSM_CHILD_SUPERVISION_H
+
+#include "raft_fsm/store/state.h"
+
+/* Whether the supervisor already has these settings, which need not be in canonical form. */
+bool supervisor_has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec);
+/* Creates or updates the supervisor with a copy of `spec`. For `by_manifest`, see
+ * supervisor_record. */
+void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool by_manifest);
+
+#endif

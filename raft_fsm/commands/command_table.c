@@ -1,0 +1,189 @@
+#include "raft_fsm/commands/command_table.h"
+#include "lib/base/message.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/commands/permissions.h"
+#include <string.h>
+
+/* One row for each member of Command.kind. After the member's name come five columns:
+ *
+ * apply    Validates the command, and changes the state.
+ * dry run  Validates it without changing anything.
+ * disk     NEEDS_SPACE commands are refused when the disk is nearly full. USES_RESERVE is for those
+ *          that keep children and registered names alive, stop a rollout, free space or are
+ *          needed to replace a server.
+ * access   Who may send it; see permissions.h. The leader's own commands have no caller.
+ * secrets  Finds the specs in it, whose secrets are sealed before it enters the log. */
+#define COMMANDS(ROW)                                                                              \
+    ROW(PUT_SUPERVISOR, put_supervisor, apply_put_supervisor, check_put_supervisor, NEEDS_SPACE,   \
+        permit_put_supervisor, no_specs)                                                           \
+    ROW(DELETE_SUPERVISOR, delete_supervisor, apply_delete_supervisor, check_delete_supervisor,    \
+        NEEDS_SPACE, permit_delete_supervisor, no_specs)                                           \
+    ROW(PUT_CHILD, put_child, apply_put_child, check_put_child, NEEDS_SPACE, permit_put_child,     \
+        child_spec)                                                                                \
+    ROW(CHILD_REQUEST, child_request, apply_child_request, check_child_request, NEEDS_SPACE,       \
+        permit_child_request, no_specs)                                                            \
+    ROW(APPLY_MANIFEST, apply_manifest, apply_apply_manifest, check_apply_manifest, NEEDS_SPACE,   \
+        permit_apply_manifest, manifest_specs)                                                     \
+    ROW(DEPLOYMENT_REQUEST, deployment_request, apply_deployment_request,                          \
+        check_deployment_request, USES_RESERVE, permit_deployment_request, no_specs)               \
+    ROW(DEPLOYMENT_TIMEOUT, deployment_timeout, apply_deployment_timeout, no_dry_run,              \
+        USES_RESERVE, permit_admin, no_specs)                                                      \
+    ROW(SERVICE_REQUEST, service_request, apply_service_request, check_service_request,            \
+        NEEDS_SPACE, permit_service_request, service_spec)                                         \
+    ROW(REGISTER_NODE, register_node, apply_register_node, check_register_node, USES_RESERVE,      \
+        permit_register_node, no_specs)                                                            \
+    ROW(NODE_CHANGE, node_change, apply_node_change, check_node_change, USES_RESERVE,              \
+        permit_node_change, no_specs)                                                              \
+    ROW(ASSIGN, assign, apply_assign, no_dry_run, USES_RESERVE, permit_admin, no_specs)            \
+    ROW(REPORT, report, apply_report, check_report, USES_RESERVE, permit_report, no_specs)         \
+    ROW(FORGET, forget, apply_forget, no_dry_run, USES_RESERVE, permit_admin, no_specs)            \
+    ROW(ADVANCE_SCHEDULES, advance_schedules, apply_advance_schedules, no_dry_run, USES_RESERVE,   \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_CLUSTER, put_cluster, apply_put_cluster, check_put_cluster, USES_RESERVE,              \
+        permit_put_cluster, no_specs)                                                              \
+    ROW(CREATE_TOKEN, create_token, apply_create_token, check_create_token, USES_RESERVE,          \
+        permit_create_token, no_specs)                                                             \
+    ROW(REVOKE_TOKEN, revoke_token, apply_revoke_token, check_revoke_token, USES_RESERVE,          \
+        permit_revoke_token, no_specs)                                                             \
+    ROW(ADD_SERVER, add_server, apply_add_server, check_add_server, USES_RESERVE, permit_admin,    \
+        no_specs)                                                                                  \
+    ROW(REMOVE_SERVER, remove_server, apply_remove_server, check_remove_server, USES_RESERVE,      \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_SERVER_RELEASE, put_server_release, apply_put_server_release,                          \
+        check_put_server_release, USES_RESERVE, permit_admin, no_specs)                            \
+    ROW(PUT_MEMBER, put_member, apply_put_member, check_put_member, NEEDS_SPACE,                   \
+        permit_put_member, no_specs)                                                               \
+    ROW(PUT_BLOB, put_blob, apply_put_blob, check_put_blob, NEEDS_SPACE, permit_put_blob,          \
+        no_specs)                                                                                  \
+    ROW(DELETE_BLOB, delete_blob, apply_delete_blob, check_delete_blob, USES_RESERVE,              \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_NAME, put_name, apply_put_name, check_put_name, USES_RESERVE, permit_put_name,         \
+        no_specs)                                                                                  \
+    ROW(DELETE_NAME, delete_name, apply_delete_name, check_delete_name, USES_RESERVE,              \
+        permit_delete_name, no_specs)                                                              \
+    ROW(EXPIRE_NAMES, expire_names, apply_expire_names, no_dry_run, USES_RESERVE, permit_admin,    \
+        no_specs)                                                                                  \
+    ROW(REBALANCE, rebalance, apply_rebalance, always_valid, NEEDS_SPACE, permit_operator,         \
+        no_specs)                                                                                  \
+    ROW(RESEAL_SECRETS, reseal_secrets, apply_reseal_secrets, check_reseal_secrets, NEEDS_SPACE,   \
+        permit_admin, no_specs)                                                                    \
+    ROW(BEGIN_ERA, begin_era, apply_begin_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)   \
+    ROW(SETTLE_ERA, settle_era, apply_settle_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)
+
+/* Each function below expands the table into a switch, so a missing row does not compile. Their
+ * default case is a command of a newer release, which all servers reject in the same way. */
+#pragma GCC diagnostic error "-Wswitch-enum"
+#define UNKNOWN_KIND                                                                               \
+    case BROOD__COMMAND__KIND__NOT_SET:                                                            \
+    case INT_MAX: /* protobuf-c adds this value to every enum */                                   \
+        default
+
+#define NEEDS_SPACE false
+#define USES_RESERVE true
+
+static void no_dry_run(const struct state *state G_GNUC_UNUSED, const void *command G_GNUC_UNUSED,
+                       struct apply_result *result)
+{
+    fault_set(&result->fault, FAULT_UNSUPPORTED, "", "this command does not support a dry run");
+}
+
+static void always_valid(const struct state *state G_GNUC_UNUSED, const void *command G_GNUC_UNUSED,
+                         struct apply_result *result G_GNUC_UNUSED)
+{
+}
+
+static Brood__ChildSpec **no_specs(const void *command G_GNUC_UNUSED, size_t *count)
+{
+    *count = 0;
+    return NULL;
+}
+
+static Brood__ChildSpec **child_spec(Brood__PutChild *command, size_t *count)
+{
+    *count = 1;
+    return &command->spec;
+}
+
+static Brood__ChildSpec **manifest_specs(Brood__ApplyManifest *command, size_t *count)
+{
+    *count = command->n_children;
+    return command->children;
+}
+
+static Brood__ChildSpec **service_spec(Brood__ServiceRequest *command, size_t *count)
+{
+    *count = command->spec != NULL;
+    return &command->spec;
+}
+
+void command_apply(struct state *state, const Brood__Command *command, struct apply_result *result)
+{
+#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
+    case BROOD__COMMAND__KIND_##KIND: apply(state, command->member, result); break;
+    switch (command->kind_case) {
+        COMMANDS(ROW)
+    UNKNOWN_KIND:
+        fault_set(&result->fault, FAULT_UNSUPPORTED, "", "unknown kind of command");
+    }
+#undef ROW
+}
+
+static void command_check(const struct state *state, const Brood__Command *command,
+                          struct apply_result *result)
+{
+#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
+    case BROOD__COMMAND__KIND_##KIND: dry_run(state, command->member, result); break;
+    switch (command->kind_case) {
+        COMMANDS(ROW)
+    UNKNOWN_KIND:
+        no_dry_run(state, command, result);
+    }
+#undef ROW
+}
+
+bool command_may_use_disk_reserve(Brood__Command__KindCase kind)
+{
+#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
+    case BROOD__COMMAND__KIND_##KIND: return disk;
+    switch (kind) {
+        COMMANDS(ROW)
+    UNKNOWN_KIND:
+        return false;
+    }
+#undef ROW
+}
+
+const struct permission *command_permission(const Brood__Command *command)
+{
+#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
+    case BROOD__COMMAND__KIND_##KIND: return &access;
+    switch (command->kind_case) {
+        COMMANDS(ROW)
+    UNKNOWN_KIND:
+        return &permit_admin;
+    }
+#undef ROW
+}
+
+Brood__ChildSpec **command_specs(const Brood__Command *command, size_t *count)
+{
+#define ROW(KIND, member, apply, dry_run, disk, access, secrets)                                   \
+    case BROOD__COMMAND__KIND_##KIND: return secrets(command->member, count);
+    switch (command->kind_case) {
+        COMMANDS(ROW)
+    UNKNOWN_KIND:
+        return no_specs(command, count);
+    }
+#undef ROW
+}
+
+void state_try(const struct state *state, const Brood__Command *command,
+               struct apply_result *result)
+{
+    memset(result, 0, sizeof *result);
+    result->revision = state->revision;
+    result->is_preview = access_is_preview(state, command);
+    message_autofree Brood__Command *merged = NULL;
+    if (command_merge_secrets(state, command, &merged, &result->fault))
+        command_check(state, merged != NULL ? merged : command, result);
+}

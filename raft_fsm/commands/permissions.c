@@ -1,0 +1,725 @@
+#include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/commands/command_table.h"
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/access.h"
+
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec_privilege.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/era.h"
+#include <string.h>
+
+#define READ BROOD__RULE__RIGHT__READ
+#define OPERATE BROOD__RULE__RIGHT__OPERATE
+#define DEPLOY BROOD__RULE__RIGHT__DEPLOY
+#define ADMIN BROOD__RULE__RIGHT__ADMIN
+
+/* ------------------------------------------------------------------ specs */
+
+/* The authorization check of one command from a user's token. */
+struct trial {
+    const struct state *state;
+    const Brood__Token *token;
+    struct fault *fault;
+    /* Groups that the token is already known to be allowed to enter; NULL: none yet. */
+    GHashTable *groups;
+};
+
+static bool blame(struct trial *trial, const char *field)
+{
+    if (trial->fault != NULL) g_strlcpy(trial->fault->field, field, sizeof trial->fault->field);
+    return false;
+}
+
+static bool may_run(struct trial *trial, const Brood__ChildSpec *spec,
+                    const struct subject *subject)
+{
+    const char *privileged = spec_privileged_field(spec);
+    const char *user = privileged != NULL ? "root" : spec->user;
+    if (token_allows_user(trial->token, subject, user)) return true;
+    const char *why = privileged == NULL   ? ""
+                      : spec->user == NULL ? ": without 'user', the child runs as the agent's user"
+                                           : ": this field uses the agent's privileges";
+    return fault_set(trial->fault, FAULT_FORBIDDEN, privileged != NULL ? privileged : "/user",
+                     "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' "
+                     "for the child '%s'%s",
+                     trial->token->name, user, spec->name, why);
+}
+
+/* The change of the active deployment that writes this name, or NULL. */
+static const struct change *pending_change(const struct state *state, const char *name)
+{
+    const struct change *change = state_change(state, name);
+    const struct step *step = change == NULL ? state_step(state, name) : NULL;
+    return step != NULL ? step->change : change;
+}
+
+/* Checks the group with this name, and the object that has the name or is about to get it. */
+static bool may_share_name(struct trial *trial, const char *name)
+{
+    const struct change *pending = pending_change(trial->state, name);
+    return access_group(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+           access_name(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+           (pending == NULL || pending->target == NULL ||
+            access_change(trial->state, trial->token, DEPLOY, pending, trial->fault));
+}
+
+/* DNS also reads "x.name" and "x.group" as the name and the group "x" (docs/guides/discovery.md).
+ */
+static bool may_share_aliases(struct trial *trial, const char *name)
+{
+    static const char *const suffixes[] = {".name", ".group"};
+    for (size_t i = 0; i < G_N_ELEMENTS(suffixes); i++) {
+        g_autofree char *longer = g_strconcat(name, suffixes[i], NULL);
+        if (!may_share_name(trial, longer)) return false;
+        if (!g_str_has_suffix(name, suffixes[i])) continue;
+        g_autofree char *shorter = g_strndup(name, strlen(name) - strlen(suffixes[i]));
+        if (!may_share_name(trial, shorter)) return false;
+    }
+    return true;
+}
+
+/* For a new child, service or registered name. DNS prefers it to a group of the same name. */
+static bool may_claim(struct trial *trial, const char *name)
+{
+    return token_allows_all(trial->token, DEPLOY) ||
+           (access_group(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+            may_share_aliases(trial, name));
+}
+
+/* The same for a child unless it exists, and for its surge replica. */
+static bool may_claim_child(struct trial *trial, const char *name, bool start_first)
+{
+    g_autofree char *surge = start_first ? g_strconcat(name, SURGE_SUFFIX, NULL) : NULL;
+    return (state_child(trial->state, name) != NULL || may_claim(trial, name)) &&
+           (surge == NULL || may_claim(trial, surge));
+}
+
+/* The same for each replica of a service with this count, which may be COUNT_PER_NODE. */
+static bool may_claim_replicas(struct trial *trial, const char *service, int64_t count,
+                               bool start_first)
+{
+    if (token_allows_all(trial->token, DEPLOY)) return true;
+    for (int64_t i = 0; i < MIN(count, LIMIT_MANIFEST_CHILDREN); i++) {
+        g_autofree char *name = replica_name(service, (uint32_t)i);
+        if (!may_claim_child(trial, name, start_first)) return false;
+    }
+    if (count != COUNT_PER_NODE) return true;
+    for (struct node_cursor at = {0}; state_next_node(trial->state, &at);) {
+        g_autofree char *name = replica_name_on_node(service, at.node->name);
+        if (!may_claim_child(trial, name, start_first)) return false;
+    }
+    return true;
+}
+
+/* A member receives the group's messages, and traffic from clients that look up the group. */
+static bool may_enter(struct trial *trial, const char *group)
+{
+    if (trial->groups == NULL)
+        trial->groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return !g_hash_table_add(trial->groups, g_strdup(group)) ||
+           (may_share_name(trial, group) && may_share_aliases(trial, group));
+}
+
+struct supervised {
+    struct trial *trial;
+    const char *supervisor;
+    bool allowed;
+};
+
+static bool may_change_supervised(const struct service_record *service, void *data)
+{
+    struct supervised *supervised = data;
+    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
+        supervised->allowed =
+            access_service(supervised->trial->token, DEPLOY, service, supervised->trial->fault);
+    return supervised->allowed;
+}
+
+/* A supervisor's strategy and its removal affect all of its children. */
+static bool may_change_supervisor(struct trial *trial, const char *name)
+{
+    if (!access_supervisor(trial->token, DEPLOY, name, trial->fault)) return false;
+    if (token_allows(trial->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
+    if (!access_supervised(trial->state, trial->token, DEPLOY, name, trial->fault)) return false;
+    struct supervised supervised = {trial, name, true};
+    state_each_service(trial->state, NULL, may_change_supervised, &supervised);
+    return supervised.allowed;
+}
+
+/* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
+ * directory back to the present user. */
+static bool may_replace(struct trial *trial, const char *name, const struct spec *present,
+                        const struct child_record *member)
+{
+    struct subject subject = access_subject(name, present, member);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(present);
+    const char *user = spec_privileged_field(spec) != NULL ? "root" : spec->user;
+    return token_allows_user(trial->token, &subject, user) ||
+           fault_set(
+               trial->fault, FAULT_FORBIDDEN, "",
+               "permission denied: the token '%s' lacks the right 'deploy' as the user '%s' to "
+               "change the child '%s', because its current or pending spec requires that user",
+               trial->token->name, user, name);
+}
+
+/* A write would abort the rollout, and inherit the secrets that the rollout was about to set. */
+static bool may_preempt(struct trial *trial, const char *name)
+{
+    const struct change *pending = pending_change(trial->state, name);
+    return pending == NULL || pending->target == NULL ||
+           (access_change(trial->state, trial->token, DEPLOY, pending, trial->fault) &&
+            may_replace(trial, name, pending->target, state_child(trial->state, name)));
+}
+
+/* The service or child of that name, and replicas that still have an earlier spec. */
+static bool may_replace_all(struct trial *trial, const char *name)
+{
+    const struct service_record *service = state_service(trial->state, name);
+    const struct child_record *child = state_child(trial->state, name);
+    if ((child != NULL && !may_replace(trial, name, child->spec, child)) ||
+        (service != NULL && !may_replace(trial, name, service->spec, NULL)))
+        return false;
+    if (service == NULL) return true;
+    g_autoptr(GPtrArray) replicas = workload_children(trial->state, name);
+    const struct spec *checked = service->spec;
+    for (guint i = 0; i < replicas->len; i++) {
+        const struct child_record *replica = replicas->pdata[i];
+        if (spec_equal(replica->spec, checked) || spec_equal(replica->spec, service->spec))
+            continue;
+        checked = replica->spec;
+        if (!may_replace(trial, replica->name, checked, replica)) return false;
+    }
+    return true;
+}
+
+/* A follower reveals its target's node, and influences which node the target prefers. If the
+ * target's name is unused, the token must be allowed to use that name itself. */
+static bool may_follow(struct trial *trial, const Brood__ChildSpec *spec,
+                       const struct spec *present)
+{
+    const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
+    if (target == NULL || (present != NULL && g_strcmp0(present->follows, target) == 0))
+        return true;
+    if (state_child(trial->state, target) != NULL)
+        return access_name(trial->state, trial->token, OPERATE, target, trial->fault);
+    struct subject subject = {target, spec->supervisor, spec->groups, spec->n_groups, NULL, 0};
+    return token_allows(trial->token, OPERATE, &subject) ||
+           token_lacks(trial->token, OPERATE, "the child", target, trial->fault);
+}
+
+/* The service or child must be in scope both as it is and as it would be. */
+static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
+{
+    if (!access_name(trial->state, trial->token, DEPLOY, spec->name, trial->fault) ||
+        !may_preempt(trial, spec->name))
+        return false;
+    struct workload old;
+    bool exists = state_workload(trial->state, spec->name, &old);
+    const struct child_record *member = spec->service == NULL ? old.child : NULL;
+    struct subject subject = {spec->name,
+                              spec->supervisor,
+                              spec->groups,
+                              spec->n_groups,
+                              member != NULL ? member->rare->joined : NULL,
+                              member != NULL ? member->rare->n_joined : 0};
+    /* A child that crashes can have its siblings restarted or stopped. */
+    bool enters = !exists || strcmp(old.newest.spec->supervisor, spec->supervisor) != 0;
+    if (enters && strcmp(spec->supervisor, "default") != 0 &&
+        !access_supervisor(trial->token, DEPLOY, spec->supervisor, trial->fault))
+        return blame(trial, "/supervisor");
+    if (!token_allows(trial->token, DEPLOY, &subject)) {
+        g_autofree char *what =
+            g_strdup_printf("the %s '%s' in the supervisor",
+                            spec->service != NULL ? "service" : "child", spec->name);
+        return token_lacks(trial->token, DEPLOY, what, spec->supervisor, trial->fault);
+    }
+    for (size_t i = 0; i < spec->n_groups; i++) {
+        bool is_member = member != NULL ? child_in_group(member, spec->groups[i])
+                                        : exists && spec_in_group(old.newest.spec, spec->groups[i]);
+        if (!is_member && !may_enter(trial, spec->groups[i])) return blame(trial, "/groups");
+    }
+    if (!may_follow(trial, spec, exists ? old.newest.spec : NULL))
+        return blame(trial, "/placement/same_node_as");
+    /* The replicas of a service are found in the group of its name. */
+    if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
+        !may_enter(trial, spec->name))
+        return blame(trial, "/name");
+    if (!exists && !may_claim(trial, spec->name)) return blame(trial, "/name");
+    return may_run(trial, spec, &subject) && may_replace_all(trial, spec->name);
+}
+
+/* For a change that writes no spec: a removal, a rebind, or the groups that it has joined. */
+static bool may_alter(struct trial *trial, const char *name)
+{
+    return access_name(trial->state, trial->token, DEPLOY, name, trial->fault) &&
+           may_replace_all(trial, name);
+}
+
+/* `spec` is NULL for a removal. */
+static bool may_write(struct trial *trial, const char *name, const struct spec *spec)
+{
+    message_autofree Brood__ChildSpec *message = spec != NULL ? spec_unpack(spec) : NULL;
+    return spec != NULL ? may_put(trial, message) : may_alter(trial, name);
+}
+
+/* A service takes over the children that have the names of its replicas. */
+static bool may_adopt(struct trial *trial, const Brood__EntryRule *rule)
+{
+    for (int32_t i = 0; i < MIN(rule->count, LIMIT_MANIFEST_CHILDREN); i++) {
+        g_autofree char *name = replica_name(rule->name, (uint32_t)i);
+        const struct child_record *child = state_child(trial->state, name);
+        if (child != NULL && g_strcmp0(child->spec->service, rule->name) == 0) continue;
+        if (child != NULL && (!access_child(trial->token, DEPLOY, child, trial->fault) ||
+                              !may_replace(trial, name, child->spec, child)))
+            return false;
+        if (!may_preempt(trial, name)) return false;
+    }
+    return true;
+}
+
+static bool may_follow_rule(struct trial *trial, const Brood__EntryRule *rule)
+{
+    if (!may_adopt(trial, rule)) return false;
+    return (rule->has_count ? may_claim_replicas(trial, rule->name, rule->count, rule->start_first)
+                            : may_claim_child(trial, rule->name, rule->start_first)) ||
+           blame(trial, "/name");
+}
+
+static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
+{
+    const Brood__UpdatePolicy *update = manifest->release->update;
+    return update != NULL && update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__ROLLBACK;
+}
+
+/* The author of a release can make it fail, and so effectively writes the fallback spec too. */
+static bool may_fall_back(struct trial *trial, const char *name)
+{
+    struct workload now;
+    if (!state_workload(trial->state, name, &now)) return true;
+    struct change fallback = {.name = (char *)name};
+    change_set_fallback(trial->state, &fallback);
+    bool allowed =
+        spec_equal(fallback.before, now.newest.spec) || may_write(trial, name, fallback.before);
+    spec_unref(fallback.before);
+    message_free(fallback.update_before);
+    if (allowed) return true;
+    if (trial->fault != NULL)
+        g_strlcat(trial->fault->detail, " (needed to restore the previous spec in a rollback)",
+                  sizeof trial->fault->detail);
+    return blame(trial, "/update/on_failure");
+}
+
+/* The deployment is listed under that supervisor, even if it changes nothing. */
+static bool may_name_supervisor(struct trial *trial, const Brood__ApplyManifest *manifest)
+{
+    if (manifest->supervisor == NULL) return true;
+    for (size_t i = 0; i < manifest->n_children; i++)
+        if (strcmp(manifest->children[i]->supervisor, manifest->supervisor) == 0) return true;
+    return access_supervisor(trial->token, DEPLOY, manifest->supervisor, trial->fault) ||
+           blame(trial, "/supervisor");
+}
+
+/* Only the plan says what is pruned, and whether the supervisor changes. */
+static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
+{
+    const char *supervisor = command->apply_manifest->supervisor;
+    struct apply_result plan;
+    state_try(trial->state, command, &plan);
+    bool allowed = supervisor == NULL || plan.supervisor_action == NULL ||
+                   strcmp(plan.supervisor_action, "none") == 0 ||
+                   may_change_supervisor(trial, supervisor);
+    for (guint i = 0; allowed && plan.plan != NULL && i < plan.plan->len; i++) {
+        const Brood__PlanStep *step = plan.plan->pdata[i];
+        bool is_pruned = i >= command->apply_manifest->n_children;
+        allowed = !is_pruned || may_alter(trial, step->name) || blame(trial, "/prune");
+        if (allowed && rolls_back_by_itself(command->apply_manifest))
+            allowed = may_fall_back(trial, step->name);
+    }
+    apply_result_clear(&plan);
+    return allowed;
+}
+
+struct superseding {
+    struct trial *trial;
+    const Brood__ApplyManifest *manifest;
+    bool allowed;
+};
+
+static bool may_supersede(const struct deployment *older, void *data)
+{
+    struct superseding *superseding = data;
+    struct trial *trial = superseding->trial;
+    if (manifest_prunes_rollout(superseding->manifest, older))
+        superseding->allowed = access_deployment(trial->state, trial->token, DEPLOY,
+                                                 older->head->create_index, trial->fault);
+    return superseding->allowed;
+}
+
+static bool may_apply(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__ApplyManifest *manifest = command->apply_manifest;
+    for (size_t i = 0; i < manifest->n_children; i++)
+        if (!may_put(trial, manifest->children[i])) return false;
+    for (size_t i = 0; i < manifest->n_rules; i++)
+        if (!may_follow_rule(trial, manifest->rules[i])) return false;
+    if (token_allows_all(trial->token, DEPLOY) && !manifest->prune &&
+        !rolls_back_by_itself(manifest))
+        return true;
+    struct superseding superseding = {trial, manifest, true};
+    state_each_active_deployment(trial->state, may_supersede, &superseding);
+    if (!superseding.allowed) return blame(trial, "/prune");
+    return may_name_supervisor(trial, manifest) && may_follow_plan(trial, command);
+}
+
+/* Running a deployment, forwards or as a rollback, counts as writing the resulting specs. */
+static bool may_carry_out(struct trial *trial, const struct deployment *deployment, bool returns)
+{
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        const struct spec *spec = returns ? change->before : change->target;
+        if (!may_write(trial, change->name, spec)) return false;
+        if (spec != NULL && spec->service != NULL &&
+            !may_claim_replicas(trial, change->name, returns ? change->count_before : change->count,
+                                change->rule != NULL && change->rule->start_first))
+            return false;
+    }
+    return !returns || deployment->supervisor_before == NULL ||
+           may_change_supervisor(trial, deployment->supervisor_before->name);
+}
+
+/* Frees the draft of a rollback. Without one, the command is refused anyway. */
+static bool may_begin_rollback(struct trial *trial, struct deployment *draft)
+{
+    bool allowed =
+        draft == NULL || (may_carry_out(trial, draft, false) &&
+                          (draft->supervisor_before == NULL ||
+                           may_change_supervisor(trial, draft->supervisor_before->name)));
+    deployment_unref(draft);
+    return allowed;
+}
+
+static bool may_steer(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__DeploymentRequest *request = command->deployment_request;
+    const struct deployment *deployment = state_deployment(trial->state, request->deployment);
+    if (deployment == NULL) return true;
+    if (!access_deployment(trial->state, trial->token, DEPLOY, request->deployment, trial->fault))
+        return false;
+    switch (request->kind) {
+    case BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK: return may_carry_out(trial, deployment, true);
+    case BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE:
+        return may_begin_rollback(
+            trial, rollback_to_deployment(trial->state, deployment, NULL, &(struct fault){0}));
+    case BROOD__DEPLOYMENT_REQUEST__KIND__RESUME:
+    case BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE: return may_carry_out(trial, deployment, false);
+    default:
+        for (size_t i = 0; i < deployment->change_count; i++)
+            if (!access_name(trial->state, trial->token, DEPLOY, deployment->changes[i].name,
+                             trial->fault))
+                return false;
+        return true;
+    }
+}
+
+static bool may_request(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__ServiceRequest *request = command->service_request;
+    const struct state *state = trial->state;
+    const struct service_record *service = state_service(state, request->name);
+    switch (request->kind) {
+    case BROOD__SERVICE_REQUEST__KIND__REMOVE: return may_write(trial, request->name, NULL);
+    case BROOD__SERVICE_REQUEST__KIND__SCALE:
+        if (service == NULL) return may_alter(trial, request->name);
+        return may_write(trial, request->name, service->spec) &&
+               may_claim_replicas(trial, request->name, request->count, service->start_first);
+    case BROOD__SERVICE_REQUEST__KIND__SECRETS:
+        return may_write(trial, request->name, service != NULL ? service->spec : NULL);
+    case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
+        const struct deployment *active = service_request_reverses(state, request);
+        if (!may_write(trial, request->name, NULL)) return false;
+        if (active != NULL) return may_carry_out(trial, active, !deployment_is_rollback(active));
+        return may_begin_rollback(trial, rollback_of_workload(state, request, &(struct fault){0}));
+    }
+    default: return access_name(state, trial->token, OPERATE, request->name, trial->fault);
+    }
+}
+
+/* ------------------------------------------------------------------ commands */
+
+static bool may_all(struct trial *trial, Brood__Rule__Right right)
+{
+    return token_allows_all(trial->token, right) ||
+           token_lacks(trial->token, right, "all", NULL, trial->fault);
+}
+
+static bool may_register(struct trial *trial, const Brood__Command *command)
+{
+    const char *name = command->put_name->name;
+    return access_registered(trial->token, DEPLOY, name, trial->fault) &&
+           (state_name(trial->state, name) != NULL || may_claim(trial, name));
+}
+
+static bool may_remove_service(const struct service_record *service, void *data)
+{
+    struct supervised *supervised = data;
+    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
+        supervised->allowed = may_replace(supervised->trial, service->name, service->spec, NULL);
+    return supervised->allowed;
+}
+
+static bool may_remove_child(const struct child_record *child, void *data)
+{
+    struct supervised *supervised = data;
+    return supervised->allowed = may_replace(supervised->trial, child->name, child->spec, child);
+}
+
+static bool may_remove_supervisor(struct trial *trial, const Brood__Command *command)
+{
+    const char *name = command->delete_supervisor->name;
+    struct supervised supervised = {trial, name, may_change_supervisor(trial, name)};
+    if (supervised.allowed && state_supervisor(trial->state, name) != NULL)
+        state_each_supervised(trial->state, name, may_remove_child, &supervised);
+    if (supervised.allowed) state_each_service(trial->state, NULL, may_remove_service, &supervised);
+    return supervised.allowed;
+}
+
+static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_t count)
+{
+    return token_check_rules(rules, count, trial->fault) &&
+           (token_administers(trial->token, rules, count) ||
+            token_lacks(trial->token, ADMIN, "every scope and user of the other token", NULL,
+                        trial->fault));
+}
+
+/* Events and deployments identify a token by name, so a new token must not impersonate another. */
+static bool may_create(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__TokenRequest *requested = command->create_token->token;
+    for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
+         other = state_token_after(trial->state, other->token->id)) {
+        if (strcmp(other->token->name, requested->name) == 0 &&
+            !token_administers(trial->token, other->token->rules, other->token->n_rules))
+            return token_lacks(trial->token, ADMIN, "the existing token named", requested->name,
+                               trial->fault);
+    }
+    return may_administer(trial, requested->rules, requested->n_rules);
+}
+
+static bool may_revoke(struct trial *trial, const Brood__Command *command)
+{
+    const char *id = command->revoke_token->id;
+    const struct token_record *record = state_token(trial->state, id);
+    if (record == NULL) return !g_str_has_prefix(id, TOKEN_NODE_PREFIX) || may_all(trial, ADMIN);
+    return may_administer(trial, record->token->rules, record->token->n_rules) &&
+           (token_outlasts(trial->token, record->token) ||
+            fault_set(trial->fault, FAULT_FORBIDDEN, "",
+                      "permission denied: the token '%s' cannot revoke another token that expires "
+                      "after it does",
+                      trial->token->name));
+}
+
+/* A confirmation applies to all tokens, so the caller must be able to list them. */
+static bool may_confirm_tokens(struct trial *trial)
+{
+    for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
+         other = state_token_after(trial->state, other->token->id)) {
+        if (token_revision(other->token) < state_era(trial->state).index &&
+            !token_outlasts(trial->token, other->token))
+            return fault_set(trial->fault, FAULT_FORBIDDEN, "/confirm_tokens",
+                             "permission denied: the token '%s' cannot confirm another token that "
+                             "expires after it does",
+                             trial->token->name);
+    }
+    return true;
+}
+
+static bool drains_or_cordons(const Brood__NodeChange *change)
+{
+    if (change->kind == BROOD__NODE_CHANGE__KIND__PATCH)
+        return change->patch != NULL && change->patch->n_labels == 0 && !change->patch->has_weight;
+    return change->kind == BROOD__NODE_CHANGE__KIND__DRAIN ||
+           change->kind == BROOD__NODE_CHANGE__KIND__UNDRAIN;
+}
+
+static bool may_put_child(struct trial *trial, const Brood__Command *command)
+{
+    return may_put(trial, command->put_child->spec);
+}
+
+static bool may_request_child(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__ChildRequest *request = command->child_request;
+    bool deploys = request->kind == BROOD__CHILD_REQUEST__KIND__REMOVE || request->rebind;
+    return deploys ? may_alter(trial, request->name)
+                   : access_name(trial->state, trial->token, OPERATE, request->name, trial->fault);
+}
+
+static bool may_put_supervisor(struct trial *trial, const Brood__Command *command)
+{
+    return may_change_supervisor(trial, command->put_supervisor->spec->name);
+}
+
+static bool may_put_member(struct trial *trial, const Brood__Command *command)
+{
+    return may_alter(trial, command->put_member->name) &&
+           (command->put_member->leave || may_enter(trial, command->put_member->group));
+}
+
+static bool may_delete_name(struct trial *trial, const Brood__Command *command)
+{
+    return access_registered(trial->token, DEPLOY, command->delete_name->name, trial->fault);
+}
+
+static bool may_change_node(struct trial *trial, const Brood__Command *command)
+{
+    return may_all(trial, drains_or_cordons(command->node_change) ? OPERATE : ADMIN);
+}
+
+static bool is_operator(struct trial *trial, const Brood__Command *command)
+{
+    (void)command;
+    return may_all(trial, OPERATE);
+}
+
+static bool is_admin(struct trial *trial, const Brood__Command *command)
+{
+    (void)command;
+    return may_all(trial, ADMIN);
+}
+
+static bool may_put_blob(struct trial *trial, const Brood__Command *command)
+{
+    (void)command;
+    return token_allows_anywhere(trial->token, DEPLOY) || may_all(trial, DEPLOY);
+}
+
+static bool may_put_cluster(struct trial *trial, const Brood__Command *command)
+{
+    return may_all(trial, ADMIN) &&
+           (!command->put_cluster->confirm_tokens || may_confirm_tokens(trial));
+}
+
+static const char *joining_node(const Brood__Command *command)
+{
+    const Brood__TokenRequest *token = command->create_token->token;
+    return token->kind == BROOD__TOKEN__KIND__NODE ? token->name : NULL;
+}
+
+static const char *registering_node(const Brood__Command *command)
+{
+    return command->register_node->name;
+}
+
+static const char *reporting_node(const Brood__Command *command)
+{
+    return command->report->node;
+}
+
+struct permission {
+    /* Whether a user's token may send the command. */
+    bool (*user)(struct trial *trial, const Brood__Command *command);
+    /* The name of the node whose token of this kind may send it. NULL if no such token may. */
+    const char *(*node_token)(const Brood__Command *command);
+    const char *(*join_token)(const Brood__Command *command);
+    bool deploys;          /* it always needs `deploy`, and has a preview that needs only `read` */
+    bool restricts_admins; /* `user` applies even to a token with all rights */
+};
+
+const struct permission permit_admin = {.user = is_admin};
+const struct permission permit_apply_manifest = {.user = may_apply, .deploys = true};
+const struct permission permit_child_request = {.user = may_request_child};
+const struct permission permit_create_token = {.user = may_create, .join_token = joining_node};
+const struct permission permit_delete_name = {.user = may_delete_name};
+const struct permission permit_delete_supervisor = {.user = may_remove_supervisor};
+const struct permission permit_deployment_request = {.user = may_steer};
+const struct permission permit_node_change = {.user = may_change_node};
+const struct permission permit_operator = {.user = is_operator};
+const struct permission permit_put_blob = {.user = may_put_blob};
+const struct permission permit_put_child = {.user = may_put_child};
+const struct permission permit_put_cluster = {.user = may_put_cluster, .restricts_admins = true};
+const struct permission permit_put_member = {.user = may_put_member};
+const struct permission permit_put_name = {.user = may_register};
+const struct permission permit_put_supervisor = {.user = may_put_supervisor};
+const struct permission permit_register_node = {.user = is_admin, .node_token = registering_node};
+const struct permission permit_report = {.user = is_admin, .node_token = reporting_node};
+const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
+const struct permission permit_service_request = {.user = may_request};
+
+/* The node for which a token of this kind may send the command, or NULL. */
+static const char *node_of(const Brood__Command *command, Brood__Token__Kind kind)
+{
+    const struct permission *permission = command_permission(command);
+    if (kind == BROOD__TOKEN__KIND__JOIN)
+        return permission->join_token != NULL ? permission->join_token(command) : NULL;
+    return permission->node_token != NULL ? permission->node_token(command) : NULL;
+}
+
+/* A command that refers to no existing object, such as an empty manifest, passes all scope
+ * checks. */
+static bool may_propose(const struct state *state, const Brood__Token *token,
+                        const Brood__Command *command, struct fault *fault)
+{
+    Brood__Rule__Right least = command_permission(command)->deploys ? DEPLOY : OPERATE;
+    struct trial trial = {state, token, fault, NULL};
+    bool allowed =
+        command_permission(command)->user(&trial, command) &&
+        (token_allows_anywhere(token, least) || token_lacks(token, least, "this", NULL, fault));
+    g_clear_pointer(&trial.groups, g_hash_table_unref);
+    return allowed;
+}
+
+bool access_command(const struct state *state, const Brood__Command *command, struct fault *fault)
+{
+    const Brood__Caller *caller = command->caller;
+    if (caller == NULL) return true;
+    if (caller->token == NULL) {
+        const char *node =
+            caller->has_certified_at ? node_of(command, BROOD__TOKEN__KIND__NODE) : NULL;
+        return node == NULL || state_check_certificate(state, node, caller->certified_at, fault);
+    }
+    const struct token_record *record = state_token(state, caller->token);
+    if (record == NULL || record->hash[0] == '\0')
+        return fault_set(fault, FAULT_UNAUTHORIZED, "", "the token has been revoked");
+    const Brood__Token *token = record->token;
+    if (token->kind != BROOD__TOKEN__KIND__USER) {
+        return g_strcmp0(node_of(command, token->kind), token->name) == 0 ||
+               fault_set(fault, FAULT_FORBIDDEN, "",
+                         "permission denied: the token is valid only for the agent of node '%s'",
+                         token->name);
+    }
+    if (token_allows_all(token, ADMIN) && !command_permission(command)->restricts_admins)
+        return true;
+    return may_propose(state, token, command, fault);
+}
+
+bool access_is_preview(const struct state *state, const Brood__Command *command)
+{
+    if (command->caller == NULL || command->caller->token == NULL) return false;
+    const struct token_record *record = state_token(state, command->caller->token);
+    return record == NULL || !token_allows_anywhere(record->token, DEPLOY);
+}
+
+/* Uses the same checks as the write, so that a plan reveals nothing outside their scope. */
+bool access_dry_run(const struct state *state, const Brood__Command *command, struct fault *fault)
+{
+    bool is_preview = command_permission(command)->deploys && access_is_preview(state, command);
+    const struct token_record *record =
+        is_preview ? state_token(state, command->caller->token) : NULL;
+    if (record == NULL || record->token->kind != BROOD__TOKEN__KIND__USER)
+        return access_command(state, command, fault);
+    message_autofree Brood__Token *deployer = message_copy(&record->token->base);
+    for (size_t i = 0; i < deployer->n_rules; i++) {
+        Brood__Rule *rule = deployer->rules[i];
+        if (!token_rule_grants(rule, READ)) continue;
+        rule->right = DEPLOY;
+        rule->users = g_renew(char *, rule->users, rule->n_users + 1);
+        rule->users[rule->n_users++] = g_strdup("root");
+    }
+    bool allowed = may_propose(state, deployer, command, fault);
+    if (!allowed && fault != NULL)
+        g_strlcat(fault->detail, " (for a dry run, 'read' is enough)", sizeof fault->detail);
+    return allowed;
+}

@@ -1,0 +1,19 @@
+#include "raft_fsm/commands/result.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/services.h"
+#include <string.h>
+
+void apply_result_clear(struct apply_result *result)
+{
+    child_unref(result->child);
+    node_unref(result->node);
+    token_unref(result->token);
+    supervisor_unref(result->supervisor);
+    service_unref(result->service);
+    name_unref(result->name);
+    message_free(result->registered);
+    message_free(result->grant);
+    if (result->plan != NULL) g_ptr_array_unref(result->plan);
+    if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
+    memset(result, 0, sizeof *result);
+}

@@ -1,0 +1,33 @@
+/* result.h — the result of a replicated command. */
+#ifndef BROOD_RAFT_FSM_COMMANDS_RESULT_H
+#define BROOD_RAFT_FSM_COMMANDS_RESULT_H
+
+#include "raft_fsm/store/state.h"
+#include "raft_fsm/store/tokens.h"
+
+struct apply_result {
+    struct fault fault;         /* code FAULT_NONE: done */
+    uint64_t revision;          /* of the state after the command */
+    bool created, changed;      /* changed false: nothing had to be done */
+    struct child_record *child; /* as it is now, even if refused; a reference, or NULL */
+    struct node_record *node;
+    struct token_record *token;
+    struct supervisor_record *supervisor;
+    struct service_record *service; /* after a ServiceRequest, unless it has been removed */
+    struct name_record *name;       /* of something that brood does not run */
+    /* Register node: which of its processes the agent keeps, and which it kills. */
+    Brood__AgentRegistered *registered;
+    Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
+    /* Apply manifest: Brood__PlanStep *; freed with the result. */
+    GPtrArray *plan;
+    /* Apply manifest: char *, services and children that it omits but does not prune,
+     * LIMIT_MANIFEST_CHILDREN at most; freed with the result. */
+    GPtrArray *left_over;
+    bool is_preview;     /* set by state_try before the check: see access_is_preview */
+    uint64_t plan_id;    /* Apply manifest: changes whenever the plan does */
+    uint64_t deployment; /* the number of the one that was made, joined or requested; 0: none */
+    const char *supervisor_action; /* Apply manifest: "create", "update" or "none" */
+};
+void apply_result_clear(struct apply_result *result);
+
+#endif

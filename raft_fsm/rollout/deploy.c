@@ -1,0 +1,406 @@
+/* deploy.c — begins deployments: creates the deployment of a manifest or finds an existing one, and
+ * supersedes conflicting deployments. */
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/manifest/manifest.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/service_changes.h"
+#include <string.h>
+
+/* How long a manifest without `update` is watched. Its children start together, and one may crash
+ * until another is running. */
+#define PLAIN_STABLE_MS 2000
+#define PLAIN_MAX_FAILURES 3
+
+bool manifest_is_gradual(const Brood__ApplyManifest *command)
+{
+    for (size_t i = 0; i < command->n_rules; i++)
+        if (command->rules[i]->n_after > 0 || command->rules[i]->start_first) return true;
+    return command->release->update != NULL;
+}
+
+bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older)
+{
+    return command->prune && older->gradual && older->change_count > 0 && older->head->release &&
+           g_strcmp0(older->head->owner, command->release->owner) == 0 &&
+           g_strcmp0(older->head->supervisor, command->supervisor) == 0;
+}
+
+bool check_deployment_room(const struct state *state, const struct change *replaced,
+                           struct fault *fault)
+{
+    return state->deployments->gradual < LIMIT_ROLLOUTS ||
+           (replaced != NULL && replaced->deployment->gradual) ||
+           fault_set(fault, FAULT_LIMIT, "",
+                     "the cluster has reached the limit of %d running or paused rollouts",
+                     LIMIT_ROLLOUTS);
+}
+
+/* ------------------------------------------------------------------- drafts */
+
+Brood__UpdatePolicy plain_update_policy(void)
+{
+    Brood__UpdatePolicy plain = BROOD__UPDATE_POLICY__INIT;
+    MESSAGE_SET(&plain, max_parallel, 0);
+    MESSAGE_SET(&plain, stable_ms, PLAIN_STABLE_MS);
+    MESSAGE_SET(&plain, max_failures, PLAIN_MAX_FAILURES);
+    MESSAGE_SET(&plain, on_failure, ON_FAILURE(CONTINUE));
+    return plain;
+}
+
+void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace)
+{
+    Brood__UpdatePolicy *update = deployment->head->update;
+    if (pace != NULL && pace->has_max_parallel)
+        MESSAGE_SET(update, max_parallel, pace->max_parallel);
+    if (pace != NULL && pace->has_stable_ms) MESSAGE_SET(update, stable_ms, pace->stable_ms);
+}
+
+void deployment_set_token(const struct state *state, struct deployment *deployment)
+{
+    string_set(&deployment->token, state->caller != NULL ? state->caller->token : NULL);
+}
+
+struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
+                                    const Brood__UpdatePolicy *update, const Brood__Pace *pace)
+{
+    Brood__Deployment *head = message_new(&brood__deployment__descriptor);
+    head->id = deployment_id(state->revision);
+    head->reason = g_strdup("");
+    head->update = message_copy(&update->base);
+    head->caller = g_strdup(state->caller != NULL ? state->caller->name : NULL);
+    head->created_at = state->at_ms;
+    head->create_index = state->revision;
+    MESSAGE_SET(head, kind, kind);
+    struct deployment *draft = deployment_new(head);
+    deployment_set_pace(draft, pace);
+    deployment_set_token(state, draft);
+    return draft;
+}
+
+static void fall_back_to(struct change *change, const struct spec *spec, uint64_t number)
+{
+    change->before = spec_ref(spec);
+    change->revision_before = number;
+}
+
+void change_set_fallback(const struct state *state, struct change *change)
+{
+    struct workload workload;
+    if (!state_workload(state, change->name, &workload)) return;
+    const struct change *older = state_change(state, change->name);
+    const struct service_record *service = workload.service;
+    change->count_before = service != NULL ? service->count
+                           : older != NULL ? older->count_before
+                                           : 1;
+    change->was_stopped = service != NULL
+                              ? service->stopped
+                              : workload.child->desired == BROOD__DESIRED__DESIRED_STOPPED;
+    if (service != NULL && service->update != NULL &&
+        (change->target == NULL || change->target->service == NULL))
+        change->update_before = message_copy(&service->update->base);
+    if (workload_ran_well(state, &workload)) {
+        fall_back_to(change, workload.newest.spec, workload.newest.number);
+    } else if (older != NULL && older->before != NULL && older->deployment->head->release &&
+               older->deployment->head->kind == DEPLOYMENT_KIND(APPLY)) {
+        fall_back_to(change, older->before, older->revision_before);
+    } else {
+        g_autoptr(GArray) list = history_list(&workload.newest);
+        const struct generation *good = history_last_good(list, NULL);
+        if (good == NULL) good = &workload.newest;
+        fall_back_to(change, good->spec, good->number);
+    }
+}
+
+/* -------------------------------------------------------------- superseding */
+
+static void supersede(struct state *state, const struct deployment *older, Brood__Deployment *head)
+{
+    struct deployment *own = deployment_edit(state, older);
+    g_autofree char *reason = g_strdup_printf("it was superseded by %s", head->id);
+    string_set(&head->supersedes, own->head->id);
+    string_set(&own->head->superseded_by, head->id);
+    rollout_end(state, own, DEPLOYMENT(ABORTED), reason);
+}
+
+/* The active deployment that has a change or a step of that name, or NULL. */
+static const struct deployment *holder_of(const struct state *state, const char *name)
+{
+    const struct change *change = state_change(state, name);
+    const struct step *step = change == NULL ? state_step(state, name) : NULL;
+    return change != NULL ? change->deployment : step != NULL ? step->change->deployment : NULL;
+}
+
+static void claim_name(struct state *state, const char *name, Brood__Deployment *head)
+{
+    for (const struct deployment *holder; (holder = holder_of(state, name)) != NULL;)
+        supersede(state, holder, head);
+}
+
+/* While a child is being replaced, its surge replica may be all that serves. It stays until the
+ * child has passed under the new step. */
+static void inherit_surge_replicas(struct state *state, struct deployment *draft)
+{
+    for (size_t i = 0; i < draft->step_count; i++) {
+        struct step *step = &draft->steps[i];
+        const struct step *older = state_step(state, step->name);
+        if (older == NULL || older->surge != SURGE_SERVING || older->state == STEP(WAITING) ||
+            step->action == STEP_ACTION(DELETE))
+            continue;
+        g_autofree char *name = step_surge_name(step);
+        if (!child_is_up(state_child(state, name))) continue;
+        step_edit(state, older)->surge = SURGE_NONE;
+        step->surge = SURGE_SERVING;
+    }
+}
+
+/* ---------------------------------------------------------------- beginning */
+
+/* If `release` is NULL, the service keeps its policy, or its previous policy is restored. */
+static void put_service(struct state *state, const struct change *change,
+                        const Brood__Release *release)
+{
+    if (change->target == NULL || change->target->service == NULL) return;
+    const struct service_record *old = state_service(state, change->name);
+    struct service_settings settings = {.spec = change->target,
+                                        .count = change->count,
+                                        .update = release != NULL ? release->update
+                                                  : old != NULL   ? old->update
+                                                                  : change->update_before,
+                                        .start_first =
+                                            release == NULL && old != NULL
+                                                ? old->start_first
+                                                : change->rule != NULL && change->rule->start_first,
+                                        .stopped = change->was_stopped,
+                                        .deployment = change->deployment->head->create_index,
+                                        .returns_to = change->returns_to};
+    service_put(state, &settings);
+}
+
+void change_put_service(struct state *state, const struct change *change)
+{
+    put_service(state, change, NULL);
+}
+
+static bool is_release(const struct deployment *deployment)
+{
+    Brood__Deployment__Kind kind = deployment->head->kind;
+    if (kind != DEPLOYMENT_KIND(APPLY)) return kind == DEPLOYMENT_KIND(ROLLBACK);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (!change_is_irreversible(change) && (change->before == NULL || change->target == NULL ||
+                                                !spec_equal(change->before, change->target)))
+            return true;
+    }
+    return deployment->supervisor_before != NULL;
+}
+
+static void begin(struct state *state, struct deployment *draft, const Brood__Release *release)
+{
+    for (size_t i = 0; i < draft->change_count; i++) {
+        struct workload workload;
+        const char *name = draft->changes[i].name;
+        if (state_workload(state, name, &workload) && workload_ran_well(state, &workload))
+            workload_record_good_run(state, name, workload.newest.spec);
+    }
+    for (size_t i = 0; i < draft->change_count; i++)
+        claim_name(state, draft->changes[i].name, draft->head);
+    for (size_t i = 0; i < draft->step_count; i++)
+        claim_name(state, draft->steps[i].name, draft->head);
+    MESSAGE_SET(draft->head, release, is_release(draft));
+    draft->progress_index = state->revision;
+    state_load_deployment(state, draft);
+    deployment_announce(state, deployment_edit(state, draft), "created");
+    for (size_t i = 0; i < draft->change_count; i++)
+        put_service(state, &draft->changes[i], release);
+}
+
+uint64_t deployment_begin(struct state *state, struct deployment *draft)
+{
+    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < draft->change_count; i++)
+        change_derive_steps(state, &draft->changes[i], true, taken);
+    inherit_surge_replicas(state, draft);
+    begin(state, draft, NULL);
+    return state->revision;
+}
+
+/* ---------------------------------------------------------------- manifests */
+
+/* A hash of what the manifest requests besides its children, excluding caller and message. */
+static uint64_t digest_of(const Brood__ApplyManifest *command)
+{
+    Brood__ApplyManifest bare = *command;
+    Brood__Release release = *command->release;
+    release.message = release.git_sha = release.by = NULL;
+    bare.release = &release;
+    bare.n_children = 0;
+    bare.has_if_index = bare.has_if_plan = false;
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&bare.base, &size);
+    return hash_bytes(HASH_INIT, packed, size);
+}
+
+static struct deployment *draft_of(const struct state *state, const Brood__ApplyManifest *command,
+                                   const struct manifest_plan *plan)
+{
+    const Brood__Release *release = command->release;
+    Brood__UpdatePolicy plain = plain_update_policy();
+    Brood__Pace pace = BROOD__PACE__INIT;
+    if (command->has_stable_ms) MESSAGE_SET(&pace, stable_ms, command->stable_ms);
+    struct deployment *draft = deployment_draft(
+        state, DEPLOYMENT_KIND(APPLY), release->update != NULL ? release->update : &plain, &pace);
+    draft->head->supervisor = g_strdup(command->supervisor);
+    draft->head->owner = g_strdup(release->owner);
+    draft->head->message = g_strdup(release->message);
+    draft->head->git_sha = g_strdup(release->git_sha);
+    draft->head->by = g_strdup(release->by);
+    const struct supervisor_record *supervisor =
+        command->supervisor != NULL ? state_supervisor(state, command->supervisor) : NULL;
+    if (supervisor != NULL && plan->updates_supervisor)
+        draft->supervisor_before = message_copy(&supervisor->spec->base);
+    draft->gradual = manifest_is_gradual(command);
+    draft->digest = digest_of(command);
+    return draft;
+}
+
+/* Returns a new reference. An equal stored spec is reused, so that all its children share it. */
+static struct spec *target_of(const struct state *state, const Brood__ChildSpec *message,
+                              bool is_unchanged)
+{
+    struct workload workload;
+    if (!state_workload(state, message->name, &workload)) return spec_new(message);
+    if (is_unchanged) return spec_ref(workload.newest.spec);
+    struct spec *spec = spec_new(message);
+    if (!spec_equal(spec, workload.newest.spec)) return spec;
+    spec_unref(spec);
+    return spec_ref(workload.newest.spec);
+}
+
+/* Children that become replicas of a new service have no template to return to. A rollback leaves
+ * them as they are, and does not delete them. */
+static void keep_adopted(struct change *change)
+{
+    for (size_t i = 0; change->before == NULL && i < change->step_count; i++) {
+        if (change_step(change, i)->action != STEP_ACTION(UPDATE)) continue;
+        change->before = spec_ref(change->target);
+        change->count_before = change->count;
+    }
+}
+
+/* Also adds each spec to the digest, now that all are at hand in packed form. */
+static void add_changes(const struct state *state, struct deployment *draft,
+                        const Brood__ApplyManifest *command, const struct manifest_plan *plan)
+{
+    g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
+    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
+    for (guint i = 0; i < plan->steps->len; i++) {
+        const Brood__PlanStep *planned = plan->steps->pdata[i];
+        Brood__EntryRule *rule = g_hash_table_lookup(rules, planned->name);
+        bool is_unchanged = strcmp(planned->action, "none") == 0;
+        struct change *change = deployment_add_change(
+            draft, &(struct change){.name = planned->name,
+                                    .rule = rule,
+                                    .count = rule != NULL && rule->has_count ? rule->count : 1});
+        if (i < command->n_children) {
+            change->target = target_of(state, command->children[i], is_unchanged);
+            change->adopts = change->count != COUNT_PER_NODE;
+            draft->digest = hash_bytes(draft->digest, change->target->packed, change->target->size);
+        }
+        change_set_fallback(state, change);
+        change_derive_steps(state, change, !is_unchanged || !(draft->gradual && plan->has_changes),
+                            taken);
+        keep_adopted(change);
+        if (is_unchanged && change->step_count == 0) deployment_drop_change(draft);
+    }
+}
+
+struct search {
+    uint64_t digest;
+    const struct deployment *found;
+};
+
+static bool find_digest(const struct deployment *deployment, void *data)
+{
+    struct search *search = data;
+    if (deployment->digest == search->digest) search->found = deployment;
+    return search->found == NULL;
+}
+
+/* Whether `earlier`, a deployment of the same manifest, does or did all that `wanted` would do. */
+static bool covers(const struct state *state, const struct deployment *earlier,
+                   const struct deployment *wanted)
+{
+    const Brood__Deployment *head = earlier->head;
+    /* A deployment without changes may be visible only to its creator. */
+    if (earlier->change_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
+        return false;
+    if (!deployment_is_active(earlier)) {
+        return head->state == DEPLOYMENT(SUCCEEDED) && wanted->change_count == 0 &&
+               wanted->supervisor_before == NULL &&
+               g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
+               g_strcmp0(head->message, wanted->head->message) == 0;
+    }
+    if (head->rolling_back || head->n_failing > 0) return false;
+    for (size_t i = 0; i < wanted->change_count; i++) {
+        const struct change *change = &wanted->changes[i], *its = state_change(state, change->name);
+        bool is_service = change->target != NULL && change->target->service != NULL;
+        if (is_service && (its == NULL || its->deployment != earlier || its->target == NULL ||
+                           its->count != change->count || !spec_equal(its->target, change->target)))
+            return false;
+    }
+    for (size_t i = 0; i < wanted->step_count; i++) {
+        const struct step *step = state_step(state, wanted->steps[i].name);
+        bool pending =
+            step != NULL && step->change->deployment == earlier && step->state != STEP(DONE);
+        if (wanted->steps[i].action != STEP_ACTION(NONE) && !pending) return false;
+    }
+    return true;
+}
+
+struct rivals {
+    const Brood__ApplyManifest *command;
+    const struct deployment *draft;
+    GPtrArray *names; /* one of each */
+};
+
+static bool find_rival(const struct deployment *older, void *data)
+{
+    const struct rivals *rivals = data;
+    if (manifest_prunes_rollout(rivals->command, older) && older->digest != rivals->draft->digest)
+        g_ptr_array_add(rivals->names, g_strdup(older->changes[0].name));
+    return true;
+}
+
+uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
+                                const struct manifest_plan *plan)
+{
+    struct deployment *draft = draft_of(state, command, plan);
+    add_changes(state, draft, command, plan);
+    g_autoptr(GPtrArray) rivals = g_ptr_array_new_with_free_func(g_free);
+    if (command->prune)
+        state_each_active_deployment(state, find_rival, &(struct rivals){command, draft, rivals});
+    struct search search = {.digest = draft->digest};
+    state_each_deployment(state, UINT64_MAX, find_digest, &search);
+    /* Include the unchanged names too: another release may be about to change them. */
+    for (size_t i = 0; i < command->n_children; i++) {
+        const struct deployment *holder = holder_of(state, command->children[i]->name);
+        if (holder != NULL && holder != search.found &&
+            holder->head->kind != DEPLOYMENT_KIND(RESTART))
+            g_ptr_array_add(rivals, g_strdup(command->children[i]->name));
+    }
+    if (rivals->len == 0 && search.found != NULL && covers(state, search.found, draft)) {
+        deployment_unref(draft);
+        return search.found->head->create_index;
+    }
+    uint64_t same = search.found != NULL ? search.found->head->create_index : 0;
+    inherit_surge_replicas(state, draft);
+    if (same != 0 && deployment_is_active(state_deployment(state, same)))
+        supersede(state, state_deployment(state, same), draft->head);
+    for (guint i = 0; i < rivals->len; i++)
+        claim_name(state, rivals->pdata[i], draft->head);
+    if (plan->has_changes) state->specs_index = state->revision;
+    begin(state, draft, command->release);
+    return state->revision;
+}

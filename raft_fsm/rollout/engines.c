@@ -1,0 +1,94 @@
+#include "raft_fsm/rollout/engines.h"
+#include "raft_fsm/child/misplaced.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/child/sibling_restart.h"
+#include "raft_fsm/rollout/per_node.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/defect.h"
+#include "raft_fsm/store/services_internal.h"
+
+#define ROUNDS_MIN 1024
+/* A step enters each of its states at most a few times: forwards, for its surge replica, and in a
+ * rollback. */
+#define ROUNDS_PER_OBJECT 32
+#define REASON_ENDLESS                                                                             \
+    "internal error: the effects of a command did not settle; please report this as a bug"
+
+/* Far more than correct rules need. Each deployment may also wake each of the others. */
+static int64_t round_limit(const struct state *state)
+{
+    const struct deployments *store = state->deployments;
+    int64_t active = g_tree_nnodes(store->active);
+    int64_t objects = (int64_t)state_node_count(state) + g_hash_table_size(store->changes) +
+                      g_hash_table_size(store->steps);
+    return ROUNDS_MIN + ROUNDS_PER_OBJECT * objects + active * active;
+}
+
+static void review_nodes(struct state *state, int64_t *rounds)
+{
+    GTree *touched = state->services->touched_nodes;
+    for (; *rounds > 0 && g_tree_nnodes(touched) > 0; *rounds -= 1) {
+        g_autofree char *node = g_strdup(g_tree_node_key(g_tree_node_first(touched)));
+        g_tree_remove(touched, node);
+        per_node_review(state, node);
+    }
+}
+
+static void advance_deployments(struct state *state, int64_t *rounds)
+{
+    struct deployments *store = state->deployments;
+    while (*rounds > 0 && g_tree_nnodes(store->touched) > 0) {
+        struct deployment *deployment = g_tree_node_key(g_tree_node_first(store->touched));
+        store->acting = deployment->head->create_index;
+        for (; *rounds > 0 && g_tree_remove(store->touched, deployment); *rounds -= 1) {
+            deployment_advance(state, deployment);
+            sibling_restarts_advance(state);
+        }
+        store->acting = 0;
+        if (deployment->changed) deployment_announce(state, deployment, "progress");
+    }
+    deployments_trim(state);
+}
+
+void engines_run_deployments(struct state *state)
+{
+    int64_t rounds = round_limit(state);
+    advance_deployments(state, &rounds);
+}
+
+/* Returns false if the limit was reached first. */
+static bool run_to_fixed_point(struct state *state)
+{
+    for (int64_t rounds = round_limit(state); rounds > 0; rounds--) {
+        review_nodes(state, &rounds);
+        sibling_restarts_advance(state);
+        advance_deployments(state, &rounds);
+        followers_advance(state);
+        moves_advance(state);
+        places_review(state);
+        if (!changes_are_pending(state)) return true;
+    }
+    return false;
+}
+
+static void pause_marked_deployments(struct state *state)
+{
+    GTree *touched = state->deployments->touched;
+    for (GTreeNode *at = g_tree_node_first(touched); at != NULL;) {
+        struct deployment *deployment = g_tree_node_key(at);
+        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), REASON_ENDLESS);
+        at = g_tree_upper_bound(touched, deployment);
+    }
+}
+
+void engines_run(struct state *state)
+{
+    if (run_to_fixed_point(state)) return;
+    report_defect("the effects of command %" G_GUINT64_FORMAT " did not settle", state->revision);
+    state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "internal_error", "cluster", -1, -1,
+                    REASON_ENDLESS);
+    /* A paused deployment begins no steps, which normally lets the remaining work finish. */
+    pause_marked_deployments(state);
+    if (!run_to_fixed_point(state)) changes_discard(state);
+}

@@ -1,0 +1,78 @@
+#include "raft_fsm/rollout/per_node.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/services_internal.h"
+#include <string.h>
+
+static void create_replica(struct state *state, const struct service_record *service,
+                           const char *node, const struct change *unpromoted)
+{
+    g_autofree char *name = replica_name_on_node(service->name, node);
+    struct spec *spec = unpromoted != NULL ? unpromoted->before : service->spec;
+    struct child_origin origin = {.pinned_node = node,
+                                  .stopped = service->stopped,
+                                  .revision = unpromoted != NULL ? unpromoted->revision_before : 0};
+    if (check_child_room(state, name, spec, &(struct fault){0}))
+        child_create(state, name, spec_ref(spec), &origin);
+}
+
+/* A running deployment creates replicas in its own order, and removes those that a new constraint
+ * excludes. But a node does not wait for a promotion or a paused deployment: it gets the previous
+ * revision meanwhile. A replica whose node is gone or drained does not wait either. */
+static void review_during_deployment(struct state *state, const struct service_record *service,
+                                     const char *node_name, const struct child_record *replica)
+{
+    const struct node_record *node = state_node(state, node_name);
+    struct change *change = change_edit(state, state_change(state, service->name));
+    const Brood__Deployment *head = change->deployment->head;
+    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(head);
+    bool has_previous = change->before != NULL && change->before->service != NULL &&
+                        !deployment_is_rollback(change->deployment);
+    bool keeps = node_keeps_replica(state, service->name, node);
+    state->deployments->acting = head->create_index;
+    if (replica != NULL && !keeps) {
+        child_remove(state, replica);
+        /* If that replica was a canary, another replica replaces it as the canary. */
+        if (head->awaits_promotion)
+            deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
+    } else if (replica == NULL && keeps && is_held && has_previous) {
+        message_autofree Brood__ChildSpec *previous = spec_unpack(change->before);
+        if (per_node_wants(state, previous, node))
+            create_replica(state, service, node_name, change);
+    }
+    change_amend(state, change, change->target, change->count);
+    state->deployments->acting = 0;
+}
+
+static void review(struct state *state, const struct service_record *service, const char *node_name)
+{
+    const struct node_record *node = state_node(state, node_name);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->spec);
+    g_autofree char *name = replica_name_on_node(service->name, node_name);
+    const struct child_record *child = state_child(state, name);
+    bool exists = child != NULL && !child->removing;
+    if (exists && g_strcmp0(child->rare->pinned_node, node_name) != 0) return; /* it is taken */
+    const struct change *change = state_change(state, service->name);
+    const struct step *step = state_step(state, name);
+    bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);
+    if (per_node_wants(state, spec, node) ? exists : !exists && !is_planned) return;
+    if (step != NULL && step->change != change) return; /* another deployment creates it */
+    if (change != NULL) review_during_deployment(state, service, node_name, exists ? child : NULL);
+    else if (exists) child_remove(state, child);
+    else create_replica(state, service, node_name, NULL);
+}
+
+/* Storing a replica may record that its service ran well, which replaces the service's record. */
+void per_node_review(struct state *state, const char *node)
+{
+    GTree *services = state->services->per_node;
+    for (GTreeNode *at = g_tree_node_first(services); at != NULL;) {
+        struct service_record *service = service_ref(g_tree_node_value(at));
+        review(state, service, node);
+        at = g_tree_upper_bound(services, service->name);
+        service_unref(service);
+    }
+}

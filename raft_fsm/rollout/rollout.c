@@ -1,0 +1,592 @@
+/* rollout.c — takes a deployment's steps from waiting to done, or back.
+ *
+ *     waiting → starting ⇄ watching → done        and from each of them → failed
+ *
+ * A deployment advances after each command that changes one of its children, so a step is decided
+ * on the very state that it changes, and a new leader has nothing to work out. The leader adds only
+ * what needs a clock: that stable_ms or deadline_ms has passed. */
+#include "raft_fsm/rollout/rollout.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_requests.h"
+#include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/prefetch.h"
+#include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/child/supervision.h"
+#include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/tokens.h"
+#include <string.h>
+
+void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
+{
+    step_set_state(step, next);
+    step->since_index = state->revision;
+    step_touch(step);
+    deployment_edit(state, step->change->deployment)->changed = true;
+}
+
+/* Whether a successful exit of the step's child counts as a failure of the release. */
+static bool has_quit(const struct state *state, const struct step *step,
+                     const struct child_record *child)
+{
+    return step->change->deployment->gradual && !change_is_job(step->change) &&
+           child_has_quit(state, child);
+}
+
+static const struct child_record *subject_of(const struct state *state, const struct step *step)
+{
+    g_autofree char *name = step_subject(step);
+    return state_child(state, name);
+}
+
+static void remove_surge_replica(struct state *state, struct step *step)
+{
+    if (step->surge == SURGE_NONE) return;
+    g_autofree char *name = step_surge_name(step);
+    step->surge = SURGE_NONE;
+    if (state_child(state, name) != NULL) child_remove(state, state_child(state, name));
+}
+
+static void step_skip(struct state *state, struct step *step)
+{
+    remove_surge_replica(state, step);
+    step_enter(state, step, STEP(SKIPPED));
+}
+
+/* `child` is the child whose output may explain the failure, or NULL. */
+static void step_fail(struct state *state, struct step *step, const struct child_record *child,
+                      const char *reason)
+{
+    Brood__Deployment *head = step->change->deployment->head;
+    Brood__FailingChild *failing = message_new(&brood__failing_child__descriptor);
+    failing->name = step_subject(step);
+    failing->reason = g_strdup(reason);
+    if (child != NULL && child->assigned_generation == child->generation) {
+        failing->node = g_strdup(child->node != NULL ? child->node : child->previous_node);
+        MESSAGE_SET(failing, epoch, child->epoch);
+    }
+    if (child != NULL && child->state == BROOD__CHILD_STATE__PENDING && step->failures == 0)
+        MESSAGE_SET(failing, unplaced, true);
+    if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
+    head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);
+    head->failing[head->n_failing++] = failing;
+    if (step->surge == SURGE_STARTING) remove_surge_replica(state, step);
+    step->was_stranded = false;
+    step->change->deployment->progress_index = state->revision;
+    step_enter(state, step, STEP(FAILED));
+}
+
+static void step_pass(struct state *state, struct step *step)
+{
+    step->change->deployment->progress_index = state->revision;
+    if (step->surge == SURGE_STARTING) {
+        step->surge = SURGE_SERVING;
+        step_enter(state, step, STEP(WAITING));
+        return;
+    }
+    remove_surge_replica(state, step);
+    step_enter(state, step, STEP(DONE));
+}
+
+/* ------------------------------------------------------------------ judging */
+
+/* Describes the child's failure. While the child is restarting, its agent reports the cause; once
+ * it runs again, only its last exit is known. For g_free. */
+static char *failure_of(const struct state *state, const struct child_record *child)
+{
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED)
+        return g_strdup("it was stopped on request before it became stable");
+    if (child_has_quit(state, child))
+        return g_strdup("it exited successfully, but is expected to keep running");
+    if (child->state == BROOD__CHILD_STATE__STARTING && child->rare->last_failure != NULL &&
+        child->prefetch == NULL)
+        return g_strdup(child->rare->last_failure);
+    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE || !child->has_exit ||
+        child->prefetch != NULL || child->state == BROOD__CHILD_STATE__FAILED)
+        return g_strdup(child->reason);
+    if (child->exit_oom) return g_strdup("out of memory");
+    if (child->exit_signal != NULL)
+        return g_strconcat("killed by signal ", child->exit_signal, NULL);
+    return g_strdup_printf("exited with code %d", child->exit_code);
+}
+
+/* A rollback cannot restore the files, but the process still uses what it read earlier. */
+static bool reload_has_failed(const struct step *step, const struct child_record *child)
+{
+    const Brood__Deployment *head = step->change->deployment->head;
+    return child->rare->reload_error != NULL &&
+           child->rare->reloaded_index == child->rare->reload_index &&
+           child->rare->reload_index >= head->create_index && !head->rolling_back;
+}
+
+static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
+{
+    const struct deployment *deployment = step->change->deployment;
+    if (child->state == BROOD__CHILD_STATE__COMPLETED ||
+        child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
+        step_pass(state, step);
+    } else if (child_is_up(child) && !(deployment->gradual && change_is_job(step->change))) {
+        bool known_to_work = step->trusted && step->failures == 0;
+        if (known_to_work || deployment->head->update->stable_ms == 0) step_pass(state, step);
+        else step_enter(state, step, STEP(WATCHING));
+    }
+}
+
+/* A child that has passed can still fail, until the whole deployment has ended. */
+static void judge(struct state *state, struct step *step)
+{
+    if (step->state != STEP(STARTING) && step->state != STEP(WATCHING) && step->state != STEP(DONE))
+        return;
+    const struct child_record *child = subject_of(state, step);
+    if (child == NULL || step_target(step) == NULL) {
+        if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
+        return;
+    }
+    if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
+        step->generation = child->generation;
+    if (child->spec->scheduled) { /* its runs are not part of the deployment */
+        if (step->state != STEP(DONE)) step_pass(state, step);
+        return;
+    }
+    bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(state, step, child)) &&
+                    child->desired == BROOD__DESIRED__DESIRED_RUNNING;
+    if (given_up || prefetch_has_failed(child) ||
+        step->failures >= step->change->deployment->head->update->max_failures) {
+        g_autofree char *reason = failure_of(state, child);
+        step_fail(state, step, child, reason);
+    } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
+        g_autofree char *reason = g_strdup_printf(
+            "the job is stopped and has not completed; run 'brood start %s' to start it",
+            child->name);
+        step_fail(state, step, NULL, reason);
+    } else if (reload_has_failed(step, child)) {
+        step_fail(state, step, child, child->rare->reload_error);
+    } else if (!step->change->deployment->gradual && child->prefetch != NULL &&
+               child->prefetch->done) {
+        prefetch_retry(state, child); /* a rollout has left it; its node's response now stops it */
+    } else if (step->state == STEP(STARTING) &&
+               child->rare->reloaded_index >= child->rare->reload_index) {
+        judge_starting(state, step, child);
+    }
+}
+
+/* ---------------------------------------------------------------- beginning */
+
+static void request_child(struct state *state, const char *name, Brood__ChildRequest__Kind kind)
+{
+    Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
+    request.kind = kind;
+    if (state_child(state, name) == NULL) return;
+    struct child_record *child = child_ref(state_child(state, name));
+    if (child_request_check(state, child, &request, &(struct fault){0}))
+        child_request_apply(state, child, &request);
+    child_unref(child);
+}
+
+void rollout_restart_siblings(struct state *state, const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        if (step->state != STEP(FAILED) || step_target(step) == NULL) continue;
+        const struct supervisor_record *supervisor =
+            state_supervisor(state, step_target(step)->supervisor);
+        if (supervisor == NULL || supervisor->reason[0] == '\0') continue;
+        g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
+        for (guint j = 0; j < children->len; j++) {
+            const struct child_record *child = children->pdata[j];
+            if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+                child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+                child->rare->stopped_by_supervisor)
+                request_child(state, child->name, BROOD__CHILD_REQUEST__KIND__START);
+        }
+    }
+}
+
+/* A child that has failed with this very spec gets another try. */
+static void retry(struct state *state, const struct step *step)
+{
+    const struct child_record *child = subject_of(state, step);
+    if (prefetch_has_failed(child)) {
+        prefetch_retry(state, child);
+        return;
+    }
+    bool is_down = child->state == BROOD__CHILD_STATE__FAILED ||
+                   child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(state, step, child);
+    bool is_stale = child->rare->reload_error != NULL &&
+                    child->rare->reloaded_index == child->rare->reload_index;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
+    if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
+    else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
+}
+
+/* Creates the step's child, or its surge replica. `live` is the child that this stands in for. */
+static void create_subject(struct state *state, const struct step *step, const char *name,
+                           const struct child_record *live)
+{
+    const struct change *change = step->change;
+    const struct service_record *service = state_service(state, change->name);
+    struct child_origin origin = {.stands_in_for = live};
+    if (live == NULL) {
+        origin.stopped = service != NULL
+                             ? service->stopped
+                             : change->was_stopped && deployment_is_rollback(change->deployment);
+    }
+    if (change->target->service != NULL && change->count == COUNT_PER_NODE)
+        origin.pinned_node = per_node_node_of(state, change->name, step->name);
+    child_create(state, name, spec_ref(live != NULL ? step_surge_spec(step, live) : change->target),
+                 &origin);
+}
+
+/* A child that a failed release has left without a node does not count: the next release may have
+ * the same mistake. */
+static bool is_stranded_already(const struct step *step, const struct child_record *child)
+{
+    const struct change *change = step->change;
+    return child->no_node_fits &&
+           (child->has_run || deployment_is_rollback(change->deployment) ||
+            (change->before != NULL && spec_equal(child->spec, change->before)));
+}
+
+static void step_begin(struct state *state, struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    struct spec *target = step_target(step);
+    step->failures = 0;
+    step->was_stranded = child != NULL && is_stranded_already(step, child);
+    step_enter(state, step, STEP(STARTING));
+    if (target == NULL) {
+        if (child != NULL) child_remove(state, child);
+        return;
+    }
+    if (step_needs_surge(step, child)) step->surge = SURGE_STARTING;
+    g_autofree char *name = step_subject(step);
+    struct fault fault;
+    if (!check_child_room(state, name, target, &fault)) { /* time has passed since the check */
+        step_fail(state, step, NULL, fault.detail);
+    } else if (step->surge == SURGE_STARTING) {
+        create_subject(state, step, name, child);
+    } else if (child == NULL || child->removing) {
+        create_subject(state, step, name, NULL);
+    } else if (step->action == STEP_ACTION(RESTART)) {
+        if (child->desired == BROOD__DESIRED__DESIRED_RUNNING)
+            request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
+    } else {
+        if (step->action != STEP_ACTION(NONE)) child_change_spec(state, child, target);
+        retry(state, step);
+    }
+}
+
+/* The step's child, if it is still running although its node has the new artifacts; or NULL. */
+static const struct child_record *fetched_child(const struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    return child != NULL && child->prefetch != NULL && child->prefetch->done ? child : NULL;
+}
+
+/* A download takes time, in which a peer may have gone down. So the pacer is consulted again. */
+static void stop_if_fetched(struct state *state, struct pacer *pacer, const struct step *step)
+{
+    if (step->state != STEP(STARTING) || step->surge == SURGE_STARTING) return;
+    const struct child_record *child = fetched_child(state, step);
+    if (child == NULL || pacer_may_stop(pacer, step, child) != PACER_GO) return;
+    struct child_record *next = child_copy(child);
+    shared_string_set(&next->reason, REASON_UPDATED);
+    child_want_down(state, next, -1);
+    child_store(state, next, "state");
+}
+
+static void note_block(struct state *state, struct deployment *deployment,
+                       const struct pacer *pacer)
+{
+    if (pacer->blocked_by == deployment->blocked_by) return;
+    deployment_set_blocked(state, deployment, pacer->blocked_by);
+    string_set(&deployment->head->reason, pacer->reason != NULL ? pacer->reason : "");
+    deployment->changed = true;
+}
+
+/* Children that are down go first: replacing them costs nothing, and the others wait for them. The
+ * same applies to children that are only up between two crashes. */
+static void begin_steps(struct state *state, struct deployment *deployment, struct pacer *pacer)
+{
+    uint32_t made = state->made;
+    for (size_t i = 0; i < deployment->step_count; i++)
+        stop_if_fetched(state, pacer, &deployment->steps[i]);
+    for (int sound = 0; sound <= 1; sound++) {
+        for (size_t i = 0; i < deployment->step_count; i++) {
+            struct step *step = &deployment->steps[i];
+            if (step->state != STEP(WAITING)) continue;
+            bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
+            if (is_sound != sound) continue;
+            enum pacer_decision decision = pacer_may_begin(pacer, step);
+            if (decision == PACER_GO) step_begin(state, step);
+            else if (decision == PACER_NEVER) step_skip(state, step);
+        }
+    }
+    if (state->made != made && deployment->order != NULL)
+        siblings_set_order(state, deployment->order);
+}
+
+/* ------------------------------------------------------- ending, turning back */
+
+/* Have all of its children passed with the target, and has one of them run it? */
+static bool has_run_well(const struct state *state, const struct change *change)
+{
+    bool returns = deployment_is_rollback(change->deployment), has_run = returns;
+    if (change->target == NULL || change->has_no_fallback || (returns && change_is_job(change)))
+        return false;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        const struct child_record *child = state_child(state, step->name);
+        if (step->action == STEP_ACTION(DELETE) || (step->state == STEP(SKIPPED) && returns) ||
+            (step->state == STEP(FAILED) && step->was_stranded))
+            continue;
+        if (step->state != STEP(DONE)) return false;
+        has_run = has_run || (child != NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING);
+    }
+    return has_run;
+}
+
+/* What an aborted deployment has finished is not recorded: a later rollback would return to a mix
+ * of two releases. */
+static void record_outcome(struct state *state, const struct deployment *deployment,
+                           Brood__Deployment__State end)
+{
+    Brood__Deployment__Kind kind = deployment->head->kind;
+    if (end == DEPLOYMENT(ABORTED) || kind == DEPLOYMENT_KIND(SCALE) ||
+        kind == DEPLOYMENT_KIND(RESTART))
+        return;
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (has_run_well(state, change))
+            workload_record_good_run(state, change->name, change->target);
+    }
+}
+
+/* A service that is pruned, or becomes a single child, stays until its last replica goes. */
+static void remove_emptied_services(struct state *state, const struct deployment *ended)
+{
+    for (size_t i = 0; i < ended->change_count; i++) {
+        const struct change *change = &ended->changes[i];
+        if ((change->target == NULL || change->target->service == NULL) &&
+            state_service(state, change->name) != NULL &&
+            !service_has_replicas(state, change->name))
+            state_remove_service(state, change->name);
+    }
+}
+
+void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
+                 const char *reason)
+{
+    record_outcome(state, deployment, end);
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        remove_surge_replica(state, step);
+        /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
+         * child. */
+        if (fetched_child(state, step) != NULL) prefetch_retry(state, fetched_child(state, step));
+        if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
+    }
+    deployment_enter(state, deployment, end, reason);
+    remove_emptied_services(state, deployment);
+}
+
+void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *settings)
+{
+    const struct supervisor_record *supervisor =
+        settings != NULL ? state_supervisor(state, settings->name) : NULL;
+    if (supervisor != NULL && !supervisor->removing && !supervisor_has_spec(supervisor, settings))
+        supervisor_put(state, settings, true);
+}
+
+void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason)
+{
+    deployment->head->rolling_back = true;
+    rollout_restart_siblings(state, deployment);
+    deployment_reverse(state, deployment);
+    rollout_restore_supervisor(state, deployment->supervisor_before);
+    deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
+}
+
+/* For g_free. */
+static char *last_failure(const Brood__Deployment *head, const char *prefix)
+{
+    if (head->n_failing == 0) return g_strdup(REASON_ROLLBACK);
+    const Brood__FailingChild *last = head->failing[head->n_failing - 1];
+    return g_strdup_printf("%s'%s' has failed: %s", prefix, last->name, last->reason);
+}
+
+static void succeed(struct state *state, struct deployment *deployment)
+{
+    const Brood__Deployment *head = deployment->head;
+    if (head->rolling_back) {
+        bool no_better_spec = false;
+        for (size_t i = 0; i < deployment->change_count; i++)
+            no_better_spec = no_better_spec || deployment->changes[i].has_no_fallback;
+        g_autofree char *reason = last_failure(
+            head, no_better_spec ? "no working spec is available for a rollback; " : "");
+        rollout_end(state, deployment,
+                    no_better_spec ? DEPLOYMENT(FAILED) : DEPLOYMENT(ROLLED_BACK), reason);
+        return;
+    }
+    rollout_end(state, deployment, DEPLOYMENT(SUCCEEDED), "");
+    const struct deployment *undone =
+        head->rollback_of != NULL ? state_deployment(state, deployment_number(head->rollback_of))
+                                  : NULL;
+    if (undone == NULL) return;
+    g_autofree char *reason = g_strdup_printf("it was rolled back by %s", head->id);
+    deployment_enter(state, deployment_edit(state, undone), DEPLOYMENT(ROLLED_BACK), reason);
+}
+
+/* The only remaining children have their target but cannot run on any node. The release is not at
+ * fault, so it is not rolled back, but it does not count as a success either. */
+static void end_stranded(struct state *state, struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->state != STEP(STARTING)) continue;
+        const struct child_record *child = subject_of(state, step);
+        g_autofree char *condition = child_condition(child);
+        step_fail(state, step, child, condition);
+        step->was_stranded = true;
+    }
+    const Brood__Deployment *head = deployment->head;
+    const Brood__FailingChild *last = head->failing[head->n_failing - 1];
+    g_autofree char *reason = g_strdup_printf(
+        "all other children are done, but '%s' cannot run at present (%s); it starts with its new "
+        "spec as soon as it can",
+        last->name, last->reason);
+    rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
+}
+
+/* Called before the deployment writes: returns false, and pauses it, if its token has ended.
+ * `failure` is the reason for a rollback, or NULL. The request that begins a deployment was
+ * admitted in time, even if it is applied a moment after the expiry. */
+static bool keeps_token(struct state *state, struct deployment *deployment, const char *failure)
+{
+    if (deployment->head->create_index == state->revision ||
+        !deployment_token_has_ended(state, deployment, state->stamp_ms))
+        return true;
+    const struct token_record *record = state_token(state, deployment->token);
+    g_autofree char *reason =
+        g_strdup_printf("%s%sthe deployment's token %s has %s; use another token to resume or "
+                        "roll back the deployment",
+                        failure != NULL ? failure : "", failure != NULL ? "; " : "",
+                        deployment->token, record != NULL ? "expired" : "been revoked");
+    deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+    return false;
+}
+
+/* Begins the steps that are allowed to begin, and handles the case that none is. */
+static void pace(struct state *state, struct deployment *deployment)
+{
+    const size_t *counts = deployment->by_state;
+    if (counts[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
+    struct pacer pacer;
+    pacer_open(&pacer, state, deployment);
+    begin_steps(state, deployment, &pacer);
+    if (!pacer.moving && pacer.needs_promotion && pacer.reason == NULL) {
+        deployment_enter(state, deployment, DEPLOYMENT(PAUSED),
+                         "its canaries have passed; promote it, or roll it back");
+        MESSAGE_SET(deployment->head, awaits_promotion, true);
+    } else if (!pacer.moving && !pacer.failed && counts[STEP(WAITING)] == 0 &&
+               counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] > 0) {
+        end_stranded(state, deployment);
+    } else {
+        note_block(state, deployment, &pacer);
+    }
+    pacer_close(&pacer);
+}
+
+/* A rollback that fails stops immediately: continuing would take down what still works. */
+static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
+{
+    const Brood__Deployment *head = deployment->head;
+    bool returns = deployment_is_rollback(deployment);
+    g_autofree char *reason =
+        last_failure(head, returns ? "the rollback has stopped, because " : "");
+    bool has_no_way_back = returns || (head->kind == DEPLOYMENT_KIND(RESTART) &&
+                                       head->update->on_failure != ON_FAILURE(PAUSE));
+    if (has_no_way_back || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
+        rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
+    } else if (head->update->on_failure == ON_FAILURE(ROLLBACK)) {
+        if (keeps_token(state, deployment, reason)) rollout_roll_back(state, deployment, reason);
+    } else if (head->update->on_failure == ON_FAILURE(PAUSE)) {
+        deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+    } else {
+        pace(state, deployment);
+    }
+}
+
+/* Judging may touch more steps. Those before the present one are left for the next call. */
+static void judge_touched(struct state *state, struct deployment *deployment)
+{
+    size_t first = deployment->touched_first, end = deployment->touched_end;
+    deployment->touched_first = deployment->step_count;
+    deployment->touched_end = 0;
+    for (size_t i = first; i < MAX(end, deployment->touched_end); i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->touched) judge(state, step);
+        step->touched = false;
+    }
+}
+
+void deployment_advance(struct state *state, struct deployment *deployment)
+{
+    const size_t *counts = deployment->by_state;
+    if (deployment->head->superseded_by != NULL) {
+        rollout_end(state, deployment, DEPLOYMENT(ABORTED), deployment->head->reason);
+        return;
+    }
+    judge_touched(state, deployment);
+    bool canary_has_failed = deployment->head->awaits_promotion && counts[STEP(FAILED)] > 0;
+    if (deployment->head->state == DEPLOYMENT(PAUSED) && !canary_has_failed) return;
+    bool has_open_steps =
+        counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
+    if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
+    else if (!has_open_steps) succeed(state, deployment);
+    else if (deployment->gradual || counts[STEP(WAITING)] > 0) pace(state, deployment);
+}
+
+/* --------------------------------------------------------------------- time */
+
+/* Fails the steps that are not ready; if none has begun, those that wait. A step that is being
+ * watched is about to make progress. */
+static void miss_deadline(struct state *state, struct deployment *deployment)
+{
+    Brood__DeploymentStep__State late = STEP(WAITING);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        if (deployment->steps[i].state == STEP(STARTING) ||
+            deployment->steps[i].state == STEP(WATCHING))
+            late = STEP(STARTING);
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->state != late) continue;
+        const struct child_record *child = late == STEP(STARTING) ? subject_of(state, step) : NULL;
+        g_autofree char *why =
+            child != NULL ? child_condition(child) : g_strdup(deployment->head->reason);
+        g_autofree char *reason =
+            g_strdup_printf("the deadline of %" G_GINT64_FORMAT " ms has passed; %s",
+                            deployment->head->update->deadline_ms, why);
+        step_fail(state, step, child, reason);
+    }
+    deployment->progress_index = state->revision;
+}
+
+bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *command)
+{
+    const struct deployment *found = state_deployment(state, command->deployment);
+    if (found == NULL || !deployment_is_active(found)) return false;
+    struct deployment *deployment = deployment_edit(state, found);
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        struct step *step = &deployment->steps[i];
+        if (step->state == STEP(WATCHING) && step->since_index <= command->stable_index)
+            step_pass(state, step);
+    }
+    if (deployment->head->state == DEPLOYMENT(RUNNING) &&
+        deployment->progress_index <= command->deadline_index)
+        miss_deadline(state, deployment);
+    return deployment->changed;
+}

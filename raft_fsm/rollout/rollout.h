@@ -1,0 +1,129 @@
+/* rollout.h — declarations shared by the files in rollout/. A deployment, change or step that
+ * is not const belongs to a draft, or comes from deployment_edit. */
+#ifndef BROOD_RAFT_FSM_ROLLOUT_ROLLOUT_H
+#define BROOD_RAFT_FSM_ROLLOUT_ROLLOUT_H
+
+#include "raft_fsm/child/budget.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/workload.h"
+
+#define REASON_ROLLBACK "a rollback was requested"
+#define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
+
+/* ---- deploy.c: how a deployment begins */
+/* Does it replace children a few at a time, instead of all at once? */
+bool manifest_is_gradual(const Brood__ApplyManifest *command);
+/* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
+ * active deployment, which may be about to create more, even if the two have no name in common. */
+bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
+/* Checks the limit on gradual deployments. Superseding the gradual deployment of `replaced` (which
+ * may be NULL) is always allowed. */
+bool check_deployment_room(const struct state *state, const struct change *replaced,
+                           struct fault *fault);
+/* What applying a manifest will do. */
+struct manifest_plan {
+    const GPtrArray
+        *steps; /* Brood__PlanStep *: one for each entry, then one for each pruned name */
+    bool has_changes;
+    bool updates_supervisor;
+};
+/* Called before any child is changed. Returns the number of the deployment that carries out the
+ * plan. That is a new one, unless the same manifest is being deployed or has been. */
+uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
+                                const struct manifest_plan *plan);
+/* The policy of a deployment whose manifest has no `update`: all at once, and only watched. */
+Brood__UpdatePolicy plain_update_policy(void);
+/* An empty draft for the current command, with a copy of `update`. `pace` may be NULL. */
+struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
+                                    const Brood__UpdatePolicy *update, const Brood__Pace *pace);
+void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace);
+/* Makes the deployment act for the token of the current command, or for no token. */
+void deployment_set_token(const struct state *state, struct deployment *deployment);
+/* Sets in a change of a draft what a rollback returns to: the last generation that ran well, or the
+ * newest one if none did. */
+void change_set_fallback(const struct state *state, struct change *change);
+/* Takes ownership of a draft without steps. Aborts the deployments that have one of its names,
+ * gives its services their targets, and returns its number. */
+uint64_t deployment_begin(struct state *state, struct deployment *draft);
+/* Stores the target and count of a change in its service's record, if it is a service. */
+void change_put_service(struct state *state, const struct change *change);
+
+/* ---- steps.c: from changes to steps */
+/* Can going from one spec to the other take the child out of service? */
+bool spec_change_disrupts(const struct spec *from, const struct spec *to);
+/* Appends the steps of a draft's change. With `watches`, a child that has its target gets a step
+ * if it is not up. `taken` is the set of names that have a step in this draft. */
+void change_derive_steps(const struct state *state, struct change *change, bool watches,
+                         GHashTable *taken);
+/* Gives a change of an active deployment another target or count. Steps that still lead there keep
+ * their state. */
+void change_amend(struct state *state, struct change *change, const struct spec *target,
+                  int32_t count);
+/* Reverses each change of an active deployment, except for jobs, so that its target is `before`. */
+void deployment_reverse(struct state *state, struct deployment *deployment);
+
+/* ---- rollback.c: drafts that return to earlier specs. NULL and a fault if that is refused. */
+/* Rolls back an ended deployment. */
+struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
+                                          const Brood__Pace *pace, struct fault *fault);
+/* Rolls back everything that its owner has deployed to its supervisor after an ended deployment. */
+struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
+                                          const Brood__Pace *pace, struct fault *fault);
+/* Returns a service or child to an earlier generation: ServiceRequest ROLLBACK. */
+struct deployment *rollback_of_workload(const struct state *state,
+                                        const Brood__ServiceRequest *request, struct fault *fault);
+/* Takes ownership of such a draft, as deployment_begin, and restores the supervisor's settings. */
+uint64_t rollback_begin(struct state *state, struct deployment *draft);
+
+/* ---- rollout.c: the steps */
+/* Judges the touched steps of an active deployment, and begins those that may begin. The deployment
+ * is marked again if this has changed anything. */
+void deployment_advance(struct state *state, struct deployment *deployment);
+/* Passes the steps that have been stable for long enough, and fails those that have missed the
+ * deadline. Returns whether anything has changed. */
+bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *command);
+void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next);
+/* Removes its surge replicas, and leaves all other children as they are. */
+void rollout_end(struct state *state, struct deployment *deployment, Brood__Deployment__State end,
+                 const char *reason);
+/* Reverses an active deployment, which will then end as rolled_back. */
+void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason);
+/* Gives a supervisor these settings again, if it exists. Accepts NULL. */
+void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *settings);
+/* Starts the children that a supervisor with `on_limit: stop_all` has stopped along with a failed
+ * step. */
+void rollout_restart_siblings(struct state *state, const struct deployment *deployment);
+
+/* ---- rollout_pacer.c: whether a waiting step may begin */
+struct pacer {
+    const struct state *state;
+    const struct deployment *deployment;
+    struct budget budget;
+    struct tally *tallies; /* one for each change */
+    GHashTable *stranded;  /* the steps that have begun, and whose child cannot run anywhere */
+    size_t busy;           /* steps that count for max_parallel */
+    size_t open;           /* steps that have not ended, other than deletions and stranded ones */
+    bool moving;           /* some step has begun and not ended, other than a stranded one */
+    bool failed;           /* some step has failed */
+    bool needs_promotion;  /* a step waits because its service has enough canaries */
+    char *reason;          /* why the first blocked step waits; NULL: none is blocked */
+    uint64_t blocked_by;   /* the same as a hash: see struct deployment */
+};
+enum pacer_decision { PACER_GO, PACER_WAIT, PACER_NEVER };
+void pacer_open(struct pacer *pacer, const struct state *state,
+                const struct deployment *deployment);
+/* After PACER_GO the caller must begin the step. */
+enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step);
+/* The part of pacer_may_begin that protects availability, for a step that has begun but has not
+ * stopped its child yet. */
+enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
+                                   const struct child_record *child);
+void pacer_close(struct pacer *pacer);
+/* Does the deployment have canaries, and has it not been promoted yet? */
+bool needs_canaries(const Brood__Deployment *head);
+/* Must a surge replica pass before this step may touch its child? */
+bool step_needs_surge(const struct step *step, const struct child_record *child);
+/* What that replica runs. A restart keeps the child's spec, even if it is outdated. Borrowed. */
+struct spec *step_surge_spec(const struct step *step, const struct child_record *child);
+
+#endif

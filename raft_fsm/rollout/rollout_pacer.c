@@ -1,0 +1,387 @@
+/* rollout_pacer.c — when a waiting step may begin: after the entries that it names, within
+ * max_parallel and the number of canaries, and as far as the availability budget allows. */
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/runs.h"
+#include <string.h>
+
+enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_RUN_ENDS, UNTIL_GONE, UNTIL_HEARD };
+
+/* The result of evaluating a change's `after`. */
+struct order_decision {
+    enum pacer_decision decision;
+    enum until until;
+    char awaited[LIMIT_NAME_SIZE + 1]; /* "": a step of this deployment, or nothing */
+};
+
+/* The steps of one change. */
+struct tally {
+    size_t replacing; /* creations and updates that have not ended, other than stranded ones */
+    size_t canaries;  /* children that have been given the target, and should run it */
+    bool has_failed;  /* a replica that will remain has failed */
+    bool disrupts;    /* it replaces processes */
+    bool is_ordered;  /* `order` has been worked out */
+    struct order_decision order;
+};
+
+static struct tally *tally_of(const struct pacer *pacer, const struct change *change)
+{
+    return &pacer->tallies[change - pacer->deployment->changes];
+}
+
+static enum pacer_decision block(struct pacer *pacer, const struct step *step, const char *other,
+                                 enum until until)
+{
+    static const char *const texts[] = {[UNTIL_READY] = "is ready",
+                                        [UNTIL_COMPLETED] = "has completed",
+                                        [UNTIL_GONE] = "is gone",
+                                        [UNTIL_HEARD] = "is reachable again or is declared lost"};
+    if (pacer->reason != NULL) return PACER_WAIT;
+    pacer->reason =
+        until == UNTIL_RUN_ENDS
+            ? g_strdup_printf("'%s' is waiting for its current run to finish", step->name)
+            : g_strdup_printf("'%s' is waiting until '%s' %s", step->name, other, texts[until]);
+    uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
+    pacer->blocked_by = hash_string(hash, other) | 1;
+    return PACER_WAIT;
+}
+
+static const struct step *own_step(const struct pacer *pacer, const char *name)
+{
+    const struct step *step = state_step(pacer->state, name);
+    return step != NULL && step->change->deployment == pacer->deployment ? step : NULL;
+}
+
+/* ----------------------------------------------------------------- stranded */
+
+static bool is_on_lost_node(const struct state *state, const struct child_record *child)
+{
+    return child->node != NULL && node_is_gone(state_node(state, child->node));
+}
+
+/* Whether the child is unable to run for a reason other than its spec. */
+static bool is_stranded(const struct state *state, const struct child_record *child)
+{
+    return is_on_lost_node(state, child) || (child->no_node_fits && child->has_run);
+}
+
+/* A replica that had no node may take the place of one that is being replaced. So only the number
+ * of stranded replicas matters, not their identity. */
+static void find_stranded(struct pacer *pacer, const struct change *change)
+{
+    size_t allowance = 0;
+    for (size_t i = 0; i < change->step_count; i++)
+        allowance += change_step(change, i)->was_stranded;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step->state != STEP(STARTING) || step->surge == SURGE_STARTING) continue;
+        const struct child_record *child = state_child(pacer->state, step->name);
+        if (child == NULL) continue;
+        bool is_allowed = child->no_node_fits && allowance > 0;
+        allowance -= is_allowed;
+        if (is_allowed || is_stranded(pacer->state, child))
+            g_hash_table_add(pacer->stranded, (void *)step);
+    }
+}
+
+/* -------------------------------------------------------------------- after */
+
+static void await(struct order_decision *order, const char *name, bool completed)
+{
+    *order = (struct order_decision){PACER_WAIT, completed ? UNTIL_COMPLETED : UNTIL_READY, ""};
+    g_strlcpy(order->awaited, name, sizeof order->awaited);
+}
+
+/* Stopped and stranded replicas hold nothing up, provided that another one is ready. */
+static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule__After *after,
+                              struct order_decision *order)
+{
+    const struct change *its = state_change(pacer->state, after->name);
+    for (size_t i = 0; its != NULL && its->deployment == pacer->deployment && i < its->step_count;
+         i++) {
+        const struct step *step = change_step(its, i);
+        if (step->action == STEP_ACTION(DELETE) || g_hash_table_contains(pacer->stranded, step))
+            continue;
+        if (step->state == STEP(FAILED) || step->state == STEP(SKIPPED)) {
+            order->decision = PACER_NEVER;
+            return;
+        }
+        if (step->state != STEP(DONE)) order->decision = PACER_WAIT;
+    }
+    if (order->decision != PACER_GO) return;
+    g_autoptr(GPtrArray) children = workload_children(pacer->state, after->name);
+    /* A completed job may have been removed, and a service may have a count of 0. */
+    bool is_met = children->len == 0 &&
+                  (after->completed || state_service(pacer->state, after->name) != NULL);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        if (child->state == BROOD__CHILD_STATE__COMPLETED ||
+            (!after->completed && child_is_up(child))) {
+            is_met = true;
+        } else if (after->completed ||
+                   (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+                    !is_stranded(pacer->state, child) &&
+                    !g_hash_table_contains(pacer->stranded, own_step(pacer, child->name)))) {
+            await(order, child->name, after->completed);
+            return;
+        }
+    }
+    if (!is_met) await(order, after->name, after->completed);
+}
+
+static const struct order_decision *order_of(const struct pacer *pacer, const struct change *change)
+{
+    struct tally *tally = tally_of(pacer, change);
+    if (tally->is_ordered || change->rule == NULL || deployment_is_rollback(pacer->deployment))
+        return &tally->order;
+    tally->is_ordered = true;
+    for (size_t i = 0; i < change->rule->n_after && tally->order.decision == PACER_GO; i++)
+        check_predecessor(pacer, change->rule->after[i], &tally->order);
+    return &tally->order;
+}
+
+/* Does `after` keep it waiting? */
+static bool is_held(const struct pacer *pacer, const struct step *step)
+{
+    return step->state == STEP(WAITING) && order_of(pacer, step->change)->decision != PACER_GO;
+}
+
+/* -------------------------------------------------------------------- peers */
+
+/* The rollout does not wait for a child that is to be deleted, or whose failure `on_failure:
+ * continue` has accepted. When no other step is in progress, it does not wait for a child that
+ * `after` blocks either, because the two would wait for each other. A rollback may stop the last
+ * serving replica, because that replica runs the release that is being removed. */
+static enum absence judge_absence(const struct child_record *peer, void *data)
+{
+    const struct pacer *pacer = data;
+    const struct step *its = own_step(pacer, peer->name);
+    if (its != NULL && ((its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED)) ||
+                        (its->state == STEP(FAILED) && its->action != STEP_ACTION(NONE)) ||
+                        (!pacer->moving && is_held(pacer, its))))
+        return ABSENCE_IGNORED;
+    if (its != NULL && its->state == STEP(FAILED))
+        return pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts
+                   ? ABSENCE_IGNORED
+                   : ABSENCE_COUNTS;
+    bool returns = deployment_is_rollback(pacer->deployment);
+    if (g_hash_table_contains(pacer->stranded, its) || is_stranded(pacer->state, peer))
+        return returns ? ABSENCE_IGNORED : ABSENCE_STRANDED;
+    return peer->no_node_fits && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
+}
+
+/* ----------------------------------------------------------- surge replicas */
+
+struct spec *step_surge_spec(const struct step *step, const struct child_record *child)
+{
+    return step->action == STEP_ACTION(RESTART) ? child->spec : step->change->target;
+}
+
+bool step_needs_surge(const struct step *step, const struct child_record *child)
+{
+    const struct change *change = step->change;
+    if (change->rule == NULL || !change->rule->start_first || step->surge != SURGE_NONE ||
+        step_target(step) == NULL || !child_serves(child) ||
+        (step->action == STEP_ACTION(NONE) && child->prefetch == NULL))
+        return false;
+    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
+    message_autofree Brood__ChildSpec *target = spec_unpack(step_surge_spec(step, child));
+    /* Its start would hand the directories that the two share to another user. */
+    if (target->n_directories > 0 && g_strcmp0(now->user, target->user) != 0) return false;
+    return (step->action == STEP_ACTION(RESTART) || spec_needs_restart(now, target)) &&
+           surge_obstacle(step->name, target) == NULL;
+}
+
+static enum pacer_decision check_surge(struct pacer *pacer, const struct step *step,
+                                       const struct child_record *child)
+{
+    g_autofree char *name = step_surge_name(step);
+    const struct child_record *other = state_child(pacer->state, name);
+    if (step->surge == SURGE_SERVING)
+        return child_is_up(other) ? PACER_GO : block(pacer, step, name, UNTIL_READY);
+    bool taken = other != NULL || state_step(pacer->state, name) != NULL;
+    return taken && step_needs_surge(step, child) ? block(pacer, step, name, UNTIL_GONE) : PACER_GO;
+}
+
+/* ----------------------------------------------------------------- canaries */
+
+bool needs_canaries(const Brood__Deployment *head)
+{
+    return head->update->canary > 0 && !head->promoted && !head->rolling_back &&
+           head->kind == DEPLOYMENT_KIND(APPLY);
+}
+
+static bool is_on_trial(const struct pacer *pacer, const struct step *step)
+{
+    if (!needs_canaries(pacer->deployment->head) || step_service(step) == NULL ||
+        step->action == STEP_ACTION(DELETE))
+        return false;
+    const struct child_record *child = state_child(pacer->state, step->name);
+    return child == NULL || child->desired == BROOD__DESIRED__DESIRED_RUNNING;
+}
+
+/* A surge replica that the step has inherited from an older deployment runs another spec. */
+static bool surge_has_target(const struct pacer *pacer, const struct step *step)
+{
+    if (step->surge == SURGE_NONE) return false;
+    g_autofree char *name = step_surge_name(step);
+    const struct child_record *surge = state_child(pacer->state, name);
+    return surge != NULL && spec_equal(surge->spec, step->change->target);
+}
+
+static bool would_add_canary(const struct pacer *pacer, const struct step *step)
+{
+    return step->state == STEP(WAITING) && is_on_trial(pacer, step) &&
+           !surge_has_target(pacer, step);
+}
+
+static bool awaits_promotion(const struct pacer *pacer, const struct step *step)
+{
+    const struct tally *tally = tally_of(pacer, step->change);
+    return step->action != STEP_ACTION(NONE) && tally->disrupts &&
+           tally->canaries >= pacer->deployment->head->update->canary &&
+           would_add_canary(pacer, step);
+}
+
+/* ---------------------------------------------------------------- all of it */
+
+/* Does a waiting step count for max_parallel, because it has a surge replica? */
+static bool keeps_turn(const struct pacer *pacer, const struct step *step)
+{
+    return step->state == STEP(WAITING) && step->surge != SURGE_NONE && !is_held(pacer, step) &&
+           !would_add_canary(pacer, step);
+}
+
+static void count_step(struct pacer *pacer, const struct step *step)
+{
+    struct tally *tally = tally_of(pacer, step->change);
+    if (g_hash_table_contains(pacer->stranded, step)) return;
+    bool waits = step->state == STEP(WAITING);
+    bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
+    bool replaces = step->action == STEP_ACTION(CREATE) || step->action == STEP_ACTION(UPDATE);
+    pacer->busy += step->disrupts && (begun || keeps_turn(pacer, step));
+    pacer->moving = pacer->moving || begun;
+    pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
+    pacer->failed = pacer->failed || step->state == STEP(FAILED);
+    tally->replacing += replaces && (waits || begun);
+    tally->has_failed =
+        tally->has_failed || (step->action != STEP_ACTION(DELETE) && step->state == STEP(FAILED));
+    tally->disrupts = tally->disrupts || step->disrupts;
+    tally->canaries += is_on_trial(pacer, step) && !would_add_canary(pacer, step);
+}
+
+void pacer_open(struct pacer *pacer, const struct state *state, const struct deployment *deployment)
+{
+    *pacer = (struct pacer){.state = state,
+                            .deployment = deployment,
+                            .tallies = g_new0(struct tally, deployment->change_count),
+                            .stranded = g_hash_table_new(NULL, NULL)};
+    budget_open(&pacer->budget, state, judge_absence, pacer);
+    for (size_t i = 0; deployment->gradual && i < deployment->change_count; i++)
+        find_stranded(pacer, &deployment->changes[i]);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        count_step(pacer, &deployment->steps[i]);
+}
+
+void pacer_close(struct pacer *pacer)
+{
+    budget_close(&pacer->budget);
+    g_hash_table_unref(pacer->stranded);
+    g_free(pacer->tallies);
+    g_free(pacer->reason);
+}
+
+static enum pacer_decision check_budget(struct pacer *pacer, const struct step *step,
+                                        const struct child_record *child, uint32_t max_unavailable)
+{
+    if (max_unavailable > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN &&
+        !is_on_lost_node(pacer->state, child))
+        return block(pacer, step, child->node, UNTIL_HEARD); /* it may be serving */
+    const char *awaited = budget_take(&pacer->budget, child, max_unavailable);
+    return awaited == NULL ? PACER_GO : block(pacer, step, awaited, UNTIL_READY);
+}
+
+enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
+                                   const struct child_record *child)
+{
+    enum pacer_decision decision = child_serves(child) ? check_surge(pacer, step, child) : PACER_GO;
+    return decision == PACER_GO
+               ? check_budget(pacer, step, child, pacer->deployment->head->update->max_parallel)
+               : decision;
+}
+
+/* Pruned objects are deleted last, once their replacements work. A surplus replica waits only for
+ * its own service, even in an apply without `update`. */
+static enum pacer_decision may_delete(struct pacer *pacer, const struct step *step,
+                                      const struct child_record *child)
+{
+    const struct deployment *deployment = pacer->deployment;
+    if (step->change->target == NULL) {
+        if (!deployment->gradual) return PACER_GO;
+        return pacer->failed ? PACER_NEVER : pacer->open > 0 ? PACER_WAIT : PACER_GO;
+    }
+    if (!child_serves(child) && (child == NULL || child->state != BROOD__CHILD_STATE__UNKNOWN))
+        return PACER_GO;
+    const struct tally *tally = tally_of(pacer, step->change);
+    if (tally->has_failed) return PACER_NEVER;
+    if (tally->disrupts && needs_canaries(deployment->head)) {
+        pacer->needs_promotion = true;
+        return PACER_WAIT;
+    }
+    if (tally->replacing > 0) return PACER_WAIT;
+    return check_budget(pacer, step, child,
+                        deployment->gradual ? deployment->head->update->max_parallel : 1);
+}
+
+/* A job gets its new program only when its present run has ended. Once stored, that program would
+ * run even if the rollout had failed in the meantime. */
+static bool waits_for_run(const struct step *step, const struct child_record *child)
+{
+    if (!step->change->deployment->gradual || step->action != STEP_ACTION(UPDATE) ||
+        !change_is_job(step->change) || child == NULL || !child_is_left_to_finish(child))
+        return false;
+    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
+    message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
+    return spec_needs_restart(now, target);
+}
+
+static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
+                                   const struct child_record *child)
+{
+    const Brood__Deployment *head = pacer->deployment->head;
+    bool needs_turn = step->disrupts && !keeps_turn(pacer, step);
+    bool full = head->update->max_parallel > 0 && pacer->busy >= head->update->max_parallel;
+    bool repairs = deployment_is_rollback(pacer->deployment) && !child_is_up(child);
+    if (needs_turn && full && !repairs) return PACER_WAIT;
+    const struct order_decision *order = order_of(pacer, step->change);
+    if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
+    if (order->decision != PACER_GO) return order->decision;
+    if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
+    if (awaits_promotion(pacer, step)) {
+        pacer->needs_promotion = true;
+        return PACER_WAIT;
+    }
+    bool stops = step->disrupts && child != NULL &&
+                 (step->action == STEP_ACTION(RESTART) ||
+                  !spec_equal(child_assigned_spec(child), step->change->target));
+    enum pacer_decision decision = stops ? pacer_may_stop(pacer, step, child)
+                                   : step_needs_surge(step, child) ? check_surge(pacer, step, child)
+                                                                   : PACER_GO;
+    if (decision != PACER_GO) return PACER_WAIT;
+    pacer->busy += needs_turn;
+    tally_of(pacer, step->change)->canaries += would_add_canary(pacer, step);
+    return PACER_GO;
+}
+
+enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step)
+{
+    const struct child_record *child = state_child(pacer->state, step->name);
+    enum pacer_decision decision = step->action == STEP_ACTION(DELETE)
+                                       ? may_delete(pacer, step, child)
+                                       : may_put(pacer, step, child);
+    pacer->moving = pacer->moving || decision == PACER_GO;
+    return decision;
+}

@@ -1,0 +1,173 @@
+#include "raft_fsm/rollout/service_changes.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+static bool collect_replica(const struct child_record *replica, void *replicas)
+{
+    if (!replica->removing) g_ptr_array_add(replicas, child_ref(replica));
+    return true;
+}
+
+/* References to those that are not being removed, surge replicas included. */
+static GPtrArray *replicas_of(const struct state *state, const char *name)
+{
+    GPtrArray *replicas = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_replica(state, name, NULL, collect_replica, replicas);
+    return replicas;
+}
+
+static bool find_replica(const struct child_record *replica, void *found)
+{
+    *(bool *)found = !replica->removing;
+    return replica->removing;
+}
+
+bool service_has_replicas(const struct state *state, const char *name)
+{
+    bool found = false;
+    state_each_replica(state, name, NULL, find_replica, &found);
+    return found;
+}
+
+bool service_has_policy(const struct service_record *service, const Brood__UpdatePolicy *update,
+                        bool start_first)
+{
+    if (service->start_first != start_first) return false;
+    if (service->update == NULL || update == NULL) return service->update == update;
+    /* By value, so that a default that is written out equals one that is left out. */
+    const Brood__UpdatePolicy *own = service->update;
+    return own->max_parallel == update->max_parallel && own->stable_ms == update->stable_ms &&
+           own->deadline_ms == update->deadline_ms && own->on_failure == update->on_failure &&
+           own->max_failures == update->max_failures && !own->start_first == !update->start_first &&
+           own->canary == update->canary;
+}
+
+static void begin_revision(const struct state *state, struct service_record *next,
+                           const struct service_settings *settings)
+{
+    struct generation previous = service_generation(next);
+    struct history *history = next->revision > 0 ? history_extend(&previous, settings->spec) : NULL;
+    history_unref(next->lineage.history);
+    next->lineage = (struct lineage){
+        .history = history,
+        .at_ms = state->at_ms,
+        .deployment = settings->deployment,
+        .returns_to = settings->returns_to <= next->revision ? (uint32_t)settings->returns_to : 0};
+    next->revision += 1;
+    spec_unref(next->spec);
+    next->spec = spec_ref(settings->spec);
+    next->name = next->spec->service;
+}
+
+/* A rollback returns to a template that some replicas have never left. */
+static void renumber_replicas(struct state *state, const struct service_record *service)
+{
+    g_autoptr(GPtrArray) replicas = replicas_of(state, service->name);
+    for (guint i = 0; i < replicas->len; i++) {
+        const struct child_record *replica = replicas->pdata[i];
+        if (!spec_equal(replica->spec, service->spec)) continue;
+        struct child_record *next = child_copy(replica);
+        child_set_revision(next, service->revision);
+        child_store(state, next, NULL);
+    }
+}
+
+void service_put(struct state *state, const struct service_settings *settings)
+{
+    const struct service_record *old = state_service(state, settings->spec->service);
+    bool revises = old == NULL || !spec_equal(old->spec, settings->spec);
+    bool keeps_policy =
+        old != NULL && service_has_policy(old, settings->update, settings->start_first);
+    if (!revises && keeps_policy && old->count == settings->count) return;
+    struct service_record *next =
+        old != NULL ? service_copy(old) : service_record_new(spec_ref(settings->spec));
+    if (old == NULL) {
+        next->create_index = state->revision;
+        next->stopped = settings->stopped;
+    }
+    if (revises) begin_revision(state, next, settings);
+    message_free(next->update);
+    next->update = settings->update != NULL ? message_copy(&settings->update->base) : NULL;
+    next->start_first = settings->start_first;
+    next->count = settings->count;
+    state->specs_index = state->revision;
+    const char *type = old == NULL ? "created" : revises || !keeps_policy ? "updated" : "scaled";
+    state_store_service(state, next, type);
+    if (revises) renumber_replicas(state, next);
+}
+
+void service_remove(struct state *state, const char *name)
+{
+    g_autoptr(GPtrArray) replicas = replicas_of(state, name);
+    state_remove_service(state, name);
+    for (guint i = 0; i < replicas->len; i++)
+        child_remove(state, replicas->pdata[i]);
+}
+
+struct planning {
+    const struct state *state;
+    const struct spec *spec;
+    struct replica_plan *plan;
+    struct fault *fault;
+};
+
+static bool plan_replica(const char *name, const struct child_record *child, void *data)
+{
+    const struct planning *planning = data;
+    const struct spec *spec = planning->spec;
+    struct replica_plan *plan = planning->plan;
+    struct fault *fault = planning->fault;
+    plan->wanted += 1;
+    if (child != NULL && child->removing) child = NULL;
+    if (child != NULL && child_is_replica_of(child, spec->service)) {
+        plan->outdated += !spec_equal(child->spec, spec);
+        plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
+        plan->stopped += child->desired == BROOD__DESIRED__DESIRED_STOPPED;
+        plan->kept += 1;
+        return true;
+    }
+    if (child == NULL) {
+        plan->missing += 1;
+        plan->joining += 1;
+        return check_name_free(planning->state, name, plan->field, fault);
+    }
+    if (plan->adopted == NULL)
+        return fault_set(fault, FAULT_EXISTS, plan->field,
+                         "the service '%s' needs the name '%s' for a replica, but a child with "
+                         "that name already exists",
+                         spec->service, name);
+    plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
+    g_ptr_array_add(plan->adopted, (void *)child);
+    return check_not_managed(child, plan->field, fault);
+}
+
+/* Checks a change that leaves no replica that should run. Only a count of 0 is meant to do that. */
+static bool check_none_serves(const struct state *state, const struct spec *spec,
+                              const struct replica_plan *plan, struct fault *fault)
+{
+    g_autoptr(GPtrArray) present = workload_children(state, spec->service);
+    for (guint i = 0; i < present->len; i++) {
+        const struct child_record *child = present->pdata[i];
+        if (!child_serves(child)) continue;
+        return fault_set(fault, FAULT_CONFLICT, plan->field,
+                         "this would remove '%s' and leave '%s' without a running replica: %s",
+                         child->name, spec->service,
+                         plan->wanted > 0 ? "the remaining replicas are stopped; start one first"
+                                          : "no node meets the service's placement.require");
+    }
+    return true;
+}
+
+bool plan_replicas(const struct state *state, const struct spec *spec, int32_t count,
+                   struct replica_plan *plan, struct fault *fault)
+{
+    if (!replicas_each_wanted(state, spec, count, plan_replica,
+                              &(struct planning){state, spec, plan, fault}))
+        return false;
+    return count == 0 || plan->stopped < plan->wanted ||
+           check_none_serves(state, spec, plan, fault);
+}

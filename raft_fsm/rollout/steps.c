@@ -1,0 +1,363 @@
+/* steps.c — derives the steps of a change by comparing the children that it requires with those
+ * that exist. A rollback or an amendment derives them again, and so accounts for any progress. */
+#include "lib/base/message.h"
+#include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/services_internal.h"
+#include <string.h>
+
+struct derivation {
+    const struct state *state;
+    struct change *change;
+    GHashTable *taken;
+    bool watches;
+    bool is_proven;       /* the target is the newest generation, and has run well */
+    GHashTable *per_node; /* the names of the wanted children, if the service is per node */
+
+    /* Only if the change has had steps. */
+    GHashTable
+        *former; /* name → its step; those that are still here at the end have no successor */
+    bool retargets, reverses;
+
+    /* The last result of disrupts: replicas share their specs. */
+    const struct spec *compared;
+    bool disrupts;
+};
+
+bool spec_change_disrupts(const struct spec *from, const struct spec *to)
+{
+    if (spec_equal(from, to)) return false;
+    message_autofree Brood__ChildSpec *a = spec_unpack(from), *b = spec_unpack(to);
+    return spec_changes_life(a, b);
+}
+
+static bool disrupts(struct derivation *derivation, const struct spec *from)
+{
+    if (from != derivation->compared)
+        derivation->disrupts =
+            from != NULL && spec_change_disrupts(from, derivation->change->target);
+    derivation->compared = from;
+    return derivation->disrupts;
+}
+
+/* Reapplying a broken release must not succeed. But an unchanged child that once worked does not
+ * fail a rollout. */
+static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
+{
+    const struct deployment *deployment = derivation->change->deployment;
+    if (child->spec->scheduled) return false;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING)
+        return change_has_stopped_job(derivation->change, child);
+    if (child->state == BROOD__CHILD_STATE__COMPLETED)
+        return !derivation->is_proven && child_has_quit(derivation->state, child);
+    bool is_on_trial = !derivation->is_proven && deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&
+                       !deployment->head->rolling_back;
+    return is_on_trial || (derivation->watches && !child_is_up(child));
+}
+
+/* Sets `action`, `disrupts` and `trusted` for a child that should exist. False: it needs no step.
+ */
+static bool choose_action(struct derivation *derivation, const struct child_record *child,
+                          struct step *step)
+{
+    const struct change *change = derivation->change;
+    const struct deployment *deployment = change->deployment;
+    if (child == NULL) {
+        step->action = STEP_ACTION(CREATE);
+        return true;
+    }
+    if (deployment->head->kind == DEPLOYMENT_KIND(RESTART)) {
+        step->action = STEP_ACTION(RESTART);
+        step->disrupts = true;
+        return child->desired == BROOD__DESIRED__DESIRED_RUNNING;
+    }
+    if (deployment_is_rollback(deployment) && child->state == BROOD__CHILD_STATE__COMPLETED &&
+        !child->spec->scheduled && !change->target->scheduled &&
+        !child_has_quit(derivation->state, child))
+        return false;
+    if (!spec_equal(child->spec, change->target) &&
+        deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
+        step->action = STEP_ACTION(UPDATE);
+        step->disrupts = child->prefetch != NULL || disrupts(derivation, child->spec);
+        step->trusted = !step->disrupts && child_ran_well(derivation->state, child);
+        return true;
+    }
+    /* If it was being replaced when its deployment was superseded, it keeps its turn. */
+    step->action = STEP_ACTION(NONE);
+    step->disrupts = disrupts(derivation, change->before);
+    return child->prefetch != NULL || needs_watching(derivation, child);
+}
+
+/* An apply without `update` changes a child that is not a replica directly, before the first
+ * step. */
+static bool begins_at_once(const struct change *change, const struct step *step)
+{
+    const struct deployment *deployment = change->deployment;
+    if (deployment->gradual || deployment_is_rollback(deployment)) return false;
+    return step->action == STEP_ACTION(NONE) ||
+           (strcmp(step->name, change->name) == 0 &&
+            (step->action != STEP_ACTION(DELETE) || change->target == NULL));
+}
+
+static const struct step *take_former(struct derivation *derivation, const char *name)
+{
+    const struct step *former = NULL;
+    if (derivation->former != NULL)
+        g_hash_table_steal_extended(derivation->former, name, NULL, (void **)&former);
+    return former;
+}
+
+static void append(struct derivation *derivation, const struct step *step)
+{
+    if (g_hash_table_contains(derivation->taken, step->name)) return;
+    struct step *added = change_add_step(derivation->change, step);
+    added->touched = true;
+    g_hash_table_add(derivation->taken, added->name);
+}
+
+static void append_skipped(struct derivation *derivation, const struct step *former)
+{
+    struct step step = *former;
+    step.state = STEP(SKIPPED);
+    step.surge = SURGE_NONE;
+    append(derivation, &step);
+}
+
+/* While a child is being replaced, its surge replica may be all that serves. */
+static void append_new(struct derivation *derivation, struct step *step, const struct step *former)
+{
+    step->state = begins_at_once(derivation->change, step) ? STEP(STARTING) : STEP(WAITING);
+    step->since_index = derivation->state->revision;
+    if (former != NULL) step->failures = former->failures;
+    if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
+        g_autofree char *name = step_surge_name(former);
+        if (child_is_up(state_child(derivation->state, name))) step->surge = SURGE_SERVING;
+    }
+    append(derivation, step);
+}
+
+/* Whether the name belongs to another object, now or once another deployment reaches it. */
+static bool is_foreign(const struct derivation *derivation, const char *name,
+                       const struct child_record *child)
+{
+    const struct change *change = derivation->change;
+    if (child != NULL && child->rare->surge) return true;
+    if (child != NULL && child->spec->service != NULL)
+        return g_strcmp0(child->spec->service, change->target->service) != 0;
+    if (change->adopts || change->target->service == NULL) return false;
+    const struct step *step = child == NULL ? state_step(derivation->state, name) : NULL;
+    return child != NULL || (step != NULL && strcmp(step->change->name, change->name) != 0);
+}
+
+static void derive_wanted(struct derivation *derivation, const char *name,
+                          const struct child_record *child)
+{
+    if (child != NULL && child->removing) child = NULL;
+    if (is_foreign(derivation, name, child)) return;
+    const struct step *former = take_former(derivation, name);
+    bool leads_there =
+        former != NULL && !derivation->retargets && former->action != STEP_ACTION(DELETE) &&
+        (former->state == STEP(WAITING) ? (child == NULL) == (former->action == STEP_ACTION(CREATE))
+                                        : child != NULL);
+    struct step step = {.name = (char *)name};
+    if (leads_there && !derivation->reverses) {
+        append(derivation, former);
+    } else if (leads_there && former->state == STEP(FAILED)) {
+        derivation->change->has_no_fallback = true;
+        append_skipped(derivation, former);
+    } else if (choose_action(derivation, child, &step)) {
+        append_new(derivation, &step, former);
+    } else if (former != NULL && derivation->reverses) {
+        append_skipped(derivation, former);
+    }
+}
+
+static bool visit_wanted(const char *name, const struct child_record *child, void *data)
+{
+    struct derivation *derivation = data;
+    derive_wanted(derivation, name, child);
+    if (derivation->per_node != NULL && child != NULL)
+        g_hash_table_add(derivation->per_node, child->name);
+    return true;
+}
+
+static void derive_unwanted(struct derivation *derivation, const struct child_record *child)
+{
+    const struct step *former = take_former(derivation, child->name);
+    if (former != NULL && former->action == STEP_ACTION(DELETE) && former->state != STEP(SKIPPED) &&
+        !derivation->reverses)
+        append(derivation, former);
+    else
+        append_new(derivation, &(struct step){.name = child->name, .action = STEP_ACTION(DELETE)},
+                   former);
+}
+
+static bool is_wanted(const struct change *change, GHashTable *per_node,
+                      const struct child_record *child)
+{
+    if (change->target == NULL || g_strcmp0(change->target->service, child->spec->service) != 0)
+        return false;
+    if (change->target->service == NULL) return true;
+    if (per_node != NULL) return g_hash_table_contains(per_node, child->name);
+    int64_t index = replica_index(change->name, child->name);
+    return index >= 0 && index < change->count;
+}
+
+static void derive(struct derivation *derivation)
+{
+    const struct state *state = derivation->state;
+    struct change *change = derivation->change;
+    struct workload workload;
+    derivation->is_proven =
+        change->target != NULL && state_workload(state, change->name, &workload) &&
+        spec_equal(workload.newest.spec, change->target) && workload_ran_well(state, &workload);
+    g_autoptr(GHashTable) per_node =
+        change->count == COUNT_PER_NODE ? g_hash_table_new(g_str_hash, g_str_equal) : NULL;
+    derivation->per_node = per_node;
+    if (change->target != NULL && change->target->service != NULL)
+        replicas_each_wanted(state, change->target, change->count, visit_wanted, derivation);
+    else if (change->target != NULL)
+        derive_wanted(derivation, change->name, state_child(state, change->name));
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    for (guint i = children->len; i-- > 0;)
+        if (!is_wanted(change, per_node, children->pdata[i]))
+            derive_unwanted(derivation, children->pdata[i]);
+}
+
+void change_derive_steps(const struct state *state, struct change *change, bool watches,
+                         GHashTable *taken)
+{
+    derive(&(struct derivation){state, change, taken, watches, .former = NULL});
+}
+
+/* -------------------------------------------------------------- deriving again */
+
+/* The steps of a detached deployment, which are being replaced. */
+struct replacement {
+    struct state *state;
+    struct deployment *deployment;
+    struct step *steps;
+    size_t step_count;
+    GHashTable *taken;
+};
+
+static void replacement_begin(struct replacement *replacement, struct state *state,
+                              struct deployment *deployment)
+{
+    deployment_detach(state, deployment);
+    *replacement =
+        (struct replacement){state, deployment, deployment->steps, deployment->step_count,
+                             g_hash_table_new(g_str_hash, g_str_equal)};
+    deployment->steps = NULL;
+    deployment->step_count = 0;
+}
+
+/* Returns the steps that the change had, and leaves it without any. */
+static const struct step *take_steps(const struct replacement *replacement, struct change *change,
+                                     size_t *count)
+{
+    *count = change->step_count;
+    change->step_count = 0;
+    return *count > 0 ? &replacement->steps[change->first_step] : NULL;
+}
+
+static void keep_steps(struct replacement *replacement, struct change *change, bool skips)
+{
+    struct derivation derivation = {replacement->state, change, replacement->taken, .former = NULL};
+    size_t count;
+    const struct step *steps = take_steps(replacement, change, &count);
+    for (size_t i = 0; i < count; i++)
+        if (skips) append_skipped(&derivation, &steps[i]);
+        else append(&derivation, &steps[i]);
+}
+
+static void replace_steps(struct replacement *replacement, struct change *change,
+                          const struct spec *target, bool reverses)
+{
+    g_autoptr(GHashTable) former = g_hash_table_new(g_str_hash, g_str_equal);
+    struct derivation derivation = {replacement->state, change,
+                                    replacement->taken, true,
+                                    .former = former,   .reverses = reverses};
+    struct spec *previous = change->target;
+    derivation.retargets = target == NULL || previous == NULL || !spec_equal(target, previous);
+    change->target = target != NULL ? spec_ref(derivation.retargets ? target : previous) : NULL;
+    spec_unref(previous);
+    size_t count;
+    const struct step *steps = take_steps(replacement, change, &count);
+    for (size_t i = 0; i < count; i++)
+        g_hash_table_insert(former, steps[i].name, (void *)&steps[i]);
+    derive(&derivation);
+    for (size_t i = 0; i < count; i++) {
+        if (!g_hash_table_contains(former, steps[i].name)) continue;
+        if (reverses) append_skipped(&derivation, &steps[i]);
+        else if (steps[i].action == STEP_ACTION(DELETE)) append(&derivation, &steps[i]);
+    }
+}
+
+/* Also removes the surge replicas that no step has taken over. */
+static void replacement_end(struct replacement *replacement)
+{
+    struct state *state = replacement->state;
+    deployment_attach(state, replacement->deployment);
+    deployment_edit(state, replacement->deployment)->changed = true;
+    for (size_t i = 0; i < replacement->step_count; i++) {
+        if (replacement->steps[i].surge == SURGE_NONE) continue;
+        g_autofree char *name = step_surge_name(&replacement->steps[i]);
+        if (state_step(state, name) == NULL && state_child(state, name) != NULL)
+            child_remove(state, state_child(state, name));
+    }
+    g_hash_table_unref(replacement->taken);
+    g_free(replacement->steps);
+}
+
+void change_amend(struct state *state, struct change *change, const struct spec *target,
+                  int32_t count)
+{
+    struct deployment *deployment = change->deployment;
+    struct replacement replacement;
+    replacement_begin(&replacement, state, deployment);
+    change->count = count;
+    for (struct change *at = deployment->changes;
+         at < deployment->changes + deployment->change_count; at++)
+        if (at == change) replace_steps(&replacement, change, target, false);
+        else keep_steps(&replacement, at, false);
+    replacement_end(&replacement);
+    /* The failure for which a step was skipped may be gone. If not, it is skipped again. */
+    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->step_count; i++)
+        if (deployment->steps[i].state == STEP(SKIPPED))
+            step_enter(state, &deployment->steps[i], STEP(WAITING));
+    change_put_service(state, change);
+}
+
+static void reverse_change(struct replacement *replacement, struct change *change)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    struct spec_return request = {change->name, change->target, change->before,
+                                  change->revision_before, .failed = 0};
+    /* A service's secret that was added to the rollout may have caused the failure. A child's own
+     * secret was written by a PUT, which has been acknowledged. */
+    if (head->n_failing > 0 && change->target != NULL && change->target->service != NULL)
+        request.failed = head->create_index;
+    struct spec *target =
+        change->before != NULL ? workload_return_spec(replacement->state, &request) : NULL;
+    change->count = change->count_before;
+    change->returns_to = change->revision_before;
+    change->adopts = false;
+    replace_steps(replacement, change, target, true);
+    spec_unref(target);
+}
+
+void deployment_reverse(struct state *state, struct deployment *deployment)
+{
+    struct replacement replacement;
+    replacement_begin(&replacement, state, deployment);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        struct change *change = &deployment->changes[i];
+        if (change_is_irreversible(change)) keep_steps(&replacement, change, true);
+        else reverse_change(&replacement, change);
+    }
+    replacement_end(&replacement);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        change_put_service(state, &deployment->changes[i]);
+}

@@ -1,0 +1,173 @@
+#include "raft_fsm/snapshot/deployment_snapshot.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/message_check.h"
+#include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include <string.h>
+
+static ProtobufCBinaryData bytes_of(struct spec *spec)
+{
+    return (ProtobufCBinaryData){.len = spec->size, .data = spec->packed};
+}
+
+static void fill_step(Brood__SnapshotDeployment__Step *message, const struct step *step)
+{
+    brood__snapshot_deployment__step__init(message);
+    message->name = step->name;
+    message->action = step->action;
+    message->state = step->state;
+    message->generation = step->generation;
+    message->since_index = step->since_index;
+    message->failures = step->failures;
+    message->surge = step->surge;
+    message->disrupts = step->disrupts;
+    message->trusted = step->trusted;
+    message->was_stranded = step->was_stranded;
+}
+
+static void fill_change(Brood__SnapshotDeployment__Change *message, const struct change *change,
+                        const struct child_record *child)
+{
+    brood__snapshot_deployment__change__init(message);
+    message->name = change->name;
+    message->rule = change->rule;
+    message->update_before = change->update_before;
+    message->count = change->count;
+    message->count_before = change->count_before;
+    message->revision_before = change->revision_before;
+    message->returns_to = change->returns_to;
+    message->adopts = change->adopts;
+    message->was_stopped = change->was_stopped;
+    message->has_no_fallback = change->has_no_fallback;
+    if (change->before != NULL) MESSAGE_SET(message, before, bytes_of(change->before));
+    if (change->target == NULL) return;
+    if (child != NULL && spec_equal(child->spec, change->target))
+        MESSAGE_SET(message, target_is_current, true);
+    else MESSAGE_SET(message, target, bytes_of(change->target));
+}
+
+void deployment_append(GByteArray *bytes, const struct deployment *deployment,
+                       const struct name_set *children)
+{
+    size_t step_count = deployment->step_count, count = deployment->change_count;
+    g_autofree Brood__SnapshotDeployment__Step *steps = g_malloc_n(step_count, sizeof *steps);
+    g_autofree Brood__SnapshotDeployment__Step **step_pointers =
+        g_malloc_n(step_count, sizeof *step_pointers);
+    for (size_t i = 0; i < step_count; i++) {
+        step_pointers[i] = &steps[i];
+        fill_step(&steps[i], &deployment->steps[i]);
+    }
+    g_autofree Brood__SnapshotDeployment__Change *changes = g_malloc_n(count, sizeof *changes);
+    g_autofree Brood__SnapshotDeployment__Change **pointers = g_malloc_n(count, sizeof *pointers);
+    for (size_t i = 0; i < count; i++) {
+        const struct change *change = &deployment->changes[i];
+        pointers[i] = &changes[i];
+        fill_change(&changes[i], change, child_map_get(children, change->name));
+        changes[i].n_steps = change->step_count;
+        if (change->step_count > 0) changes[i].steps = &step_pointers[change->first_step];
+    }
+    Brood__SnapshotDeployment message = BROOD__SNAPSHOT_DEPLOYMENT__INIT;
+    message.head = deployment->head;
+    message.changes = pointers;
+    message.n_changes = count;
+    message.order = deployment->order;
+    message.n_order = deployment->order != NULL ? g_strv_length(deployment->order) : 0;
+    message.supervisor_before = deployment->supervisor_before;
+    message.token = deployment->token;
+    message.digest = deployment->digest;
+    message.progress_index = deployment->progress_index;
+    message.gradual = deployment->gradual;
+    message.blocked_by = deployment->blocked_by;
+    Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
+    record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
+    record.deployment = &message;
+    snapshot_append(bytes, &record);
+}
+
+/* NULL unless the bytes are a spec of that name. A service's present template is shared. */
+static struct spec *restore_spec(const struct state *state, const ProtobufCBinaryData *bytes,
+                                 const char *name)
+{
+    message_autofree Brood__ChildSpec *message =
+        brood__child_spec__unpack(NULL, bytes->len, bytes->data);
+    if (message == NULL || g_strcmp0(message->name, name) != 0 ||
+        (message->service != NULL && strcmp(message->service, name) != 0))
+        return NULL;
+    const struct service_record *service = state_service(state, name);
+    bool is_current = service != NULL && service->spec->size == bytes->len &&
+                      memcmp(service->spec->packed, bytes->data, bytes->len) == 0;
+    return is_current ? spec_ref(service->spec) : spec_from_packed(bytes->data, bytes->len);
+}
+
+static bool restore_step(struct change *change, const Brood__SnapshotDeployment__Step *message)
+{
+    change_add_step(change, &(struct step){
+                                .name = message->name,
+                                .action = (uint8_t)message->action,
+                                .state = (uint8_t)message->state,
+                                .generation = message->generation,
+                                .since_index = message->since_index,
+                                .failures = message->failures,
+                                .surge = (enum surge)message->surge,
+                                .disrupts = message->disrupts,
+                                .trusted = message->trusted,
+                                .was_stranded = message->was_stranded,
+                            });
+    return message->surge <= SURGE_SERVING &&
+           (change->target != NULL || message->action == STEP_ACTION(DELETE) ||
+            message->state == STEP(SKIPPED));
+}
+
+static bool restore_change(const struct state *state, struct deployment *deployment,
+                           const Brood__SnapshotDeployment__Change *message)
+{
+    const struct child_record *child = state_child(state, message->name);
+    struct change *change =
+        deployment_add_change(deployment, &(struct change){
+                                              .name = message->name,
+                                              .rule = message->rule,
+                                              .update_before = message->update_before,
+                                              .count = message->count,
+                                              .count_before = message->count_before,
+                                              .revision_before = message->revision_before,
+                                              .returns_to = message->returns_to,
+                                              .adopts = message->adopts,
+                                              .was_stopped = message->was_stopped,
+                                              .has_no_fallback = message->has_no_fallback,
+                                          });
+    if (message->has_before) change->before = restore_spec(state, &message->before, change->name);
+    if (message->has_target) change->target = restore_spec(state, &message->target, change->name);
+    else if (message->target_is_current && child != NULL) change->target = spec_ref(child->spec);
+    for (size_t i = 0; i < message->n_steps; i++)
+        if (!restore_step(change, message->steps[i])) return false;
+    return (change->before != NULL) == (message->has_before != 0) &&
+           (change->target != NULL) == (message->has_target || message->target_is_current) &&
+           count_is_valid(change->count) && count_is_valid(change->count_before);
+}
+
+const char *deployment_restore(struct state *state, const Brood__SnapshotDeployment *message)
+{
+    uint64_t number = message->head->create_index;
+    if (!message_check(&message->base, NULL) || number == 0 || message->head->n_children > 0 ||
+        deployment_number(message->head->id) != number || state_deployment(state, number) != NULL)
+        return "a deployment cannot be read";
+    struct deployment *deployment = deployment_new(message_copy(&message->head->base));
+    if (message->supervisor_before != NULL)
+        deployment->supervisor_before = message_copy(&message->supervisor_before->base);
+    if (message->n_order > 0) deployment->order = g_new0(char *, message->n_order + 1);
+    for (size_t i = 0; i < message->n_order; i++)
+        deployment->order[i] = g_strdup(message->order[i]);
+    deployment->token = g_strdup(message->token);
+    deployment->digest = message->digest;
+    deployment->progress_index = message->progress_index;
+    deployment->gradual = message->gradual;
+    deployment->blocked_by = message->blocked_by;
+    for (size_t i = 0; i < message->n_changes; i++) {
+        if (restore_change(state, deployment, message->changes[i])) continue;
+        deployment_unref(deployment);
+        return "one of the changes listed in a deployment cannot be read";
+    }
+    state_load_deployment(state, deployment);
+    return NULL;
+}

@@ -1,0 +1,173 @@
+#include "raft_fsm/store/access.h"
+#include <string.h>
+
+#define READ BROOD__RULE__RIGHT__READ
+#define ADMIN BROOD__RULE__RIGHT__ADMIN
+
+struct subject access_subject(const char *name, const struct spec *spec,
+                              const struct child_record *member)
+{
+    struct subject subject = {.name = name,
+                              .supervisor = spec->supervisor,
+                              .groups = spec->groups,
+                              .group_count = spec->group_count};
+    if (member != NULL) {
+        subject.joined = member->rare->joined;
+        subject.joined_count = member->rare->n_joined;
+    }
+    return subject;
+}
+
+bool access_child(const Brood__Token *token, Brood__Rule__Right right,
+                  const struct child_record *child, struct fault *fault)
+{
+    if (token == NULL) return true;
+    struct subject subject = access_subject(child->name, child->spec, child);
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the child", child->name, fault);
+}
+
+bool access_service(const Brood__Token *token, Brood__Rule__Right right,
+                    const struct service_record *service, struct fault *fault)
+{
+    struct subject subject = access_subject(service->name, service->spec, NULL);
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the service", service->name, fault);
+}
+
+bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
+                       struct fault *fault)
+{
+    return token_allows(token, right, &(struct subject){.name = name}) ||
+           token_lacks(token, right, "a prefix of", name, fault);
+}
+
+bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                 const char *name, struct fault *fault)
+{
+    const struct service_record *service = state_service(state, name);
+    if (service != NULL && !access_service(token, right, service, fault)) return false;
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL) return access_child(token, right, child, fault);
+    return state_name(state, name) == NULL || access_registered(token, right, name, fault);
+}
+
+/* All tokens share the supervisor "default", so a prefix that happens to match does not cover
+ * it. */
+bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *supervisor,
+                       struct fault *fault)
+{
+    struct subject subject = {.name = strcmp(supervisor, "default") != 0 ? supervisor : NULL,
+                              .supervisor = supervisor};
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the supervisor", supervisor, fault);
+}
+
+struct search {
+    const Brood__Token *token;
+    Brood__Rule__Right right;
+    const struct child_record *foreign; /* the first child for which it lacks the right */
+};
+
+static bool find_foreign(const struct child_record *child, void *data)
+{
+    struct search *search = data;
+    if (!access_child(search->token, search->right, child, NULL)) search->foreign = child;
+    return search->foreign == NULL;
+}
+
+bool access_supervised(const struct state *state, const Brood__Token *token,
+                       Brood__Rule__Right right, const char *supervisor, struct fault *fault)
+{
+    struct search search = {token, right, NULL};
+    state_each_supervised(state, supervisor, find_foreign, &search);
+    return search.foreign == NULL || access_child(token, right, search.foreign, fault);
+}
+
+bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                  const char *group, struct fault *fault)
+{
+    char *groups[] = {(char *)group};
+    struct search search = {token, right, NULL};
+    if (token_allows_all(token, right)) return true;
+    if (token_allows(token, right, &(struct subject){.groups = groups, .group_count = 1}))
+        state_each_replica(state, group, NULL, find_foreign, &search);
+    else state_each_member_or_replica(state, group, NULL, find_foreign, &search);
+    return search.foreign == NULL || token_lacks(token, right, "the group", group, fault);
+}
+
+/* If no spec determines the scope of a deployment, its supervisor and its creator do. */
+static bool access_head(const Brood__Token *token, Brood__Rule__Right right,
+                        const Brood__Deployment *head, struct fault *fault)
+{
+    g_autofree char *caller = g_strconcat("token:", token->name, NULL);
+    return g_strcmp0(head->caller, caller) == 0 ||
+           token_allows(token, right, &(struct subject){.supervisor = head->supervisor}) ||
+           token_lacks(token, right, "the deployment", head->id, fault);
+}
+
+bool access_change(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
+                   const struct change *change, struct fault *fault)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    const struct spec *spec = change->target != NULL ? change->target : change->before;
+    if (spec == NULL) /* it rolls back a creation */
+        return access_head(token, right, head, fault);
+    const struct child_record *child = state_child(state, change->name);
+    bool same = child != NULL && child->create_index <= head->modify_index;
+    struct subject subject = access_subject(change->name, spec, same ? child : NULL);
+    return token_allows(token, right, &subject) ||
+           token_lacks(token, right, "the deployment", head->id, fault);
+}
+
+bool access_deployment(const struct state *state, const Brood__Token *token,
+                       Brood__Rule__Right right, uint64_t number, struct fault *fault)
+{
+    const struct deployment *deployment = state_deployment(state, number);
+    if (deployment == NULL || token_allows_all(token, right)) return true;
+    for (size_t i = 0; i < deployment->change_count; i++)
+        if (!access_change(state, token, right, &deployment->changes[i], fault)) return false;
+    return deployment->change_count > 0 || access_head(token, right, deployment->head, fault);
+}
+
+/* An event does not record its child's groups, so the current groups are used. */
+static bool access_child_event(const struct state *state, const Brood__Token *token,
+                               const struct event *event)
+{
+    const struct child_record *child = state_child(state, event->name);
+    return token_allows(token, READ,
+                        &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
+           token_allows(token, READ, &(struct subject){.supervisor = event->previous_supervisor}) ||
+           (child != NULL && event->index >= child->create_index &&
+            access_child(token, READ, child, NULL));
+}
+
+static bool access_service_event(const struct state *state, const Brood__Token *token,
+                                 const struct event *event)
+{
+    const struct service_record *service = state_service(state, event->name);
+    return token_allows(token, READ,
+                        &(struct subject){.name = event->name, .supervisor = event->supervisor}) ||
+           (service != NULL && event->index >= service->create_index &&
+            access_service(token, READ, service, NULL));
+}
+
+bool access_event(const struct state *state, const Brood__Token *token, const struct event *event)
+{
+    if (token_allows_all(token, event->topic == BROOD__EVENT__TOPIC__TOKEN ? ADMIN : READ))
+        return true;
+    switch (event->topic) {
+    case BROOD__EVENT__TOPIC__NODE:
+    case BROOD__EVENT__TOPIC__CLUSTER: return true;
+    case BROOD__EVENT__TOPIC__CHILD: return access_child_event(state, token, event);
+    case BROOD__EVENT__TOPIC__SERVICE: return access_service_event(state, token, event);
+    case BROOD__EVENT__TOPIC__SUPERVISOR: return access_supervisor(token, READ, event->name, NULL);
+    case BROOD__EVENT__TOPIC__NAME: return access_registered(token, READ, event->name, NULL);
+    case BROOD__EVENT__TOPIC__DEPLOYMENT: {
+        uint64_t number = deployment_number(event->name);
+        return state_deployment(state, number) != NULL &&
+               access_deployment(state, token, READ, number, NULL);
+    }
+    default: return false;
+    }
+}

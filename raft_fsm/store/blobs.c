@@ -1,0 +1,138 @@
+#include "raft_fsm/store/blobs.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/state_internal.h"
+
+const Brood__Blob *state_blob(const struct state *state, const char *sum)
+{
+    return g_tree_lookup(state->blobs->records, sum);
+}
+
+const Brood__Blob *state_next_blob(const struct state *state, const char *after)
+{
+    GTreeNode *at = g_tree_upper_bound(state->blobs->records, after != NULL ? after : "");
+    return at != NULL ? g_tree_node_value(at) : NULL;
+}
+
+bool state_uses_blob(const struct state *state, const char *sum)
+{
+    return g_hash_table_contains(state->blobs->uses, sum);
+}
+
+uint64_t state_blob_removed_index(const struct state *state)
+{
+    return state->blobs->removed_index;
+}
+
+struct blobs *blobs_new(void)
+{
+    struct blobs *blobs = g_new0(struct blobs, 1);
+    blobs->records = g_tree_new_full(compare_keys, NULL, NULL, message_free);
+    blobs->uses = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    return blobs;
+}
+
+void blobs_free(struct blobs *blobs)
+{
+    g_tree_unref(blobs->records);
+    g_hash_table_unref(blobs->uses);
+    g_free(blobs);
+}
+
+void blobs_insert(struct blobs *blobs, const Brood__Blob *blob)
+{
+    Brood__Blob *copy = message_copy(&blob->base);
+    g_tree_replace(blobs->records, copy->sha256, copy);
+}
+
+static void count_sum(struct blobs *blobs, const char *sum, int change)
+{
+    int count = GPOINTER_TO_INT(g_hash_table_lookup(blobs->uses, sum)) + change;
+    g_assert(count >= 0);
+    if (count == 0) g_hash_table_remove(blobs->uses, sum);
+    else g_hash_table_insert(blobs->uses, g_strdup(sum), GINT_TO_POINTER(count));
+}
+
+/* Accepts NULL. */
+static void count_spec(struct blobs *blobs, const struct spec *spec, int change)
+{
+    for (char **sum = spec != NULL ? spec->blobs : NULL; sum != NULL && *sum != NULL; sum++)
+        count_sum(blobs, *sum, change);
+}
+
+static void count_history(struct blobs *blobs, const struct history *history, int change)
+{
+    for (guint i = 0; history != NULL && history->blobs != NULL && i < history->blobs->len; i++)
+        count_sum(blobs, g_array_index(history->blobs, struct history_blob, i).sum, change);
+}
+
+static void count_child(struct blobs *blobs, const struct child_record *child, int change)
+{
+    if (child == NULL) return;
+    count_spec(blobs, child->spec, change);
+    count_spec(blobs, child_assigned_spec(child), change);
+    count_history(blobs, child->lineage.history, change);
+}
+
+void blobs_count_service(struct blobs *blobs, const struct service_record *service, int change)
+{
+    if (service == NULL) return;
+    count_spec(blobs, service->spec, change);
+    count_history(blobs, service->lineage.history, change);
+}
+
+void blobs_note_child(struct blobs *blobs, const struct child_record *old,
+                      const struct child_record *next)
+{
+    if (old != NULL && next != NULL && old->spec == next->spec &&
+        old->lineage.history == next->lineage.history &&
+        child_assigned_spec(old) == child_assigned_spec(next))
+        return;
+    count_child(blobs, next, 1);
+    count_child(blobs, old, -1);
+}
+
+void blobs_count_deployment(struct blobs *blobs, const struct deployment *deployment, int change)
+{
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        count_spec(blobs, deployment->changes[i].target, change);
+        count_spec(blobs, deployment->changes[i].before, change);
+    }
+}
+
+static bool recount_child(const struct child_record *child, void *blobs)
+{
+    count_child(blobs, child, 1);
+    return true;
+}
+
+static bool recount_service(const struct service_record *service, void *blobs)
+{
+    blobs_count_service(blobs, service, 1);
+    return true;
+}
+
+static bool recount_deployment(const struct deployment *deployment, void *blobs)
+{
+    blobs_count_deployment(blobs, deployment, 1);
+    return true;
+}
+
+static gboolean differs(gpointer sum, gpointer count, gpointer uses)
+{
+    return g_hash_table_lookup(uses, sum) != count;
+}
+
+const char *blobs_check_invariants(const struct state *state)
+{
+    GHashTable *uses = state->blobs->uses;
+    struct blobs *again = blobs_new();
+    state_each_child(state, NULL, recount_child, again);
+    state_each_service(state, NULL, recount_service, again);
+    state_each_active_deployment(state, recount_deployment, again);
+    bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
+                g_hash_table_find(again->uses, differs, uses) == NULL;
+    blobs_free(again);
+    return same ? NULL : "a blob's reference count is wrong";
+}

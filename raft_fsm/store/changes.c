@@ -1,0 +1,168 @@
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/services_internal.h"
+#include <string.h>
+
+void place_touch(struct state *state, const char *node, enum place_change change)
+{
+    if (node == NULL) return;
+    gpointer before = g_tree_lookup(state->touched_places, node);
+    g_tree_insert(state->touched_places, g_strdup(node),
+                  GINT_TO_POINTER(MAX(GPOINTER_TO_INT(before), (int)change)));
+}
+
+void per_node_touch(struct state *state, const char *node)
+{
+    if (g_tree_nnodes(state->services->per_node) > 0)
+        g_tree_insert(state->services->touched_nodes, g_strdup(node), NULL);
+}
+
+/* Marks the nodes on which this change can make a child misplaced, or no longer misplaced. */
+static void touch_places(struct state *state, const struct child_record *old,
+                         const struct child_record *next)
+{
+    const char *was = old != NULL ? old->node : NULL;
+    if (next == NULL) {
+        /* The count still includes the child that is being removed. */
+        if (was != NULL && state->apart > old->spec->apart)
+            place_touch(state, was, PLACE_NEIGHBOURS);
+    } else if (g_strcmp0(was, next->node) != 0) {
+        if (state->apart == 0) return;
+        place_touch(state, was, PLACE_NEIGHBOURS);
+        place_touch(state, next->node, PLACE_NEIGHBOURS);
+    } else if (old != NULL && old->spec != next->spec) {
+        if (old->spec->constrained || next->spec->constrained)
+            place_touch(state, next->node, PLACE_TERMS);
+        else if (state->apart > 0) place_touch(state, next->node, PLACE_NEIGHBOURS);
+    }
+}
+
+/* The replicas of per-node services leave a draining node after the other children. */
+static void note_departure(struct state *state, const struct child_record *old,
+                           const struct child_record *next)
+{
+    if (old != NULL && old->node != NULL && (next == NULL || next->node == NULL) &&
+        state_node(state, old->node)->draining)
+        per_node_touch(state, old->node);
+}
+
+/* Could this be what a blocked deployment waits for? */
+static bool may_unblock(const struct child_record *old, const struct child_record *next)
+{
+    if (old == NULL) return false;
+    if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
+    bool may_leave_group = !spec_equal(old->spec, next->spec) || old->rare->n_joined > 0;
+    bool may_be_stranded = old->no_node_fits != next->no_node_fits || next->held;
+    return !child_is_up(old) && (!child_is_missed(next) || may_leave_group || may_be_stranded);
+}
+
+static void touch_blocked(struct state *state)
+{
+    GTree *blocked = state->deployments->blocked;
+    GTreeNode *at = g_tree_node_first(blocked);
+    while (at != NULL)
+        at = g_tree_upper_bound(blocked, deployment_edit(state, g_tree_node_key(at)));
+}
+
+/* Is the child created, given another spec or deleted? A job that has ended may be removed. */
+static bool is_write(const struct child_record *old, const struct child_record *next)
+{
+    if (old == NULL) return true;
+    bool has_ended = old->rare->ended_at_ms != 0 && !child_is_missed(old);
+    if (next == NULL) return !old->removing && !has_ended;
+    return old->generation != next->generation || old->removing != next->removing;
+}
+
+/* `ends` leaves out the processes of an older generation, and those lost with their node; only
+ * `streak` has the starts that failed. */
+static uint32_t new_failures(const struct child_record *old, const struct child_record *next)
+{
+    if (old->want_down || old->epoch != next->epoch) return 0;
+    return next->rare->ends > old->rare->ends ? next->rare->ends - old->rare->ends
+                                              : next->rare->streak > old->rare->streak;
+}
+
+/* A user who stops a child that is still being evaluated does not want the rollout to continue. */
+static bool cuts_trial_short(const struct step *step, const struct child_record *old,
+                             const struct child_record *next)
+{
+    return old->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           next->desired == BROOD__DESIRED__DESIRED_STOPPED && step->state != STEP(DONE) &&
+           !deployment_is_rollback(step->change->deployment);
+}
+
+static void note_foreign_write(const struct state *state, struct deployment *deployment,
+                               const char *name)
+{
+    if (state->deployments->acting == deployment->head->create_index) return;
+    g_free(deployment->head->reason);
+    deployment->head->reason = g_strdup_printf("'%s' was changed by another request", name);
+    string_set(&deployment->head->superseded_by, "request");
+}
+
+void deployments_note_write(struct state *state, const char *service)
+{
+    const struct change *change = state_change(state, service);
+    if (change != NULL) note_foreign_write(state, change_edit(state, change)->deployment, service);
+}
+
+static void deployments_note_child(struct state *state, const struct child_record *old,
+                                   const struct child_record *next)
+{
+    if (g_tree_nnodes(state->deployments->active) == 0) return;
+    if (may_unblock(old, next)) touch_blocked(state);
+    const char *name = next != NULL ? next->name : old->name;
+    const struct step *found = state_step(state, name);
+    if (found == NULL) return;
+    struct step *step = step_edit(state, found);
+    struct deployment *deployment = step->change->deployment;
+    step_touch(step);
+    deployment->changed = true;
+    if (is_write(old, next)) note_foreign_write(state, deployment, name);
+    bool is_subject = (strcmp(name, step->name) != 0) == (step->surge == SURGE_STARTING);
+    if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
+    /* The new process gets the whole deadline, however long the old one took to stop. */
+    if (old->want_down && next->node == NULL && old->epoch < step->since_index)
+        deployment->progress_index = state->revision;
+    step->failures += new_failures(old, next);
+    if (cuts_trial_short(step, old, next)) step->failures = deployment->head->update->max_failures;
+    if (step->state == STEP(WATCHING) &&
+        (!child_is_up(next) || child_fencing_token(old) != child_fencing_token(next)))
+        step_set_state(step, STEP(STARTING));
+}
+
+void changes_record_child(struct state *state, const struct child_record *old,
+                          const struct child_record *next)
+{
+    g_assert(old != NULL || next != NULL);
+    touch_places(state, old, next);
+    note_departure(state, old, next);
+    followers_note_child(state, old, next);
+    waiting_moves_note_child(state->waiting_moves, old, next);
+    deployments_note_child(state, old, next);
+}
+
+bool changes_are_pending(const struct state *state)
+{
+    return g_tree_nnodes(state->deployments->touched) > 0 ||
+           g_tree_nnodes(state->services->touched_nodes) > 0 ||
+           g_tree_nnodes(state->touched_followers) > 0 || g_tree_nnodes(state->restarting) > 0 ||
+           waiting_moves_are_touched(state->waiting_moves);
+}
+
+void changes_discard(struct state *state)
+{
+    GTree *touched = state->deployments->touched;
+    for (GTreeNode *at = g_tree_node_first(touched); at != NULL; at = g_tree_node_next(at)) {
+        struct deployment *deployment = g_tree_node_key(at);
+        for (size_t i = 0; i < deployment->step_count; i++)
+            deployment->steps[i].touched = false;
+        if (deployment->changed) deployment_announce(state, deployment, "progress");
+    }
+    g_tree_remove_all(touched);
+    g_tree_remove_all(state->services->touched_nodes);
+    g_tree_remove_all(state->touched_followers);
+    g_tree_remove_all(state->touched_places);
+    g_tree_remove_all(state->restarting);
+    g_ptr_array_unref(waiting_moves_take_touched(state->waiting_moves));
+}

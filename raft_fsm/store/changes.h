@@ -1,0 +1,32 @@
+/* changes.h — records what the current command has changed. Private to raft_fsm/. Pure.
+ *
+ * The store never reacts to a change. It marks the nodes, followers, waiting moves, supervisors
+ * and deployment steps that the change concerns, and rollout/engines.h processes the marks after
+ * the command. No marks remain between two commands, so a snapshot contains none. */
+#ifndef BROOD_RAFT_FSM_STORE_CHANGES_H
+#define BROOD_RAFT_FSM_STORE_CHANGES_H
+
+#include "raft_fsm/store/state.h"
+
+/* Called before a child's record is replaced. `old` is NULL if the child is being created, and
+ * `next` if it is being removed. */
+void changes_record_child(struct state *state, const struct child_record *old,
+                          const struct child_record *next);
+/* Whether any marks require another round of the engines. */
+bool changes_are_pending(const struct state *state);
+/* Clears all marks without processing them. */
+void changes_discard(struct state *state);
+/* Aborts the active deployment of a service, unless that deployment is making the write. */
+void deployments_note_write(struct state *state, const char *service);
+/* Marks the node for per_node_review. */
+void per_node_touch(struct state *state, const char *node);
+/* What changed on a node that affects placement. A later value includes the earlier ones. */
+enum place_change {
+    PLACE_NEIGHBOURS, /* its set of children; matters only for apart_from */
+    PLACE_TERMS,      /* its labels, or what a child there requires */
+};
+
+/* Marks the node for places_review after this command. Accepts NULL. */
+void place_touch(struct state *state, const char *node, enum place_change change);
+
+#endif

@@ -1,0 +1,351 @@
+#include "raft_fsm/store/data_locations.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/data_marks.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+#define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
+
+/* ----------------------------------------------------------------- bindings */
+
+static const char *agent_id_of(const struct node_record *node)
+{
+    return node->registration->id != NULL ? node->registration->id : "";
+}
+
+bool data_is_on(const Brood__DataLocation *data, const struct node_record *node)
+{
+    return data != NULL && node != NULL && strcmp(data->node, node->name) == 0 &&
+           strcmp(data->agent_id, agent_id_of(node)) == 0;
+}
+
+const Brood__DataLocation *child_binding(const struct child_record *child)
+{
+    return child->spec->bound ? child->rare->data : NULL;
+}
+
+const char *child_bound_node(const struct child_record *child)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding == NULL) return NULL;
+    return binding->rebind ? child->rare->move_to : binding->node;
+}
+
+const char *binding_refuses(const struct child_record *child, const struct node_record *node)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding == NULL) return NULL;
+    if (binding->rebind && child->rare->move_to != NULL)
+        return strcmp(child->rare->move_to, node->name) == 0
+                   ? NULL
+                   : "the child is being rebound to another node";
+    bool has_its_name = strcmp(binding->node, node->name) == 0;
+    if (binding->rebind)
+        return has_its_name && child->spec->follows == NULL
+                   ? "the child is being moved away from there"
+                   : NULL;
+    if (!has_its_name) return "the child's data is on another node";
+    return data_is_on(binding, node) ? NULL : "reinstalled after the child's data was written";
+}
+
+bool child_awaits_data(const struct child_record *child)
+{
+    if (child->node != NULL) return child->failure == FAILURE(DATA_MISSING) && !child->want_down;
+    return child->no_node_fits && child_binding(child) != NULL;
+}
+
+size_t state_awaiting_data(const struct state *state)
+{
+    return state->awaiting_data;
+}
+
+char *binding_wait_reason(const struct child_record *child, const struct node_record *node,
+                          const char *refusal)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding->rebind)
+        return g_strdup_printf("waiting to be rebound to '%s', which is unavailable (%s); run "
+                               "'brood move %s NODE --rebind' to choose another node",
+                               child->rare->move_to, refusal, child->name);
+    if (node != NULL && !data_is_on(binding, node))
+        return g_strdup_printf("its data was on '%s', but that node has been reinstalled or its "
+                               "agent has a new data directory; check or restore the data, then "
+                               "run 'brood move %s %s --rebind' to start it with that data",
+                               node->name, child->name, node->name);
+    g_autofree char *remedy =
+        node == NULL ? g_strdup("")
+        : node->draining && !node_is_gone(node)
+            ? g_strdup_printf(" run 'brood undrain %s' to start it there, or", node->name)
+            : g_strdup(" wait until that node is available, or");
+    return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood move %s "
+                           "--rebind' to start it on another node without that data",
+                           binding->node, refusal, remedy, child->name);
+}
+
+/* ------------------------------------------------------------------ changes */
+
+static Brood__DataLocation *location_new(const struct node_record *node, uint64_t index,
+                                         bool provisional)
+{
+    Brood__DataLocation *data = message_new(&brood__data_location__descriptor);
+    data->node = g_strdup(node->name);
+    data->agent_id = g_strdup(agent_id_of(node));
+    data->index = index;
+    data->provisional = provisional;
+    return data;
+}
+
+static void locate(struct child_record *next, const struct node_record *node, uint64_t index,
+                   bool provisional)
+{
+    message_free(next->rare->data);
+    next->rare->data = location_new(node, index, provisional);
+}
+
+static void note_left_behind(struct state *state, const struct child_record *next, const char *what,
+                             const char *node)
+{
+    if (node == NULL || strcmp(node, next->node) == 0) return;
+    g_autofree char *reason =
+        g_strdup_printf("%s on '%s': brood does not move data%s", what, node,
+                        next->spec->bound ? "" : "; the child is not bound to its data");
+    state_note_child(state, next, "data_left_behind", reason);
+}
+
+/* False for a spec that merely does not mention data, which may be a mistake that is rolled
+ * back. */
+static bool is_unbound_on_purpose(const struct spec *spec)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    return !spec->bound && message->placement != NULL && message->placement->has_bind_to_data;
+}
+
+void data_follow_assignment(struct state *state, struct child_record *next)
+{
+    const struct node_record *node = state_node(state, next->node);
+    const Brood__DataLocation *data = next->rare->data;
+    const char *data_on = data != NULL ? data->node : NULL;
+    if (next->spec->bound) note_left_behind(state, next, "its data stays", data_on);
+    else if (next->spec->has_state && data != NULL)
+        note_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
+    else note_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
+    if (g_strcmp0(next->rare->files_on, next->node) != 0) string_set(&next->rare->files_on, NULL);
+    if (data_is_on(data, node) && !data->rebind) return;
+    if (next->spec->bound || next->spec->has_state)
+        locate(next, node, state->revision, data == NULL);
+    else if (data != NULL && is_unbound_on_purpose(next->spec))
+        g_clear_pointer(&next->rare->data, message_free);
+}
+
+void data_follow_spec(const struct state *state, struct child_record *next)
+{
+    Brood__DataLocation *data = next->rare->data;
+    if (!next->spec->bound) {
+        if (data != NULL) data->rebind = false;
+        return;
+    }
+    bool has_started = next->started_at_ms != 0;
+    const char *last = next->node == NULL && has_started ? next->previous_node : next->node;
+    const struct node_record *node = last != NULL ? state_node(state, last) : NULL;
+    bool runs_on = next->node != NULL && !next->want_down && next->prefetch == NULL;
+    if (node != NULL && (data == NULL || (runs_on && !data_is_on(data, node))))
+        locate(next, node, state->revision, !has_started);
+}
+
+/* A child that is stopping may be bound to another node already. */
+static bool has_new_marks(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    const Brood__DataLocation *data = child->rare->data;
+    return status->n_marks > 0 && data != NULL && strcmp(data->node, child->node) == 0 &&
+           !DATA_MARKS_EQUAL(data, status);
+}
+
+bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    return has_new_marks(child, status) || (status->keeps_files && child->rare->files_on == NULL);
+}
+
+void data_apply_status(struct child_record *next, const Brood__ChildStatus *status)
+{
+    Brood__DataLocation *data = next->rare->data;
+    if (has_new_marks(next, status)) DATA_MARKS_COPY(data, status);
+    if (data != NULL && status->has_started_at) data->provisional = false;
+    if (status->keeps_files || status->ended)
+        string_set(&next->rare->files_on, status->keeps_files ? next->node : NULL);
+}
+
+/* Whether the program has certainly not run in this epoch. A start time alone does not prove that:
+ * an agent may die before it records one. */
+static bool has_never_run(const struct child_record *child, const Brood__ChildStatus *status)
+{
+    uint32_t starts = MAX(child->incarnation, status->incarnation);
+    return starts == 0 || (starts == 1 && status->state == BROOD__CHILD_STATE__FAILED &&
+                           failure_is_of_node(status->failure));
+}
+
+void data_apply_end(struct child_record *next, const Brood__ChildStatus *status)
+{
+    if (status != NULL) data_apply_status(next, status);
+    Brood__DataLocation *data = next->rare->data;
+    if (data == NULL || !data->provisional) return;
+    data->provisional = false;
+    if (status == NULL || !has_never_run(next, status)) return;
+    for (size_t i = 0; i < data->n_marks; i++)
+        if (data->marks[i]->filled) return; /* from before brood ran it */
+    g_clear_pointer(&next->rare->data, message_free);
+}
+
+/* --------------------------------------------------------- removed children */
+
+struct retained_locations {
+    GQueue order;        /* Brood__SnapshotDataLocation *, oldest first */
+    GHashTable *by_name; /* name → its link in `order` */
+};
+
+struct retained_locations *retained_locations_new(void)
+{
+    struct retained_locations *retained = g_new0(struct retained_locations, 1);
+    retained->by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    return retained;
+}
+
+void retained_locations_free(struct retained_locations *retained)
+{
+    g_hash_table_unref(retained->by_name);
+    g_queue_clear_full(&retained->order, message_free);
+    g_free(retained);
+}
+
+/* Returns the entry, for message_free. */
+static Brood__SnapshotDataLocation *take_retained(struct retained_locations *retained, GList *link)
+{
+    Brood__SnapshotDataLocation *entry = link->data;
+    g_hash_table_remove(retained->by_name, entry->name);
+    g_queue_delete_link(&retained->order, link);
+    return entry;
+}
+
+/* Takes ownership of `entry`. */
+static void add_retained(struct retained_locations *retained, Brood__SnapshotDataLocation *entry)
+{
+    if (retained->order.length == LIMIT_RETAINED_LOCATIONS)
+        message_free(take_retained(retained, retained->order.head));
+    g_queue_push_tail(&retained->order, entry);
+    g_hash_table_insert(retained->by_name, entry->name, retained->order.tail);
+}
+
+void data_retain(struct state *state, const struct child_record *child)
+{
+    if (child->rare->data == NULL || (child->spec->has_state && !child->spec->bound)) return;
+    Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
+    entry->name = g_strdup(child->name);
+    entry->location = message_copy(&child->rare->data->base);
+    entry->location->provisional = entry->location->rebind = false;
+    add_retained(state->retained, entry);
+}
+
+void data_inherit(struct state *state, struct child_record *next)
+{
+    GList *link = g_hash_table_lookup(state->retained->by_name, next->name);
+    if (link == NULL) return;
+    message_autofree Brood__SnapshotDataLocation *entry = take_retained(state->retained, link);
+    g_assert(next->rare->data == NULL);
+    if (entry->location->provisional && !next->spec->bound && !next->spec->has_state) return;
+    entry->location->provisional = false;
+    next->rare->data = g_steal_pointer(&entry->location);
+}
+
+GPtrArray *data_snapshot(const struct state *state)
+{
+    GPtrArray *copies = g_ptr_array_new_with_free_func(message_free);
+    for (const GList *at = state->retained->order.head; at != NULL; at = at->next)
+        g_ptr_array_add(copies, message_copy(at->data));
+    return copies;
+}
+
+const char *data_restore(struct state *state, const Brood__SnapshotDataLocation *retained)
+{
+    if (g_hash_table_contains(state->retained->by_name, retained->name))
+        return "duplicate data location";
+    add_retained(state->retained, message_copy(&retained->base));
+    return NULL;
+}
+
+/* ----------------------------------------------------------------- recovery */
+
+/* Whether a process of that epoch on `node` shows that `data`, which may be NULL, is out of date.
+ */
+static bool is_superseded(const Brood__DataLocation *data, const struct node_record *node,
+                          uint64_t epoch)
+{
+    return data == NULL || (epoch > data->index && !data_is_on(data, node));
+}
+
+/* The spec of the process is lost, so it may have had no data. The location is therefore
+ * provisional: data_inherit gives it only to a child that has data. */
+static void retain_stray(struct state *state, const struct node_record *node,
+                         const Brood__LiveChild *live)
+{
+    GList *link = g_hash_table_lookup(state->retained->by_name, live->name);
+    if (link != NULL) {
+        const Brood__SnapshotDataLocation *old = link->data;
+        if (!is_superseded(old->location, node, live->epoch)) return;
+        message_free(take_retained(state->retained, link));
+    }
+    Brood__SnapshotDataLocation *entry = message_new(&brood__snapshot_data_location__descriptor);
+    entry->name = g_strdup(live->name);
+    entry->location = location_new(node, MIN(live->epoch, state->revision), true);
+    add_retained(state->retained, entry);
+}
+
+struct child_record *data_follow_stray(struct state *state, const char *node,
+                                       const Brood__LiveChild *live)
+{
+    const struct child_record *child = state_child(state, live->name);
+    const struct node_record *record = state_node(state, node);
+    if (child == NULL) {
+        retain_stray(state, record, live);
+        return NULL;
+    }
+    if (!child->spec->bound || live->epoch <= child->epoch ||
+        !is_superseded(child->rare->data, record, live->epoch))
+        return NULL;
+    struct child_record *next = child_copy(child);
+    locate(next, record, MIN(live->epoch, state->revision), false);
+    string_set(&next->rare->move_to, NULL);
+    return next;
+}
+
+/* --------------------------------------------------------------- invariants */
+
+struct audit {
+    const struct state *state;
+    const char *broken;
+    size_t awaiting;
+};
+
+static bool audit_child(const struct child_record *child, void *data)
+{
+    struct audit *audit = data;
+    const struct state *state = audit->state;
+    /* After a recovery its node may not have registered yet: see data_follow_stray. */
+    bool stays = child->node != NULL && !child->want_down && child->prefetch == NULL &&
+                 state->era.number == 1;
+    if (child->spec->bound && stays &&
+        !data_is_on(child->rare->data, state_node(state, child->node)))
+        audit->broken = "a bound child is not on the node that has its data";
+    if (g_hash_table_contains(state->retained->by_name, child->name))
+        audit->broken = "an existing child is also listed as a removed child that left data";
+    audit->awaiting += child_awaits_data(child);
+    return audit->broken == NULL;
+}
+
+const char *data_check_invariants(const struct state *state)
+{
+    struct audit audit = {.state = state};
+    state_each_child(state, NULL, audit_child, &audit);
+    if (audit.broken == NULL && audit.awaiting != state->awaiting_data)
+        return "the count of children waiting for their data is wrong";
+    return audit.broken;
+}

@@ -1,0 +1,65 @@
+/* data_locations.h — where children have their data, and which nodes may therefore run them
+ * (docs/guides/data.md). Pure.
+ *
+ * A location is a node's name and the id of its agent. It is recorded when a child that is bound or
+ * has a state directory is assigned, and it is a *binding* while the spec says so. It outlives a
+ * spec without a state directory, which may be rolled back, and the child itself, which may be
+ * created again. The state directories on that node are checked by agent/runner/state_marks.h. */
+#ifndef BROOD_RAFT_FSM_STORE_DATA_LOCATIONS_H
+#define BROOD_RAFT_FSM_STORE_DATA_LOCATIONS_H
+
+#include "raft_fsm/store/state.h"
+
+/* Whether the node is that of the location, and has not been reinstalled. Accepts NULL for both. */
+bool data_is_on(const Brood__DataLocation *data, const struct node_record *node);
+/* Borrowed. NULL if the child is not bound, or has not been placed yet. */
+const Brood__DataLocation *child_binding(const struct child_record *child);
+/* The only node that the binding allows: the node with the data, or the target of a rebind. NULL if
+ * there is no such restriction. Borrowed. */
+const char *child_bound_node(const struct child_record *child);
+/* Why the child's binding forbids the node (static), or NULL. Every assignment must pass this. */
+const char *binding_refuses(const struct child_record *child, const struct node_record *node);
+
+/* Whether it should run, and either the node of its data or a state directory is unavailable. */
+bool child_awaits_data(const struct child_record *child);
+/* The number of children for which child_awaits_data is true. */
+size_t state_awaiting_data(const struct state *state);
+/* The reason of a child whose bound node refuses it, with the command that starts it regardless.
+ * `node` is NULL if that has been removed. For g_free. */
+char *binding_wait_reason(const struct child_record *child, const struct node_record *node,
+                          const char *refusal);
+
+/* ---- For raft_fsm/ alone. `next` is an edited copy, which the caller stores. */
+
+/* It has just been assigned to next->node. Adds an event if that leaves data behind. */
+void data_follow_assignment(struct state *state, struct child_record *next);
+/* Its spec has been replaced, and the stop that this may need has been requested. */
+void data_follow_spec(const struct state *state, struct child_record *next);
+/* Whether the status says something new about the data of the assigned child. */
+bool data_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
+void data_apply_status(struct child_record *next, const Brood__ChildStatus *status);
+/* Its assignment is about to end. `status` is the last one, or NULL if the node is gone. */
+void data_apply_end(struct child_record *next, const Brood__ChildStatus *status);
+/* After a recovery: `node` runs a process that the state does not have there. If that is newer than
+ * the child's binding, the child was rebound in the lost history, and is now rebound again. If
+ * there is no such child, the node is retained as the location for one that is created again.
+ * Returns the rebound copy of the child for the caller to store, or NULL. */
+struct child_record *data_follow_stray(struct state *state, const char *node,
+                                       const Brood__LiveChild *live);
+
+/* The locations of removed children: at most LIMIT_RETAINED_LOCATIONS, the newest ones. */
+struct retained_locations;
+struct retained_locations *retained_locations_new(void);
+void retained_locations_free(struct retained_locations *retained);
+/* The child is being removed. */
+void data_retain(struct state *state, const struct child_record *child);
+/* A new child takes over the location of the removed one of its name. */
+void data_inherit(struct state *state, struct child_record *next);
+/* Copies, as Brood__SnapshotDataLocation, oldest first. The caller unrefs the array. */
+GPtrArray *data_snapshot(const struct state *state);
+/* Adds a copy of one of them. Returns what is wrong with it, or NULL. */
+const char *data_restore(struct state *state, const Brood__SnapshotDataLocation *retained);
+/* NULL, or the first invariant that does not hold. */
+const char *data_check_invariants(const struct state *state);
+
+#endif

@@ -1,0 +1,576 @@
+#include "raft_fsm/store/deployments.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/tokens.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
+
+/* What a change, a step or a spec costs beside its bytes. No sizeof: all servers must count
+ * alike. */
+#define OVERHEAD_BYTES 192
+
+/* ------------------------------------------------------------------ records */
+
+struct deployment *deployment_new(Brood__Deployment *head)
+{
+    struct deployment *deployment = g_new0(struct deployment, 1);
+    g_atomic_ref_count_init(&deployment->references);
+    deployment->head = head;
+    deployment->names = g_string_chunk_new(256);
+    return deployment;
+}
+
+/* An array that grows from empty has room up to the next power of two. */
+static void *make_room(void *array, size_t count, size_t size)
+{
+    bool is_full = (count & (count - 1)) == 0;
+    return is_full ? g_realloc_n(array, MAX(1, 2 * count), size) : array;
+}
+
+struct change *deployment_add_change(struct deployment *deployment, const struct change *change)
+{
+    deployment->changes = make_room(deployment->changes, deployment->change_count, sizeof *change);
+    struct change *copy = &deployment->changes[deployment->change_count++];
+    *copy = *change;
+    copy->deployment = deployment;
+    copy->name = g_string_chunk_insert(deployment->names, change->name);
+    copy->step_count = 0;
+    if (change->target != NULL) spec_ref(change->target);
+    if (change->before != NULL) spec_ref(change->before);
+    if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
+    if (change->update_before != NULL)
+        copy->update_before = message_copy(&change->update_before->base);
+    return copy;
+}
+
+void deployment_drop_change(struct deployment *deployment)
+{
+    struct change *change = &deployment->changes[--deployment->change_count];
+    spec_unref(change->target);
+    spec_unref(change->before);
+    message_free(change->rule);
+    message_free(change->update_before);
+}
+
+struct step *change_add_step(struct change *change, const struct step *step)
+{
+    struct deployment *deployment = change->deployment;
+    deployment->steps = make_room(deployment->steps, deployment->step_count, sizeof *step);
+    if (change->step_count++ == 0) change->first_step = deployment->step_count;
+    struct step *copy = &deployment->steps[deployment->step_count++];
+    *copy = *step;
+    /* A step that is derived again keeps its name, or the chunk would grow each time. */
+    if (strcmp(step->name, change->name) == 0) copy->name = change->name;
+    else if (step->change != change)
+        copy->name = g_string_chunk_insert(deployment->names, step->name);
+    copy->change = change;
+    return copy;
+}
+
+struct step *change_step(const struct change *change, size_t position)
+{
+    return &change->deployment->steps[change->first_step + position];
+}
+
+static struct deployment *deployment_copy(const struct deployment *old)
+{
+    struct deployment *copy = deployment_new(message_copy(&old->head->base));
+    for (size_t i = 0; i < old->change_count; i++) {
+        struct change *change = deployment_add_change(copy, &old->changes[i]);
+        for (size_t j = 0; j < old->changes[i].step_count; j++)
+            change_add_step(change, change_step(&old->changes[i], j));
+    }
+    if (old->supervisor_before != NULL)
+        copy->supervisor_before = message_copy(&old->supervisor_before->base);
+    copy->order = g_strdupv(old->order);
+    copy->token = g_strdup(old->token);
+    copy->digest = old->digest;
+    copy->progress_index = old->progress_index;
+    copy->gradual = old->gradual;
+    copy->blocked_by = old->blocked_by;
+    return copy;
+}
+
+struct deployment *deployment_ref(const struct deployment *deployment)
+{
+    struct deployment *mutable = (struct deployment *)deployment;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void deployment_unref(struct deployment *deployment)
+{
+    if (deployment == NULL || !g_atomic_int_dec_and_test(&deployment->references)) return;
+    while (deployment->change_count > 0)
+        deployment_drop_change(deployment);
+    g_free(deployment->changes);
+    g_free(deployment->steps);
+    g_string_chunk_free(deployment->names);
+    g_strfreev(deployment->order);
+    g_free(deployment->token);
+    message_free(deployment->supervisor_before);
+    message_free(deployment->head);
+    g_free(deployment);
+}
+
+bool change_is_job(const struct change *change)
+{
+    if (change->target != NULL && change->target->scheduled) return false;
+    return (change->target != NULL &&
+            change->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
+           (change->rule != NULL && change->rule->job);
+}
+
+bool change_is_irreversible(const struct change *change)
+{
+    return change_is_job(change) && (change->before == NULL || !change->before->scheduled);
+}
+
+bool change_has_stopped_job(const struct change *change, const struct child_record *child)
+{
+    return change_is_job(change) && change->deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&
+           !change->deployment->head->rolling_back &&
+           child->desired == BROOD__DESIRED__DESIRED_STOPPED &&
+           child->state != BROOD__CHILD_STATE__COMPLETED;
+}
+
+struct spec *step_target(const struct step *step)
+{
+    return step->action != STEP_ACTION(DELETE) ? step->change->target : NULL;
+}
+
+const char *step_service(const struct step *step)
+{
+    return strcmp(step->name, step->change->name) != 0 ? step->change->name : NULL;
+}
+
+bool deployment_is_active(const struct deployment *deployment)
+{
+    return deployment->head->state == DEPLOYMENT(RUNNING) ||
+           deployment->head->state == DEPLOYMENT(PAUSED);
+}
+
+bool deployment_is_rollback(const struct deployment *deployment)
+{
+    return deployment->head->rolling_back || deployment->head->kind == DEPLOYMENT_KIND(ROLLBACK);
+}
+
+bool deployment_token_has_ended(const struct state *state, const struct deployment *deployment,
+                                uint64_t at_ms)
+{
+    if (deployment->token == NULL) return false;
+    const struct token_record *record = state_token(state, deployment->token);
+    return record == NULL || (record->token->has_expires_at && at_ms >= record->token->expires_at);
+}
+
+char *deployment_id(uint64_t number)
+{
+    return g_strdup_printf("d-%" G_GUINT64_FORMAT, number);
+}
+
+uint64_t deployment_number(const char *id)
+{
+    guint64 number = 0;
+    if (g_str_has_prefix(id, "d-") && id[2] != '0')
+        g_ascii_string_to_unsigned(id + 2, 10, 1, G_MAXINT64, &number, NULL);
+    return number;
+}
+
+char *step_surge_name(const struct step *step)
+{
+    return g_strconcat(step->name, SURGE_SUFFIX, NULL);
+}
+
+char *step_subject(const struct step *step)
+{
+    return step->surge == SURGE_STARTING ? step_surge_name(step) : g_strdup(step->name);
+}
+
+const Brood__FailingChild *step_failure(const struct step *step)
+{
+    const Brood__Deployment *head = step->change->deployment->head;
+    g_autofree char *surge = step_surge_name(step);
+    for (size_t i = head->n_failing; i > 0; i--) {
+        const Brood__FailingChild *failing = head->failing[i - 1];
+        if (g_strcmp0(failing->name, step->name) == 0 || g_strcmp0(failing->name, surge) == 0)
+            return failing;
+    }
+    return NULL;
+}
+
+char *child_condition(const struct child_record *child)
+{
+    if (child->state == BROOD__CHILD_STATE__RUNNING && child->reason[0] == '\0' &&
+        child->spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
+        return g_strdup("running; waiting for it to complete (restart: temporary makes it a job)");
+    return g_strconcat(json_enum_name(&brood__child_state__descriptor, (int)child->state),
+                       child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
+}
+
+uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment)
+{
+    int64_t grace_ms = 0;
+    const struct spec *seen = NULL;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        const struct child_record *child =
+            step->state == STEP(STARTING) ? state_child(state, step->name) : NULL;
+        if (child == NULL || !child->want_down || child->spec == seen) continue;
+        seen = child->spec;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(seen);
+        grace_ms = MAX(grace_ms, spec->stop_delay_ms + MAX(spec->shutdown_ms, 0));
+    }
+    return (uint64_t)grace_ms;
+}
+
+/* ---------------------------------------------------------------- the store */
+
+static int compare_numbers(const void *a, const void *b, void *data)
+{
+    uint64_t left = ((const struct deployment *)a)->head->create_index;
+    uint64_t right = ((const struct deployment *)b)->head->create_index;
+    (void)data;
+    return (left > right) - (left < right);
+}
+
+static int compare_ends(const void *a, const void *b, void *data)
+{
+    uint64_t left = ((const struct deployment *)a)->head->ended_at;
+    uint64_t right = ((const struct deployment *)b)->head->ended_at;
+    return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
+}
+
+static guint hash_step(const void *step)
+{
+    return g_str_hash(((const struct step *)step)->name);
+}
+
+static gboolean is_same_step(const void *a, const void *b)
+{
+    const struct step *left = a, *right = b;
+    return strcmp(left->name, right->name) == 0;
+}
+
+static guint hash_change(const void *change)
+{
+    return g_str_hash(((const struct change *)change)->name);
+}
+
+static gboolean is_same_change(const void *a, const void *b)
+{
+    const struct change *left = a, *right = b;
+    return strcmp(left->name, right->name) == 0;
+}
+
+struct deployments *deployments_new(void)
+{
+    struct deployments *store = g_new0(struct deployments, 1);
+    store->all = g_tree_new_full(compare_numbers, NULL, NULL, (GDestroyNotify)deployment_unref);
+    store->active = g_tree_new_with_data(compare_numbers, NULL);
+    store->blocked = g_tree_new_with_data(compare_numbers, NULL);
+    store->touched = g_tree_new_with_data(compare_numbers, NULL);
+    store->ended = g_tree_new_with_data(compare_ends, NULL);
+    store->changes = g_hash_table_new(hash_change, is_same_change);
+    store->steps = g_hash_table_new(hash_step, is_same_step);
+    return store;
+}
+
+void deployments_free(struct deployments *deployments)
+{
+    g_hash_table_unref(deployments->changes);
+    g_hash_table_unref(deployments->steps);
+    g_tree_unref(deployments->ended);
+    g_tree_unref(deployments->touched);
+    g_tree_unref(deployments->blocked);
+    g_tree_unref(deployments->active);
+    g_tree_unref(deployments->all);
+    g_free(deployments);
+}
+
+/* The size of the parts that do not change after the deployment has ended. */
+static size_t ended_bytes(const struct deployment *deployment)
+{
+    size_t bytes = (1 + deployment->head->n_failing) * LIMIT_TEXT_BYTES;
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (change->rule != NULL) bytes += (1 + change->rule->n_after) * OVERHEAD_BYTES;
+        if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
+        if (change->before != NULL) bytes += OVERHEAD_BYTES + change->before->size;
+    }
+    return bytes + deployment->step_count * OVERHEAD_BYTES;
+}
+
+static void add_to_indexes(struct state *state, struct deployment *deployment)
+{
+    struct deployments *store = state->deployments;
+    if (!deployment_is_active(deployment)) {
+        g_tree_insert(store->ended, deployment, deployment);
+        store->ended_bytes += ended_bytes(deployment);
+        return;
+    }
+    g_tree_insert(store->active, deployment, deployment);
+    if (deployment->blocked_by != 0) g_tree_insert(store->blocked, deployment, deployment);
+    store->gradual += deployment->gradual;
+    blobs_count_deployment(state->blobs, deployment, 1);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        g_hash_table_add(store->changes, &deployment->changes[i]);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        g_hash_table_add(store->steps, &deployment->steps[i]);
+}
+
+static void remove_from_indexes(struct state *state, const struct deployment *deployment)
+{
+    struct deployments *store = state->deployments;
+    if (!deployment_is_active(deployment)) {
+        g_tree_remove(store->ended, deployment);
+        store->ended_bytes -= ended_bytes(deployment);
+        return;
+    }
+    g_tree_remove(store->active, deployment);
+    g_tree_remove(store->blocked, deployment);
+    g_tree_remove(store->touched, deployment);
+    store->gradual -= deployment->gradual;
+    blobs_count_deployment(state->blobs, deployment, -1);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        g_hash_table_remove(store->changes, &deployment->changes[i]);
+    for (size_t i = 0; i < deployment->step_count; i++)
+        g_hash_table_remove(store->steps, &deployment->steps[i]);
+}
+
+void deployment_detach(struct state *state, struct deployment *deployment)
+{
+    remove_from_indexes(state, deployment);
+}
+
+void deployment_attach(struct state *state, struct deployment *deployment)
+{
+    deployment->steps = g_renew(struct step, deployment->steps, deployment->step_count);
+    memset(deployment->by_state, 0, sizeof deployment->by_state);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        for (size_t j = 0; j < deployment->changes[i].step_count; j++) {
+            struct step *step = change_step(&deployment->changes[i], j);
+            step->change = &deployment->changes[i];
+            deployment->by_state[step->state] += 1;
+        }
+    }
+    deployment->touched_first = 0;
+    deployment->touched_end = deployment->step_count;
+    add_to_indexes(state, deployment);
+}
+
+void state_load_deployment(struct state *state, struct deployment *deployment)
+{
+    deployment->changes = g_renew(struct change, deployment->changes, deployment->change_count);
+    g_tree_replace(state->deployments->all, deployment, deployment);
+    deployment_attach(state, deployment);
+}
+
+struct deployment *deployment_edit(struct state *state, const struct deployment *deployment)
+{
+    struct deployment *own = (struct deployment *)deployment;
+    if (g_atomic_int_get(&own->references) > 1) {
+        own = deployment_copy(deployment);
+        remove_from_indexes(state, deployment);
+        state_load_deployment(state, own);
+    }
+    if (deployment_is_active(own)) g_tree_insert(state->deployments->touched, own, own);
+    return own;
+}
+
+struct step *step_edit(struct state *state, const struct step *step)
+{
+    ptrdiff_t position = step - step->change->deployment->steps;
+    return &deployment_edit(state, step->change->deployment)->steps[position];
+}
+
+struct change *change_edit(struct state *state, const struct change *change)
+{
+    ptrdiff_t position = change - change->deployment->changes;
+    return &deployment_edit(state, change->deployment)->changes[position];
+}
+
+void step_set_state(struct step *step, Brood__DeploymentStep__State next)
+{
+    step->change->deployment->by_state[step->state] -= 1;
+    step->change->deployment->by_state[next] += 1;
+    step->state = (uint8_t)next;
+}
+
+void step_touch(struct step *step)
+{
+    struct deployment *deployment = step->change->deployment;
+    size_t position = (size_t)(step - deployment->steps);
+    deployment->touched_first = MIN(deployment->touched_first, position);
+    deployment->touched_end = MAX(deployment->touched_end, position + 1);
+    step->touched = true;
+}
+
+void deployment_announce(struct state *state, struct deployment *deployment, const char *type)
+{
+    Brood__Deployment *head = deployment->head;
+    struct event event = {.topic = BROOD__EVENT__TOPIC__DEPLOYMENT,
+                          .type = type,
+                          .name = head->id,
+                          .supervisor = head->supervisor,
+                          .reason = head->reason[0] != '\0' ? head->reason : NULL,
+                          .state = (int)head->state,
+                          .previous_state = -1};
+    state_emit(state, &event);
+    head->modify_index = state->revision;
+    deployment->changed = false;
+}
+
+void deployment_enter(struct state *state, struct deployment *deployment,
+                      Brood__Deployment__State next, const char *reason)
+{
+    Brood__Deployment *head = deployment->head;
+    remove_from_indexes(state, deployment);
+    head->state = next;
+    string_set(&head->reason, reason);
+    deployment->blocked_by = 0;
+    deployment->progress_index = state->revision;
+    head->has_awaits_promotion = head->awaits_promotion = false;
+    if (!deployment_is_active(deployment)) {
+        g_clear_pointer(&deployment->order, g_strfreev);
+        MESSAGE_SET(head, ended_at, state->at_ms);
+        head->rolling_back = false;
+    }
+    add_to_indexes(state, deployment);
+    deployment_edit(state, deployment);
+    deployment_announce(state, deployment,
+                        head->rolling_back && next == DEPLOYMENT(RUNNING)
+                            ? "rolling_back"
+                            : json_enum_name(&brood__deployment__state__descriptor, (int)next));
+}
+
+void deployment_set_blocked(struct state *state, struct deployment *deployment, uint64_t blocked_by)
+{
+    deployment->blocked_by = blocked_by;
+    if (blocked_by != 0) g_tree_insert(state->deployments->blocked, deployment, deployment);
+    else g_tree_remove(state->deployments->blocked, deployment);
+}
+
+void deployments_trim(struct state *state)
+{
+    struct deployments *store = state->deployments;
+    while (g_tree_nnodes(store->ended) > LIMIT_DEPLOYMENTS ||
+           (store->ended_bytes > LIMIT_DEPLOYMENTS_BYTES && g_tree_nnodes(store->ended) > 1)) {
+        const struct deployment *oldest = g_tree_node_key(g_tree_node_first(store->ended));
+        remove_from_indexes(state, oldest);
+        g_tree_remove(store->all, oldest);
+    }
+}
+
+/* ------------------------------------------------------------------ reading */
+
+const struct deployment *state_deployment(const struct state *state, uint64_t number)
+{
+    Brood__Deployment head = {.create_index = number};
+    return g_tree_lookup(state->deployments->all, &(struct deployment){.head = &head});
+}
+
+void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
+                           void *data)
+{
+    GTree *all = state->deployments->all;
+    Brood__Deployment head = {.create_index = below};
+    GTreeNode *at = g_tree_lower_bound(all, &(struct deployment){.head = &head});
+    at = at != NULL ? g_tree_node_previous(at) : g_tree_node_last(all);
+    while (at != NULL && visit(g_tree_node_key(at), data))
+        at = g_tree_node_previous(at);
+}
+
+void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data)
+{
+    GTreeNode *at = g_tree_node_first(state->deployments->active);
+    while (at != NULL && visit(g_tree_node_key(at), data))
+        at = g_tree_node_next(at);
+}
+
+const struct change *state_change(const struct state *state, const char *name)
+{
+    return g_hash_table_lookup(state->deployments->changes, &(struct change){.name = (char *)name});
+}
+
+const struct step *state_step(const struct state *state, const char *name)
+{
+    const struct step *step =
+        g_hash_table_lookup(state->deployments->steps, &(struct step){.name = (char *)name});
+    if (step != NULL || !g_str_has_suffix(name, SURGE_SUFFIX)) return step;
+    g_autofree char *covered = g_strndup(name, strlen(name) - strlen(SURGE_SUFFIX));
+    step = g_hash_table_lookup(state->deployments->steps, &(struct step){.name = covered});
+    return step != NULL && step->surge != SURGE_NONE ? step : NULL;
+}
+
+bool child_has_quit(const struct state *state, const struct child_record *child)
+{
+    if (child->state != BROOD__CHILD_STATE__COMPLETED || child_ran_well(state, child) ||
+        child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
+        child->rare->ended_at_ms < child->lineage.at_ms)
+        return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return spec->n_ports > 0 ||
+           (spec->ready != NULL && spec->ready->type != BROOD__READY__TYPE__EXEC);
+}
+
+/* --------------------------------------------------------------- invariants */
+
+static const char *check_change(const struct state *state, const struct change *change)
+{
+    if (state_change(state, change->name) != change) return "a name is in two active deployments";
+    if (change->target == NULL || change->target->service == NULL) return NULL;
+    const struct service_record *service = state_service(state, change->name);
+    bool agrees = service != NULL && spec_equal(service->spec, change->target) &&
+                  service->count == change->count;
+    return agrees ? NULL : "a service's spec or count differs from that in its active deployment";
+}
+
+static const char *check_step(const struct state *state, const struct step *step)
+{
+    g_autofree char *subject = step_subject(step);
+    if (state_step(state, step->name) != step) return "a child is in two active deployments";
+    if (step->touched) return "a step has not been evaluated";
+    if (step->state == STEP(WATCHING) && !child_is_up(state_child(state, subject)))
+        return "a child that is not ready counts as stable";
+    if (step->surge != SURGE_NONE && (step->state == STEP(DONE) || step->state == STEP(SKIPPED)))
+        return "a surge replica still exists after its step ended";
+    return NULL;
+}
+
+static bool has_true_counts(const struct deployment *deployment)
+{
+    size_t counts[G_N_ELEMENTS(deployment->by_state)] = {0};
+    for (size_t i = 0; i < deployment->step_count; i++)
+        counts[deployment->steps[i].state] += 1;
+    return memcmp(counts, deployment->by_state, sizeof counts) == 0;
+}
+
+const char *deployments_check_invariants(const struct state *state)
+{
+    const struct deployments *store = state->deployments;
+    size_t changes = 0, steps = 0;
+    if (g_tree_nnodes(store->touched) > 0)
+        return "a deployment has a pending step that was not processed";
+    for (GTreeNode *at = g_tree_node_first(store->all); at != NULL; at = g_tree_node_next(at)) {
+        const struct deployment *deployment = g_tree_node_key(at);
+        const Brood__Deployment *head = deployment->head;
+        if (head->create_index > head->modify_index || head->modify_index > state->revision)
+            return "a deployment has a modification index that is before its creation or in the "
+                   "future";
+        if (head->n_failing > LIMIT_FAILING) return "a deployment lists too many failing children";
+        if (!has_true_counts(deployment)) return "a deployment's step counts are wrong";
+        if (!deployment_is_active(deployment)) continue;
+        const char *broken = NULL;
+        for (size_t i = 0; broken == NULL && i < deployment->change_count; i++)
+            broken = check_change(state, &deployment->changes[i]);
+        for (size_t i = 0; broken == NULL && i < deployment->step_count; i++)
+            broken = check_step(state, &deployment->steps[i]);
+        if (broken != NULL) return broken;
+        changes += deployment->change_count;
+        steps += deployment->step_count;
+    }
+    if (changes != g_hash_table_size(store->changes)) return "a change belongs to no deployment";
+    return steps == g_hash_table_size(store->steps) ? NULL : "a step belongs to no deployment";
+}

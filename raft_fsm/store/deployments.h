@@ -1,0 +1,123 @@
+/* deployments.h — what an apply, a rollback or a request to a service changes, and how far it has
+ * come. docs/guides/rollouts.md has the rules. Pure.
+ *
+ * A deployment has a *change* for each service or child that it concerns, which says what should
+ * run there and what ran before. Its *steps*, one for each child that has to change or to be
+ * watched, are derived from the changes, and derived again when one is amended or reversed.
+ *
+ * A deployment's number is the revision that made it. It is *active* while it is running or paused;
+ * a name has a change, or a step, in at most one active deployment. */
+#ifndef BROOD_RAFT_FSM_STORE_DEPLOYMENTS_H
+#define BROOD_RAFT_FSM_STORE_DEPLOYMENTS_H
+
+#include "raft_fsm/store/services.h"
+
+#define DEPLOYMENT(state) BROOD__DEPLOYMENT__STATE__##state
+#define DEPLOYMENT_KIND(kind) BROOD__DEPLOYMENT__KIND__##kind
+#define STEP(state) BROOD__DEPLOYMENT_STEP__STATE__##state
+#define STEP_ACTION(action) BROOD__DEPLOYMENT_STEP__ACTION__##action
+
+/* With start_first, a second child serves while the first is replaced (decision 14). */
+enum __attribute__((packed)) surge {
+    SURGE_NONE,
+    SURGE_STARTING, /* the step's state is that of the surge replica */
+    SURGE_SERVING,  /* it has passed */
+};
+
+/* One child of a deployment. */
+struct step {
+    struct change *change;
+    char *name;
+    uint64_t generation;  /* the child's, once it has been given the target */
+    uint64_t since_index; /* when it entered its state */
+    uint32_t failures;    /* of processes that run the target */
+    uint8_t action;       /* Brood__DeploymentStep__Action */
+    uint8_t state;        /* Brood__DeploymentStep__State */
+    enum surge surge;
+    bool disrupts : 1;     /* it can take the child out of service */
+    bool trusted : 1;      /* it cannot, and the previous spec ran well: it passes unwatched */
+    bool was_stranded : 1; /* no node fitted the child even before it began */
+    bool touched : 1;      /* its child has changed in the command under way */
+};
+
+/* One service of a deployment, or one child that is no replica. */
+struct change {
+    struct deployment *deployment;
+    char *name;
+    struct spec *target;    /* NULL: it is removed */
+    struct spec *before;    /* what a rollback returns to; NULL: there was nothing of this name */
+    Brood__EntryRule *rule; /* for `after`, `start_first` and `job`; or NULL */
+    Brood__UpdatePolicy *update_before; /* of a service that it removes; or NULL */
+    int32_t count, count_before;        /* where `target` or `before` is a template */
+    uint64_t revision_before;           /* the generation that `before` was */
+    uint64_t returns_to;                /* not 0: `target` is a return to this generation */
+    size_t first_step, step_count;      /* its part of the deployment's steps */
+    bool adopts; /* other children that have its replicas' names become replicas */
+    /* It was stopped, so the service that it becomes, or what a rollback creates, is too. */
+    bool was_stopped;
+    bool has_no_fallback; /* it has failed with the very spec that a rollback returns to */
+};
+
+/* Unlike other records it is changed in place, unless a snapshot shares it. */
+struct deployment {
+    gatomicrefcount references;
+    Brood__Deployment *head; /* without done, total and children */
+    size_t change_count, step_count;
+    struct change *changes;
+    struct step *steps;
+    GStringChunk *names;                      /* of the changes and steps */
+    size_t by_state[STEP(SKIPPED) + 1];       /* how many steps are in each state */
+    size_t touched_first, touched_end;        /* no step outside of these positions is touched */
+    Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
+    char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
+    uint64_t digest; /* of its manifest */
+    char *token;     /* the id of the token that began or last resumed it; or NULL */
+    uint64_t progress_index; /* the revision from which its deadline counts */
+    /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
+     * a hash of the facts behind that text. */
+    uint64_t blocked_by;
+    bool gradual; /* false for an apply that changes everything at once, and for its rollback */
+    bool changed; /* visibly, by the current command */
+};
+
+/* What the step gives to its child; NULL if it deletes it. Borrowed. */
+struct spec *step_target(const struct step *step);
+/* The name of its child's service, or NULL. Borrowed. */
+const char *step_service(const struct step *step);
+/* How much longer than deadline_ms the deployment may go without progress at present, because
+ * processes of earlier specs are using their time to stop. Cost: O(steps). */
+uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment);
+bool deployment_is_active(const struct deployment *deployment);
+/* Whether the deployment is a rollback, of itself or of another deployment. */
+bool deployment_is_rollback(const struct deployment *deployment);
+/* Whether the deployment's token has been revoked, or has expired by `at_ms` (since 1970). */
+bool deployment_token_has_ended(const struct state *state, const struct deployment *deployment,
+                                uint64_t at_ms);
+/* Formats an id such as "d-17", for g_free. deployment_number parses one, and returns 0 if
+ * invalid. */
+char *deployment_id(uint64_t number);
+uint64_t deployment_number(const char *id);
+/* The name that its surge replica has, if it has one. For g_free. */
+char *step_surge_name(const struct step *step);
+/* The name of the child by which the step is judged now: its own or its surge replica's. For
+ * g_free. */
+char *step_subject(const struct step *step);
+/* The last entry of `failing` for its child or its surge replica, or NULL. Borrowed. */
+const Brood__FailingChild *step_failure(const struct step *step);
+/* "starting: not ready yet". For g_free. */
+char *child_condition(const struct child_record *child);
+
+/* Borrowed until the state changes; NULL if it is not kept. */
+const struct deployment *state_deployment(const struct state *state, uint64_t number);
+/* These walk until `visit` returns false: those with a number below `below`, newest first; and the
+ * active ones, oldest first. */
+typedef bool (*deployment_visitor)(const struct deployment *deployment, void *data);
+void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
+                           void *data);
+void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data);
+/* The change of an active deployment for this service or child; NULL if there is none. */
+const struct change *state_change(const struct state *state, const char *name);
+/* The step of an active deployment for this child or surge replica; NULL if there is none. */
+const struct step *state_step(const struct state *state, const char *name);
+
+#endif

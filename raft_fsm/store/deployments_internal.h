@@ -1,0 +1,78 @@
+/* deployments_internal.h — how deployments are stored and changed. Private to raft_fsm/. */
+#ifndef BROOD_RAFT_FSM_STORE_DEPLOYMENTS_INTERNAL_H
+#define BROOD_RAFT_FSM_STORE_DEPLOYMENTS_INTERNAL_H
+
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/state_internal.h"
+
+/* The trees are sets of struct deployment, by number. */
+struct deployments {
+    GTree *all; /* owns them */
+    GTree *active, *blocked;
+    GTree *ended;   /* ordered by end time instead */
+    GTree *touched; /* those that the current command may have allowed to advance */
+    /* Of active ones, hashed by name; the iteration order is never used. */
+    GHashTable *changes, *steps;
+    size_t gradual; /* active ones */
+    size_t ended_bytes;
+    uint64_t acting; /* the one that is changing children just now; 0: none */
+};
+struct deployments *deployments_new(void);
+void deployments_free(struct deployments *deployments);
+
+/* A deployment that is not stored yet is a *draft*. This one takes ownership of `head`. */
+struct deployment *deployment_new(Brood__Deployment *head);
+/* Appends a copy of `change` to a draft, with its own name, messages and references. Invalidates
+ * pointers to the draft's other changes. */
+struct change *deployment_add_change(struct deployment *deployment, const struct change *change);
+/* Undoes the last call of deployment_add_change, for a change without steps. */
+void deployment_drop_change(struct deployment *deployment);
+/* Appends a copy of `step` to the steps of a change, which must be the deployment's last steps.
+ * Invalidates pointers to other steps. */
+struct step *change_add_step(struct change *change, const struct step *step);
+struct step *change_step(const struct change *change, size_t position);
+struct deployment *deployment_ref(const struct deployment *deployment);
+/* Accepts NULL. */
+void deployment_unref(struct deployment *deployment);
+
+/* Takes ownership of a draft, and invalidates pointers to its changes and steps. If it is active,
+ * none of its names may have a change or a step yet. */
+void state_load_deployment(struct state *state, struct deployment *deployment);
+/* Between these two calls a stored deployment is like a draft: its changes' specs and its steps may
+ * be replaced, and state_change and state_step do not find them. */
+void deployment_detach(struct state *state, struct deployment *deployment);
+void deployment_attach(struct state *state, struct deployment *deployment);
+/* Returns the stored deployment for editing. Invalidates earlier pointers to it, its changes and
+ * its steps. An active deployment is advanced after the command. */
+struct deployment *deployment_edit(struct state *state, const struct deployment *deployment);
+/* The same for one of its changes or steps. */
+struct change *change_edit(struct state *state, const struct change *change);
+struct step *step_edit(struct state *state, const struct step *step);
+/* For a step of a stored deployment. These maintain its counts and its range of touched steps. */
+void step_set_state(struct step *step, Brood__DeploymentStep__State next);
+void step_touch(struct step *step);
+/* Stamps modify_index and adds an event. */
+void deployment_announce(struct state *state, struct deployment *deployment, const char *type);
+/* Changes state and reason, with an event named after the state. */
+void deployment_enter(struct state *state, struct deployment *deployment,
+                      Brood__Deployment__State next, const char *reason);
+void deployment_set_blocked(struct state *state, struct deployment *deployment,
+                            uint64_t blocked_by);
+/* Deletes the ended deployments that exceed the limits. */
+void deployments_trim(struct state *state);
+
+/* Whether the target is a job without a schedule, which is expected to complete. */
+bool change_is_job(const struct change *change);
+/* A job is not rolled back, because that would run the previous job again. The exception is a job
+ * that had a schedule, because restoring a schedule runs nothing. */
+bool change_is_irreversible(const struct change *change);
+/* Does an apply need `child` to complete, although it is stopped? */
+bool change_has_stopped_job(const struct change *change, const struct child_record *child);
+/* Whether the child is a server process that exited successfully before its spec had run well. A
+ * port or a readiness check distinguishes a transient server from a job. */
+bool child_has_quit(const struct state *state, const struct child_record *child);
+
+/* The first invariant that does not hold, or NULL. */
+const char *deployments_check_invariants(const struct state *state);
+
+#endif

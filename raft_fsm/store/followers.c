@@ -1,0 +1,157 @@
+#include "raft_fsm/store/followers.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+static int compare_followers(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    int order = strcmp(left->spec->follows, right->spec->follows);
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+GTree *followers_new(void)
+{
+    return g_tree_new(compare_followers);
+}
+
+void followers_each(GTree *followers, const char *target, child_visitor visit, void *data)
+{
+    struct spec spec = {.follows = (char *)target};
+    const struct child_record before = {.name = (char *)"", .spec = &spec};
+    for (GTreeNode *at = g_tree_upper_bound(followers, &before); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct child_record *child = g_tree_node_key(at);
+        if (strcmp(child->spec->follows, target) != 0 || !visit(child, data)) return;
+    }
+}
+
+/* ------------------------------------------------------------------ targets */
+
+/* Writes reject a cycle, but a rollback or a partial rollout can still create one. */
+static bool has_endless_chain(const struct state *state, const struct child_record *target)
+{
+    for (unsigned links = 1; target != NULL && target->spec->follows != NULL; links++) {
+        if (links == LIMIT_FOLLOW_CHAIN) return true;
+        target = state_child(state, target->spec->follows);
+    }
+    return false;
+}
+
+/* A replica of a per-node service leaves a draining node last, so nothing there waits for it. */
+static bool stays_on_its_node(const struct state *state, const struct child_record *child)
+{
+    return child->node != NULL && !child->want_down && child->rare->handoff_index == 0 &&
+           !(child->rare->pinned_node != NULL && state_node(state, child->node)->draining);
+}
+
+const char *state_target_node(const struct state *state, const char *target)
+{
+    const struct child_record *child = target != NULL ? state_child(state, target) : NULL;
+    return child != NULL && stays_on_its_node(state, child) && !has_endless_chain(state, child)
+               ? child->node
+               : NULL;
+}
+
+char *state_target_absence(const struct state *state, const char *target)
+{
+    const struct child_record *child = state_child(state, target);
+    const char *why = "has no node yet";
+    if (child == NULL)
+        why = state_service(state, target) != NULL ? "is a service, not a child" : "does not exist";
+    else if (has_endless_chain(state, child))
+        why = "is part of a same_node_as cycle or of a chain that is too long";
+    else if (child->state == BROOD__CHILD_STATE__COMPLETED) why = "has completed";
+    else if (child->state == BROOD__CHILD_STATE__SCHEDULED)
+        why = "is waiting for its next due time";
+    else if (child->state == BROOD__CHILD_STATE__FAILED) why = "has failed";
+    else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) why = "is stopped";
+    else if (child->node != NULL) why = "is about to be stopped or moved";
+    else if (child->rare->turn == TURN(WAITS))
+        why = "is waiting for the siblings that start before it";
+    return g_strdup_printf(REFUSAL_FOLLOWS " '%s', which %s", target, why);
+}
+
+/* ---------------------------------------------------------------- followers */
+
+bool follower_is_tied(const struct state *state, const struct child_record *child)
+{
+    if (child->spec->follows == NULL) return false;
+    if (child->spec->bound && child_binding(child) == NULL) return true;
+    const struct child_record *target = state_child(state, child->spec->follows);
+    return target == NULL || child->rare->turn != TURN(STARTS) ||
+           target->rare->turn != TURN(WAITS) ||
+           strcmp(child->spec->supervisor, target->spec->supervisor) != 0;
+}
+
+const char *follower_refusal(const struct state *state, const struct child_record *child,
+                             const struct node_record *node)
+{
+    if (child->spec->follows == NULL) return NULL;
+    if (!follower_is_tied(state, child)) {
+        bool is_its_own = child_bound_node(child) != NULL && !node->draining;
+        return is_its_own ? NULL : state_node_refuses(node, NULL, NULL);
+    }
+    return g_strcmp0(state_target_node(state, child->spec->follows), node->name) != 0
+               ? REFUSAL_FOLLOWS
+               : NULL;
+}
+
+bool follower_is_left_behind(const struct state *state, const struct child_record *child)
+{
+    const char *node = state_target_node(state, child->spec->follows);
+    return node != NULL && child->node != NULL && strcmp(node, child->node) != 0;
+}
+
+bool follower_is_with_target(const struct state *state, const struct child_record *child)
+{
+    const char *node = state_target_node(state, child->spec->follows);
+    return node != NULL && g_strcmp0(node, child->node) == 0;
+}
+
+static bool collect(const struct child_record *child, void *found)
+{
+    g_ptr_array_add(found, (void *)child);
+    return true;
+}
+
+struct following state_following(const struct state *state, const struct child_record *child)
+{
+    struct following following = {0};
+    if (g_tree_nnodes(state->followers) == 0) return following;
+    g_autoptr(GPtrArray) found = g_ptr_array_new();
+    followers_each(state->followers, child->name, collect, found);
+    for (guint i = 0; i < found->len; i++) {
+        const struct child_record *follower = found->pdata[i];
+        /* Each child has one target, so any reachable cycle includes the first child. */
+        if (strcmp(follower->name, child->name) == 0 || !child_wants_to_run(follower)) continue;
+        bool is_there = child->node != NULL && g_strcmp0(follower->node, child->node) == 0;
+        following.children += is_there;
+        if (strcmp(follower->spec->supervisor, child->spec->supervisor) == 0) {
+            following.memory_bytes += follower->spec->memory_bytes;
+            following.has_bound = following.has_bound || (is_there && follower->spec->bound);
+        }
+        followers_each(state->followers, follower->name, collect, found);
+    }
+    return following;
+}
+
+/* ------------------------------------------------------------------ changes */
+
+static bool touch(const struct child_record *follower, void *touched)
+{
+    if (follower->node != NULL) g_tree_insert(touched, g_strdup(follower->name), NULL);
+    return true;
+}
+
+void followers_note_child(struct state *state, const struct child_record *old,
+                          const struct child_record *next)
+{
+    if (next != NULL && next->spec->follows != NULL) touch(next, state->touched_followers);
+    if (old == NULL || g_tree_nnodes(state->followers) == 0) return;
+    if (next == NULL || old->spec != next->spec || g_strcmp0(old->node, next->node) != 0 ||
+        stays_on_its_node(state, old) != stays_on_its_node(state, next))
+        followers_each(state->followers, old->name, touch, state->touched_followers);
+}

@@ -1,0 +1,282 @@
+/* invariants.c — the invariants of the state as a whole. */
+#include "lib/model/lease_terms.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/tokens.h"
+#include <string.h>
+
+static const char *schedule_check_invariants(const struct child_record *child)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    if ((record != NULL) != child->spec->scheduled)
+        return "a child's spec and its record disagree on whether it has a schedule";
+    if (child->state == BROOD__CHILD_STATE__SCHEDULED &&
+        (record == NULL || child->node != NULL || child->rare->ended_at_ms == 0))
+        return "a child is in the state 'scheduled', but has no schedule or has a run in progress";
+    if (record != NULL && record->next_due_at != 0 &&
+        record->next_due_at <= record->handled_until_at)
+        return "the next due time of a schedule has been handled already";
+    return NULL;
+}
+
+const char *child_check_invariants(const struct child_record *child)
+{
+    const char *of_runs = runs_check_invariants(child);
+    if (of_runs != NULL) return of_runs;
+    if (child->generation == 0) return "a child has no generation";
+    const char *broken = schedule_check_invariants(child);
+    if (broken != NULL) return broken;
+    if (child->removing && child->desired != BROOD__DESIRED__DESIRED_STOPPED)
+        return "a child that is being removed has the desired state running";
+    if (child->rare->given_up != NULL && child->node == NULL)
+        return "a child that will not be restarted has no node, but is not marked as failed";
+    if ((unsigned)child->rare->turn > TURN(STARTS) ||
+        (child->rare->turn != TURN(NONE) && !child->ordered))
+        return "a child is queued for an ordered start, but its supervisor does not order "
+               "its children";
+    if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
+        return "a child was tried on too many nodes";
+    if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
+        return "a handed-over state has no index";
+    if (child->rare->handoff_index != 0 && (child->node == NULL || child->want_down ||
+                                            child->rare->handoff_index > child->wanted_index)) {
+        return "a handoff is requested from a child that has no node or is stopping";
+    }
+    if (child->prefetch != NULL && (child->node == NULL || child->want_down))
+        return "a child is waiting for artifacts, although it has no node or is stopping";
+    if (child->rare->move_waits &&
+        (child->node == NULL || child->want_down || child->rare->handoff_index != 0))
+        return "a child is waiting to be moved, although it has no node or is already leaving";
+    if (child->rare->pinned_node != NULL && child->node != NULL &&
+        strcmp(child->rare->pinned_node, child->node) != 0)
+        return "a replica of a per-node service is not on its own node";
+    if (child->no_node_fits && child->state != BROOD__CHILD_STATE__PENDING)
+        return "no_node_fits is set for a child that is not pending";
+    if (child->node == NULL) {
+        if (child->want_down) return "a child is stopping but has no node";
+        if (child->memory_bytes != 0 && !child_wants_to_run(child))
+            return "memory is reserved for a child that should not run";
+        if (child->pid != 0) return "a child has a pid but no node";
+        if (child->state == BROOD__CHILD_STATE__RUNNING ||
+            child->state == BROOD__CHILD_STATE__STARTING ||
+            child->state == BROOD__CHILD_STATE__STOPPING ||
+            child->state == BROOD__CHILD_STATE__UNKNOWN) {
+            return "a child is alive but has no node";
+        }
+        return NULL;
+    }
+    if (child->epoch == 0 || child->wanted_index < child->epoch)
+        return "an assignment is older than its epoch";
+    if (child->desired == BROOD__DESIRED__DESIRED_STOPPED && !child->want_down)
+        return "a child's desired state is stopped, but its node was not told to stop it";
+    if (child->state == BROOD__CHILD_STATE__PENDING ||
+        child->state == BROOD__CHILD_STATE__STOPPED || child->state == BROOD__CHILD_STATE__LOST) {
+        return "a child has a node, but its state implies that it has none";
+    }
+    return NULL;
+}
+
+struct audit {
+    const struct state *state;
+    const char *broken;
+    size_t assigned, supervised, members, overlapping, apart, names, followers, schedules,
+        schedule_errors;
+    GHashTable *memory;
+};
+
+static void audit_groups(struct audit *audit, const struct child_record *child)
+{
+    g_autoptr(GPtrArray) groups = child_groups(child);
+    for (guint i = 0; i < groups->len; i++)
+        if (!groups_has(audit->state->groups, groups->pdata[i], child))
+            audit->broken = "a group's member index does not match the state";
+    audit->members += groups->len;
+}
+
+static void audit_placement(struct audit *audit, const struct child_record *child)
+{
+    memory_sums_count(audit->memory, child, true);
+    if (child->spec->follows == NULL) return;
+    void *indexed = NULL;
+    audit->followers += 1;
+    if (!g_tree_lookup_extended(audit->state->followers, child, &indexed, NULL) || indexed != child)
+        audit->broken = "the index of children with same_node_as does not match the state";
+}
+
+static bool audit_child(const struct child_record *child, void *data)
+{
+    struct audit *audit = data;
+    const struct state *state = audit->state;
+    const struct child_slot *slot = state_child_slot(state, child->name);
+    const struct supervisor_slot *supervisor =
+        state_supervisor_slot(state, child->spec->supervisor);
+    audit->broken = child_check_invariants(child);
+    if (audit->broken != NULL) return false;
+    if (slot == NULL || slot->record != child) {
+        audit->broken = "a child is missing from the name index";
+    } else if (supervisor == NULL) {
+        audit->broken = "a child belongs to a supervisor that does not exist";
+    } else if (name_set_get(supervisor->children, child->name) != slot->name) {
+        audit->broken = "a supervisor's child index does not match the state";
+    } else if (child->spec->service != NULL && !child->removing &&
+               state_service_of(state, child) == NULL) {
+        audit->broken = "a replica belongs to a service that does not exist";
+    } else if (child->ordered != child_is_ordered_by(child, supervisor->record)) {
+        audit->broken = "a child does not match its supervisor's strategy";
+    } else if (child->rare->turn != TURN(NONE) && supervisor->record->step == SIBLINGS_IDLE) {
+        audit->broken = "a child is queued for an ordered start, but its siblings are not "
+                        "restarting";
+    } else if (child->rare->turn == TURN(WAITS) && child->node != NULL &&
+               supervisor->record->step == SIBLINGS_STARTING) {
+        audit->broken = "a child has a node while it is waiting for its turn to start";
+    } else if (child->rare->turn != TURN(NONE) && child->node == NULL &&
+               (child->rare->ended_at_ms != 0 ||
+                child->desired == BROOD__DESIRED__DESIRED_STOPPED)) {
+        audit->broken = "a child that should not run is queued for an ordered start";
+    } else if (child->rare->window != NULL &&
+               child->rare->window->n_at_ms > LIMIT_WINDOW_RESTARTS) {
+        audit->broken = "a child's restart history is too long";
+    } else if (child->modify_index > state->revision || child->epoch > state->revision ||
+               child->wanted_index > state->revision || child->create_index > child->modify_index) {
+        audit->broken =
+            "a child has a modification index that is before its creation or in the future";
+    } else if (child->node != NULL) {
+        const struct node_slot *node = state_node_slot(state, child->node);
+        if (node == NULL) audit->broken = "a child runs on a node that does not exist";
+        else if (g_tree_lookup(node->assigned, slot) != slot)
+            audit->broken = "a node's assignment index does not match the state";
+        else if (child->wanted_index > node->wanted_index)
+            audit->broken = "a child's wanted_index is newer than its node's";
+        audit->assigned += 1;
+    }
+    audit->supervised += 1;
+    audit->overlapping += child->rare->n_overlaps > 0;
+    audit->apart += child->spec->apart;
+    audit->schedules += child->spec->scheduled;
+    audit->schedule_errors += child->spec->scheduled && child->rare->schedule->error != NULL;
+    if (audit->broken == NULL) audit_groups(audit, child);
+    if (audit->broken == NULL) audit_placement(audit, child);
+    return audit->broken == NULL;
+}
+
+static bool audit_node(const struct node_record *node, void *data)
+{
+    struct audit *audit = data;
+    audit->assigned -= state_node_child_count(audit->state, node->name);
+    if (node->session > audit->state->revision)
+        audit->broken = "a node's session number is higher than the version of the cluster's state";
+    if (node_is_flapping(node) && (node->aside_reason == NULL || node->losses == 0))
+        audit->broken =
+            "a node is marked as repeatedly lost, but its loss count or reason is missing";
+    if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
+        state_node_child_count(audit->state, node->name) > 0) {
+        audit->broken = "children are still assigned to a node that has left the cluster";
+    }
+    return audit->broken == NULL;
+}
+
+struct tally {
+    uint32_t waiting;
+    size_t assigned;
+};
+
+static bool tally_child(const struct child_record *child, void *data)
+{
+    struct tally *tally = data;
+    if (child->rare->turn != TURN(NONE)) tally->waiting += 1;
+    if (child->node != NULL) tally->assigned += 1;
+    return true;
+}
+
+static bool audit_supervisor(const struct supervisor_record *record, void *data)
+{
+    struct audit *audit = data;
+    const struct supervisor_slot *slot = state_supervisor_slot(audit->state, record->name);
+    size_t counted = 0;
+    for (size_t i = 0; i < CHILD_STATES; i++)
+        counted += slot->by_state[i];
+    if (counted != name_set_count(slot->children))
+        audit->broken = "a supervisor's counts are wrong";
+    struct tally tally = {0};
+    state_each_supervised(audit->state, record->name, tally_child, &tally);
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, slot->by_node);
+    for (gpointer count; g_hash_table_iter_next(&each, NULL, &count);)
+        tally.assigned -= GPOINTER_TO_SIZE(count);
+    if (tally.waiting != slot->waiting || tally.assigned != 0)
+        audit->broken = "a supervisor's count of queued or assigned children is wrong";
+    if (record->step == SIBLINGS_STARTING && tally.waiting == 0)
+        audit->broken = "a supervisor is starting its children in order, but none is queued";
+    audit->supervised -= counted;
+    return audit->broken == NULL;
+}
+
+static bool audit_name(const struct name_record *record, uint64_t refreshed_index, void *data)
+{
+    struct audit *audit = data;
+    const uint64_t revision = state_revision(audit->state);
+    audit->names += 1;
+    if (state_child(audit->state, record->name) != NULL) {
+        audit->broken = "a registered name is also the name of a child";
+    } else if (record->create_index > record->modify_index ||
+               record->modify_index > refreshed_index || refreshed_index > revision) {
+        audit->broken = "a registered name has a modification index that is before its creation or "
+                        "in the future";
+    }
+    return audit->broken == NULL;
+}
+
+static const char *lease_check_invariants(const struct state *state)
+{
+    struct fault fault;
+    if (state->lease_ms < LIMIT_LEASE_MIN_MS || state->lease_ms > LIMIT_LEASE_MAX_MS ||
+        state->kill_budget_ms < 0 || state->kill_budget_ms > LIMIT_LEASE_MAX_MS ||
+        state->max_outage_ms < 0 || state->max_outage_ms > LIMIT_OUTAGE_MAX_MS ||
+        state->maintenance_ms < 0 || state->maintenance_ms > LIMIT_MAINTENANCE_MS)
+        return "a lease setting is out of range";
+    if (!lease_terms_check(state->terms, "", &fault)) return "the lease settings are invalid";
+    /* Terms of the lost history keep their version until the era settles. */
+    if (state->terms->version > state->revision && !state->era.settling)
+        return "the lease settings have a higher version number than the cluster's state";
+    return NULL;
+}
+
+const char *state_check_invariants(const struct state *state)
+{
+    g_autoptr(GHashTable) memory = memory_sums_new();
+    struct audit audit = {.state = state, .memory = memory};
+    state_each_child(state, NULL, audit_child, &audit);
+    if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = data_check_invariants(state);
+    if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
+    if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);
+    if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);
+    if (audit.broken != NULL) return audit.broken;
+    if (g_hash_table_size(state->names) != state_child_count(state))
+        return "the name index has entries without a child";
+    if (audit.assigned != 0 || audit.supervised != 0)
+        return "the number of indexed children does not match the state";
+    if (audit.overlapping != state->overlapping)
+        return "the count of children that may run twice is wrong";
+    if (audit.apart != state->apart) return "the count of children with apart_from is wrong";
+    if (audit.followers != (size_t)g_tree_nnodes(state->followers))
+        return "the index of children with same_node_as has the wrong size";
+    if (audit.schedules != (size_t)g_tree_nnodes(state->schedules) ||
+        audit.schedule_errors != state->schedule_errors)
+        return "the index of children with a schedule has the wrong size";
+    if (!memory_sums_equal(memory, state->memory))
+        return "a node's committed memory differs from the total memory of its children";
+    if (audit.members != groups_member_total(state->groups))
+        return "the number of group members does not match the state";
+    if (audit.names != state_name_count(state))
+        return "the number of names in the refresh order does not match the state";
+    if (state->era.index > state->revision)
+        return "the current era starts at an index that is higher than the cluster's index";
+    if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";
+    return deployments_check_invariants(state);
+}

@@ -1,0 +1,130 @@
+#include "raft_fsm/store/memory.h"
+#include "lib/base/size_text.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+const char *child_reserved_node(const struct child_record *child)
+{
+    if (child_reserved_bytes(child) == 0 || !child_wants_to_run(child)) return NULL;
+    const char *move_to = child->rare->move_to;
+    if (child->node != NULL) return g_strcmp0(move_to, child->node) != 0 ? move_to : NULL;
+    const char *only =
+        child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
+    return only != NULL ? only : move_to != NULL ? move_to : child->previous_node;
+}
+
+uint64_t child_reserved_bytes(const struct child_record *child)
+{
+    return MIN(child->memory_bytes, child->spec->memory_bytes);
+}
+
+/* The child's part of the node's sums. Accepts NULL. */
+static struct node_memory share_of(const struct child_record *child, const char *node)
+{
+    struct node_memory share = {0};
+    if (child == NULL) return share;
+    if (g_strcmp0(child->node, node) == 0) share.assigned = child->memory_bytes;
+    if (g_strcmp0(child_reserved_node(child), node) == 0)
+        share.reserved = child_reserved_bytes(child);
+    return share;
+}
+
+/* ------------------------------------------------------------------ the sums */
+
+GHashTable *memory_sums_new(void)
+{
+    return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+}
+
+static void count_on(GHashTable *sums, const char *node, const struct child_record *child,
+                     bool one_more)
+{
+    if (node == NULL) return;
+    struct node_memory *sum = g_hash_table_lookup(sums, node), share = share_of(child, node);
+    if (sum == NULL) {
+        sum = g_new0(struct node_memory, 1);
+        g_hash_table_insert(sums, g_strdup(node), sum);
+    }
+    sum->assigned = one_more ? sum->assigned + share.assigned : sum->assigned - share.assigned;
+    sum->reserved = one_more ? sum->reserved + share.reserved : sum->reserved - share.reserved;
+    if (sum->assigned == 0 && sum->reserved == 0) g_hash_table_remove(sums, node);
+}
+
+void memory_sums_count(GHashTable *sums, const struct child_record *child, bool one_more)
+{
+    if (child->memory_bytes == 0) return;
+    count_on(sums, child->node, child, one_more);
+    count_on(sums, child_reserved_node(child), child, one_more);
+}
+
+bool memory_sums_equal(GHashTable *a, GHashTable *b)
+{
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, a);
+    for (void *node, *value; g_hash_table_iter_next(&each, &node, &value);) {
+        const struct node_memory *left = value, *right = g_hash_table_lookup(b, node);
+        if (right == NULL || left->assigned != right->assigned || left->reserved != right->reserved)
+            return false;
+    }
+    return g_hash_table_size(a) == g_hash_table_size(b);
+}
+
+bool memory_reservation_shrinks(const struct child_record *old, const struct child_record *next)
+{
+    const char *node = old != NULL ? child_reserved_node(old) : NULL;
+    if (node == NULL) return false;
+    struct node_memory share = share_of(next, node);
+    return share.assigned + share.reserved < child_reserved_bytes(old);
+}
+
+struct node_memory state_node_memory(const struct state *state, const struct node_record *node)
+{
+    const struct node_memory *sum = g_hash_table_lookup(state->memory, node->name);
+    struct node_memory memory = sum != NULL ? *sum : (struct node_memory){0};
+    memory.node = node;
+    return memory;
+}
+
+/* ------------------------------------------------------------------ what fits */
+
+/* A child that needs no more than it already holds may ignore other reservations. Otherwise, if a
+ * node returns with less memory, its former children would all wait for each other. */
+static struct node_memory taken_by_others(struct node_memory memory,
+                                          const struct child_record *child, uint64_t needed)
+{
+    struct node_memory own = share_of(child, memory.node->name);
+    memory.assigned -= own.assigned;
+    memory.reserved = needed <= own.assigned + own.reserved ? 0 : memory.reserved - own.reserved;
+    return memory;
+}
+
+uint64_t memory_free_for(struct node_memory memory, const struct child_record *child,
+                         uint64_t needed)
+{
+    uint64_t capacity = memory.node->registration->memory_bytes;
+    if (capacity == 0) return UINT64_MAX;
+    struct node_memory taken = taken_by_others(memory, child, needed);
+    return capacity - MIN(capacity, taken.assigned + taken.reserved);
+}
+
+bool state_memory_fits(const struct state *state, const struct node_record *node,
+                       const struct child_record *child)
+{
+    uint64_t needed = child->spec->memory_bytes;
+    return needed == 0 || needed <= memory_free_for(state_node_memory(state, node), child, needed);
+}
+
+char *memory_shortage_text(struct node_memory memory, const struct child_record *child,
+                           uint64_t needed)
+{
+    uint64_t reserved = taken_by_others(memory, child, needed).reserved;
+    GString *text = g_string_new(NULL);
+    g_string_printf(text, "it needs %s, and '%s' has %s of %s free", size_text(needed).text,
+                    memory.node->name, size_text(memory_free_for(memory, child, needed)).text,
+                    size_text(memory.node->registration->memory_bytes).text);
+    if (reserved > 0)
+        g_string_append_printf(text, " (%s reserved for other children that will start there)",
+                               size_text(reserved).text);
+    return g_string_free(text, FALSE);
+}

@@ -1,0 +1,38 @@
+/* name_set.h — a sorted, copy-on-write set of names, at 8 to 16 bytes a name. Pure.
+ *
+ * The set keeps the pointers that it is given. A name lies inside what it names, which its user
+ * finds from that address.
+ *
+ * Names are kept in small reference-counted chunks. A copy shares all chunks, and a write to a
+ * shared chunk copies it first. So a copy costs one increment per chunk, and another thread can
+ * read and free it while the original changes. A set must not be read while it is being changed. */
+#ifndef BROOD_RAFT_FSM_STORE_NAME_SET_H
+#define BROOD_RAFT_FSM_STORE_NAME_SET_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct name_set;
+typedef void (*name_set_counter)(char *name);
+/* With two NULLs, the names are borrowed. */
+struct name_set *name_set_new(name_set_counter ref, name_set_counter unref);
+/* Accepts NULL. */
+void name_set_free(struct name_set *set);
+struct name_set *name_set_copy(const struct name_set *set);
+
+size_t name_set_count(const struct name_set *set);
+/* The member that equals `name`, or NULL. */
+const char *name_set_get(const struct name_set *set, const char *name);
+/* Takes ownership of a reference, and replaces an equal name. */
+void name_set_put(struct name_set *set, char *name);
+/* The same, where `old` is the exact pointer that the set holds. This is faster because it compares
+ * addresses: reading another name usually misses the processor's cache. */
+void name_set_replace(struct name_set *set, char *old, char *name);
+/* Does nothing if there is no such name. */
+void name_set_remove(struct name_set *set, const char *name);
+/* From the first name after `after` (NULL: from the beginning), until `visit` returns false. */
+typedef bool (*name_set_visitor)(const char *name, void *data);
+void name_set_each(const struct name_set *set, const char *after, name_set_visitor visit,
+                   void *data);
+
+#endif

@@ -1,0 +1,128 @@
+#include "raft_fsm/store/penalties.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+#define POINTS_MAX (4 * PENALTY_POINTS)
+
+static Brood__SnapshotPenalty *penalty_new(const char *child, uint32_t points, uint64_t at_ms)
+{
+    Brood__SnapshotPenalty *penalty = message_new(&brood__snapshot_penalty__descriptor);
+    penalty->child = g_strdup(child);
+    MESSAGE_SET(penalty, points, points);
+    MESSAGE_SET(penalty, at_ms, at_ms);
+    return penalty;
+}
+
+void penalties_append(GPtrArray *penalties, const Brood__SnapshotPenalty *penalty)
+{
+    g_ptr_array_add(penalties, penalty_new(penalty->child, penalty->points, penalty->at_ms));
+}
+
+static Brood__SnapshotPenalty *item(const GPtrArray *penalties, guint i)
+{
+    return g_ptr_array_index(penalties, i);
+}
+
+/* A clock that was set back halves nothing. */
+static uint64_t elapsed_ms(const Brood__SnapshotPenalty *penalty, uint64_t at_ms)
+{
+    return at_ms > penalty->at_ms ? at_ms - penalty->at_ms : 0;
+}
+
+static uint32_t points_at(const Brood__SnapshotPenalty *penalty, uint64_t at_ms)
+{
+    uint64_t halvings = elapsed_ms(penalty, at_ms) / PENALTY_HALF_MS;
+    return halvings < 32 ? penalty->points >> halvings : 0;
+}
+
+/* Drops the fully decayed entries, and then, if none is free, the one with the fewest points. */
+static void make_room(GPtrArray *penalties, uint64_t at_ms)
+{
+    guint fewest = 0;
+    for (guint i = 0; i < penalties->len;)
+        if (points_at(item(penalties, i), at_ms) == 0) g_ptr_array_remove_index(penalties, i);
+        else i++;
+    if (penalties->len < LIMIT_PENALTIES) return;
+    for (guint i = 1; i < penalties->len; i++)
+        if (points_at(item(penalties, i), at_ms) < points_at(item(penalties, fewest), at_ms))
+            fewest = i;
+    g_ptr_array_remove_index(penalties, fewest);
+}
+
+/* The position of the child's entry, or where to insert it. */
+static guint place_of(const GPtrArray *penalties, const char *child, bool *found)
+{
+    guint first = 0, end = penalties->len;
+    while (first < end) {
+        guint middle = first + (end - first) / 2;
+        if (strcmp(item(penalties, middle)->child, child) < 0) first = middle + 1;
+        else end = middle;
+    }
+    *found = first < penalties->len && strcmp(item(penalties, first)->child, child) == 0;
+    return first;
+}
+
+static void penalties_add(GPtrArray *penalties, const char *child, uint64_t at_ms)
+{
+    bool found = false;
+    make_room(penalties, at_ms);
+    guint i = place_of(penalties, child, &found);
+    if (!found) g_ptr_array_insert(penalties, (gint)i, penalty_new(child, 0, at_ms));
+    Brood__SnapshotPenalty *penalty = item(penalties, i);
+    penalty->points = MIN(points_at(penalty, at_ms) + PENALTY_POINTS, POINTS_MAX);
+    penalty->at_ms = MAX(penalty->at_ms, at_ms);
+}
+
+void penalties_note(struct state *state, const struct child_record *child,
+                    const struct child_record *next, const Brood__ChildStatus *status)
+{
+    if (status == NULL || child->want_down || child->rare->surge ||
+        status->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
+        status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
+        return;
+    }
+    bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0;
+    bool cannot_start = (status->state == BROOD__CHILD_STATE__FAILED ||
+                         next->state == BROOD__CHILD_STATE__FAILED) &&
+                        status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
+    if (leaves || cannot_start)
+        penalties_add(state_node_slot(state, child->node)->penalties, child->name, state->at_ms);
+}
+
+void penalties_forget(struct state *state, const char *child)
+{
+    for (GTreeNode *at = g_tree_node_first(state->nodes); at != NULL; at = g_tree_node_next(at)) {
+        const struct node_slot *slot = g_tree_node_value(at);
+        bool found;
+        guint i = place_of(slot->penalties, child, &found);
+        if (found) g_ptr_array_remove_index(slot->penalties, i);
+    }
+}
+
+/* ------------------------------------------------------------------ reading */
+
+uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,
+                            uint64_t at_ms)
+{
+    const struct node_slot *slot = state_node_slot(state, node);
+    uint32_t points = 0;
+    for (guint i = 0; slot != NULL && i < slot->penalties->len; i++) {
+        const Brood__SnapshotPenalty *penalty = item(slot->penalties, i);
+        if (child == NULL || strcmp(penalty->child, child) == 0)
+            points += points_at(penalty, at_ms);
+    }
+    return points;
+}
+
+void state_each_penalty(const struct state *state, const char *node, uint64_t at_ms,
+                        penalty_visitor visit, void *data)
+{
+    const struct node_slot *slot = state_node_slot(state, node);
+    for (guint i = 0; slot != NULL && i < slot->penalties->len; i++) {
+        const Brood__SnapshotPenalty *penalty = item(slot->penalties, i);
+        uint32_t points = points_at(penalty, at_ms);
+        if (points > 0) visit(penalty->child, points, elapsed_ms(penalty, at_ms), data);
+    }
+}

@@ -1,0 +1,105 @@
+#include "raft_fsm/store/placement_warnings.h"
+#include "lib/base/size_text.h"
+#include "lib/model/spec/constraint.h"
+#include "raft_fsm/store/followers.h"
+#include <string.h>
+
+void node_survey_clear(struct node_survey *survey)
+{
+    g_clear_pointer(&survey->labels, g_hash_table_unref);
+}
+
+/* False if there are no nodes. */
+static bool survey_nodes(struct node_survey *survey)
+{
+    if (state_node_count(survey->state) == 0) return false;
+    if (survey->labels != NULL) return true;
+    survey->labels = g_hash_table_new(g_str_hash, g_str_equal);
+    for (struct node_cursor at = {0}; state_next_node(survey->state, &at);) {
+        const Brood__AgentRegistration *node = at.node->registration;
+        for (size_t i = 0; i < node->n_labels; i++)
+            g_hash_table_add(survey->labels, node->labels[i]->key);
+        survey->most_memory_bytes = MAX(survey->most_memory_bytes,
+                                        node->memory_bytes != 0 ? node->memory_bytes : UINT64_MAX);
+    }
+    return true;
+}
+
+/* Takes ownership of the text. */
+static void add_once(GPtrArray *warnings, char *text)
+{
+    if (g_ptr_array_find_with_equal_func(warnings, text, g_str_equal, NULL)) g_free(text);
+    else g_ptr_array_add(warnings, text);
+}
+
+static void check_node_names(const struct state *state, const struct constraint *constraint,
+                             GPtrArray *warnings)
+{
+    if (constraint->kind != CONSTRAINT_EQUAL && constraint->kind != CONSTRAINT_NOT_EQUAL &&
+        constraint->kind != CONSTRAINT_IN)
+        return;
+    g_auto(GStrv) names =
+        g_strsplit(constraint->value, ",", constraint->kind == CONSTRAINT_IN ? -1 : 1);
+    for (char **name = names; *name != NULL; name++)
+        if (state_node(state, g_strstrip(*name)) == NULL)
+            add_once(warnings, g_strdup_printf("node '%s' not found", *name));
+}
+
+static void check_constraints(struct node_survey *survey, char *const *texts, size_t count,
+                              GPtrArray *warnings)
+{
+    struct constraint constraint;
+    for (size_t i = 0; i < count; i++) {
+        if (!constraint_parse(texts[i], &constraint) || !survey_nodes(survey)) continue;
+        if (strcmp(constraint.label, LABEL_NODE) == 0)
+            check_node_names(survey->state, &constraint, warnings);
+        else if (!g_hash_table_contains(survey->labels, constraint.label))
+            add_once(warnings, g_strdup_printf("no node has the label '%s'", constraint.label));
+    }
+}
+
+static GPtrArray *check_labels(struct node_survey *survey, const Brood__Placement *placement)
+{
+    GPtrArray *warnings = g_ptr_array_new();
+    if (placement == NULL) return warnings;
+    check_constraints(survey, placement->require, placement->n_require, warnings);
+    check_constraints(survey, placement->prefer, placement->n_prefer, warnings);
+    return warnings;
+}
+
+char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSpec *spec)
+{
+    GPtrArray *warnings = check_labels(survey, spec->placement);
+    g_ptr_array_add(warnings, NULL);
+    return (char **)g_ptr_array_free(warnings, FALSE);
+}
+
+/* The name of a replica is that of its service, a '-' and a suffix. */
+static bool is_planned(const struct node_survey *survey, const char *target)
+{
+    if (survey->planned == NULL) return false;
+    g_autofree char *name = g_strdup(target);
+    while (!g_hash_table_contains(survey->planned, name)) {
+        char *dash = strrchr(name, '-');
+        if (dash == NULL) return false;
+        *dash = '\0';
+    }
+    return true;
+}
+
+void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
+                        size_t *count)
+{
+    GPtrArray *found = check_labels(survey, spec->placement);
+    const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
+    uint64_t needed = spec->limits != NULL ? spec->limits->memory_bytes : 0;
+    if (needed > 0 && survey_nodes(survey) && needed > survey->most_memory_bytes)
+        g_ptr_array_add(found,
+                        g_strdup_printf("it needs %s of memory, and no node has more than %s",
+                                        size_text(needed).text,
+                                        size_text(survey->most_memory_bytes).text));
+    if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
+        g_ptr_array_add(found, state_target_absence(survey->state, target));
+    *count = found->len;
+    *warnings = (char **)g_ptr_array_free(found, found->len == 0);
+}

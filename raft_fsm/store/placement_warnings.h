@@ -1,0 +1,27 @@
+/* placement_warnings.h — warns when a spec requires something that the cluster does not have, which
+ * is usually a typo. Pure. A cluster without nodes gives no warnings about nodes. */
+#ifndef BROOD_RAFT_FSM_STORE_PLACEMENT_WARNINGS_H
+#define BROOD_RAFT_FSM_STORE_PLACEMENT_WARNINGS_H
+
+#include "raft_fsm/store/state.h"
+
+/* What the nodes offer. It is gathered once, in O(nodes), for the first spec that needs it. Set
+ * `state`, which must not change meanwhile, and zero the rest. */
+struct node_survey {
+    const struct state *state;
+    /* Names that the same request creates: a set of char *, borrowed; or NULL. */
+    GHashTable *planned;
+    GHashTable *labels;
+    uint64_t most_memory_bytes;
+};
+void node_survey_clear(struct node_survey *survey);
+
+/* Sentences about labels and node names in `require` and `prefer` that no node has, each once. For
+ * g_strfreev. */
+char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSpec *spec);
+/* The same, and about a limit above every node's memory and a target that does not exist. Sets the
+ * repeated field of a message, which must be empty. */
+void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
+                        size_t *count);
+
+#endif

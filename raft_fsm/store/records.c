@@ -1,0 +1,719 @@
+#include "raft_fsm/store/records.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/arena.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/history.h"
+#include <string.h>
+
+void string_set(char **string, const char *value)
+{
+    char *copy = g_strdup(value);
+    g_free(*string);
+    *string = copy;
+}
+
+void strings_set(char ***strings, size_t *string_count, char *const *values, size_t count)
+{
+    char **copies = g_new(char *, count);
+    for (size_t i = 0; i < count; i++)
+        copies[i] = g_strdup(values[i]);
+    for (size_t i = 0; i < *string_count; i++)
+        g_free((*strings)[i]);
+    g_free(*strings);
+    *strings = copies;
+    *string_count = count;
+}
+
+/* Copies the bytes from `first` up to `end`, and returns `copy`. That leaves out the reference
+ * count and the caches, which other threads may be changing. */
+static void *record_copy_part(void *copy, const void *record, size_t first, size_t end)
+{
+    memcpy((char *)copy + first, (const char *)record + first, end - first);
+    return copy;
+}
+
+/* ------------------------------------------------------------------ specs */
+
+/* With room for `size` packed bytes. */
+static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
+{
+    size_t supervisor_size = strlen(message->supervisor) + 1;
+    size_t owner_size = message->owner != NULL ? strlen(message->owner) + 1 : 0;
+    size_t service_size = message->service != NULL ? strlen(message->service) + 1 : 0;
+    size_t total =
+        offsetof(struct spec, packed) + size + supervisor_size + owner_size + service_size;
+    struct spec *spec = g_malloc(MAX(total, sizeof *spec));
+    *spec = (struct spec){.size = (uint32_t)size};
+    g_atomic_ref_count_init(&spec->references);
+    spec->supervisor = memcpy(spec->packed + size, message->supervisor, supervisor_size);
+    if (message->owner != NULL)
+        spec->owner = memcpy(spec->supervisor + supervisor_size, message->owner, owner_size);
+    if (message->service != NULL)
+        spec->service =
+            memcpy(spec->supervisor + supervisor_size + owner_size, message->service, service_size);
+    return spec;
+}
+
+static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
+{
+    for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
+        if (message->artifacts[i]->blob == NULL) continue;
+        if (spec->blobs == NULL) spec->blobs = g_new0(char *, message->n_artifacts + 1);
+        spec->blobs[count++] = g_strdup(message->artifacts[i]->blob);
+    }
+}
+
+static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
+{
+    spec->restart = message->restart;
+    spec->partition = message->partition;
+    spec->retain_ms = message->has_retain_ms ? message->retain_ms : -1;
+    spec->retries = message->retries;
+    spec->keep_runs = message->keep_runs;
+    spec->channel = message->channel;
+    spec->scheduled =
+        message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
+    spec->bound = spec_is_bound(message);
+    spec->has_state = spec_has_state_directory(message);
+    spec->level = (uint8_t)spec_level(message);
+    spec->has_secrets = message->n_secrets > 0;
+    for (size_t i = 0; i < message->n_secrets; i++)
+        spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);
+    const Brood__Ready *ready = message->ready;
+    spec->has_readiness =
+        ready != NULL && (ready->type != BROOD__READY__TYPE__EXEC || ready->stable_ms > 0);
+    spec->handoff_timeout_ms = message->handoff_timeout_ms;
+    const Brood__Placement *placement = message->placement;
+    spec->apart = placement != NULL && placement->n_apart_from > 0;
+    spec->follows = placement != NULL ? g_strdup(placement->same_node_as) : NULL;
+    spec->memory_bytes = message->limits != NULL ? message->limits->memory_bytes : 0;
+    spec->constrained =
+        placement != NULL &&
+        (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
+         spec->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
+    spec_copy_blobs(spec, message);
+    spec->group_count = (uint32_t)message->n_groups;
+    if (message->n_groups == 0) return;
+    spec->groups = g_new0(char *, message->n_groups);
+    for (size_t i = 0; i < message->n_groups; i++)
+        spec->groups[i] = g_strdup(message->groups[i]);
+}
+
+struct spec *spec_new(const Brood__ChildSpec *message)
+{
+    /* Computing the size first would walk all fields twice. */
+    uint8_t usual[1024];
+    ProtobufCBufferSimple buffer = PROTOBUF_C_BUFFER_SIMPLE_INIT(usual);
+    size_t size = brood__child_spec__pack_to_buffer(message, &buffer.base);
+    g_assert(buffer.len == size); /* fails only if out of memory */
+    struct spec *spec = spec_alloc(message, size);
+    memcpy(spec->packed, buffer.data, size);
+    if (buffer.must_free_data) g_free(buffer.data);
+    spec_copy_facts(spec, message);
+    return spec;
+}
+
+struct spec *spec_from_packed(const uint8_t *packed, size_t size)
+{
+    struct spec *spec = NULL;
+    struct arena arena;
+    arena_begin(&arena);
+    Brood__ChildSpec *message = brood__child_spec__unpack(&arena.allocator, size, packed);
+    if (message != NULL) {
+        spec = spec_alloc(message, size);
+        if (size > 0) memcpy(spec->packed, packed, size);
+        spec_copy_facts(spec, message);
+    }
+    arena_end(&arena);
+    return spec;
+}
+
+bool spec_equal(const struct spec *a, const struct spec *b)
+{
+    return a == b || (a->size == b->size && memcmp(a->packed, b->packed, a->size) == 0);
+}
+
+struct spec *spec_ref(const struct spec *spec)
+{
+    struct spec *mutable = (struct spec *)spec;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void spec_unref(struct spec *spec)
+{
+    if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
+    g_strfreev(spec->blobs);
+    g_free(spec->follows);
+    for (size_t i = 0; i < spec->group_count; i++)
+        g_free(spec->groups[i]);
+    g_free(spec->groups);
+    g_free(spec);
+}
+
+Brood__ChildSpec *spec_unpack(const struct spec *spec)
+{
+    return spec_unpack_in(spec, NULL);
+}
+
+Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator)
+{
+    Brood__ChildSpec *message = brood__child_spec__unpack(allocator, spec->size, spec->packed);
+    g_assert(message != NULL); /* it was packed here, or checked by spec_from_packed */
+    return message;
+}
+
+/* ------------------------------------------------------- handed-over state */
+
+struct handoff_state {
+    gatomicrefcount references;
+    char text[];
+};
+
+static void handoff_state_ref(struct handoff_state *handoff)
+{
+    if (handoff != NULL) g_atomic_int_inc(&handoff->references);
+}
+
+static void handoff_state_unref(struct handoff_state *handoff)
+{
+    if (handoff != NULL && g_atomic_int_dec_and_test(&handoff->references)) g_free(handoff);
+}
+
+const char *handoff_state_text(const struct handoff_state *handoff)
+{
+    return handoff->text;
+}
+
+void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
+{
+    struct handoff_state *next = NULL;
+    if (text != NULL) {
+        size_t size = strlen(text) + 1;
+        next = g_malloc(sizeof *next + size);
+        g_atomic_ref_count_init(&next->references);
+        memcpy(next->text, text, size);
+    }
+    handoff_state_unref(child->handoff_state);
+    child->handoff_state = next;
+    child->rare->handoff_state_index = text != NULL ? index : 0;
+    child->rare->handoff_conflict = false;
+}
+
+/* --------------------------------------------------------------- children */
+
+static const Brood__ChildRare rare_defaults = BROOD__CHILD_RARE__INIT;
+
+/* The usual case, the defaults, costs one allocation. */
+static Brood__ChildRare *rare_copy(const Brood__ChildRare *rare)
+{
+    return rare == &rare_defaults ? g_memdup2(rare, sizeof *rare) : message_copy(&rare->base);
+}
+
+void child_set_rare(struct child_record *child, Brood__ChildRare *rare)
+{
+    if (child->rare != &rare_defaults) message_free(child->rare);
+    child->rare = rare;
+}
+
+static struct child_record *child_alloc(const char *name)
+{
+    size_t size = strlen(name) + 1;
+    struct child_record *child = g_malloc(sizeof *child + size);
+    *child = (struct child_record){.name = memcpy(child + 1, name, size)};
+    g_atomic_ref_count_init(&child->references);
+    return child;
+}
+
+struct child_record *child_record_new(const char *name, struct spec *spec)
+{
+    struct child_record *child = child_alloc(name);
+    child->spec = spec;
+    child->reason = child->reported_reason = "";
+    child->rare = rare_copy(&rare_defaults);
+    return child;
+}
+
+void child_compact(struct child_record *child, struct string_cache *strings)
+{
+    string_cache_share(strings, &child->reason);
+    string_cache_share(strings, &child->node);
+    string_cache_share(strings, &child->previous_node);
+    string_cache_share(strings, &child->reported_reason);
+    string_cache_share(strings, &child->exit_signal);
+    if (memcmp(child->rare, &rare_defaults, sizeof rare_defaults) != 0) return;
+    g_free(child->rare);
+    child->rare = (Brood__ChildRare *)&rare_defaults;
+}
+
+struct child_record *child_copy(const struct child_record *child)
+{
+    struct child_record *copy =
+        record_copy_part(child_alloc(child->name), child, offsetof(struct child_record, place),
+                         offsetof(struct child_record, rendered_child));
+    spec_ref(copy->spec);
+    history_ref(copy->lineage.history);
+    shared_string_ref(copy->reason);
+    shared_string_ref(copy->node);
+    shared_string_ref(copy->previous_node);
+    shared_string_ref(copy->reported_reason);
+    shared_string_ref(copy->exit_signal);
+    copy->rare = rare_copy(child->rare);
+    handoff_state_ref(copy->handoff_state);
+    copy->prefetch = NULL;
+    child_set_prefetch(copy, child->prefetch);
+    copy->ports = NULL;
+    if (child->port_count > 0) {
+        copy->ports = g_memdup2(child->ports, child->port_count * sizeof *child->ports);
+        for (size_t i = 0; i < child->port_count; i++)
+            copy->ports[i].label = g_strdup(child->ports[i].label);
+    }
+    return copy;
+}
+
+static void child_clear_ports(struct child_record *child)
+{
+    for (size_t i = 0; i < child->port_count; i++)
+        g_free(child->ports[i].label);
+    g_free(child->ports);
+    child->ports = NULL;
+    child->port_count = 0;
+}
+
+struct child_record *child_ref(const struct child_record *child)
+{
+    struct child_record *mutable = (struct child_record *)child;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void child_unref(struct child_record *child)
+{
+    if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) return;
+    child_clear_ports(child);
+    spec_unref(child->spec);
+    history_unref(child->lineage.history);
+    shared_string_unref(child->reason);
+    shared_string_unref(child->node);
+    shared_string_unref(child->previous_node);
+    shared_string_unref(child->reported_reason);
+    shared_string_unref(child->exit_signal);
+    child_set_rare(child, NULL);
+    child_set_prefetch(child, NULL);
+    handoff_state_unref(child->handoff_state);
+    g_free(child->rendered_child);
+    g_free(child->rendered_name);
+    g_free(child);
+}
+
+static bool has_joined(const struct child_record *child, const char *group)
+{
+    return strings_contain(child->rare->joined, child->rare->n_joined, group);
+}
+
+bool spec_in_group(const struct spec *spec, const char *group)
+{
+    return strings_contain(spec->groups, spec->group_count, group);
+}
+
+bool child_in_group(const struct child_record *child, const char *group)
+{
+    return spec_in_group(child->spec, group) || has_joined(child, group);
+}
+
+GPtrArray *child_groups(const struct child_record *child)
+{
+    GPtrArray *groups = g_ptr_array_new();
+    for (size_t i = 0; i < child->spec->group_count; i++)
+        g_ptr_array_add(groups, child->spec->groups[i]);
+    for (size_t i = 0; i < child->rare->n_joined; i++)
+        g_ptr_array_add(groups, child->rare->joined[i]);
+    g_ptr_array_sort(groups, compare_strings);
+    for (guint i = 1; i < groups->len;)
+        if (strcmp(groups->pdata[i - 1], groups->pdata[i]) == 0)
+            g_ptr_array_remove_index(groups, i);
+        else i++;
+    return groups;
+}
+
+void child_join(struct child_record *child, const char *group)
+{
+    Brood__ChildRare *rare = child->rare;
+    if (has_joined(child, group)) return;
+    rare->joined = g_renew(char *, rare->joined, rare->n_joined + 1);
+    rare->joined[rare->n_joined++] = g_strdup(group);
+    qsort(rare->joined, rare->n_joined, sizeof *rare->joined, compare_strings);
+}
+
+void child_leave(struct child_record *child, const char *group)
+{
+    Brood__ChildRare *rare = child->rare;
+    size_t kept = 0;
+    for (size_t i = 0; i < rare->n_joined; i++)
+        if (strcmp(rare->joined[i], group) == 0) g_free(rare->joined[i]);
+        else rare->joined[kept++] = rare->joined[i];
+    rare->n_joined = kept;
+    if (kept == 0) STRINGS_CLEAR(rare, joined);
+}
+
+uint64_t child_fencing_token(const struct child_record *child)
+{
+    return child->incarnation == 0 ? 0 : child->epoch * 65536 + child->incarnation;
+}
+
+uint32_t child_restarts(const struct child_record *child)
+{
+    return child->restarts + (child->incarnation > 1 ? child->incarnation - 1 : 0);
+}
+
+void child_copy_status(struct child_record *child, const Brood__ChildStatus *status)
+{
+    child->reported_state = status->state;
+    shared_string_set(&child->reported_reason, status->reason != NULL ? status->reason : "");
+    child->incarnation = MAX(child->incarnation, status->incarnation);
+    child->pid = status->pid;
+    child_clear_ports(child);
+    if (status->n_ports > 0) {
+        child->ports = g_malloc0_n(status->n_ports, sizeof *child->ports);
+        child->port_count = (uint32_t)status->n_ports;
+        for (size_t i = 0; i < status->n_ports; i++) {
+            child->ports[i].label = g_strdup(status->ports[i]->key);
+            child->ports[i].number = status->ports[i]->value;
+        }
+    }
+    if (status->last_exit != NULL) {
+        child->has_exit = true;
+        child->exit_code = status->last_exit->has_code ? status->last_exit->code : -1;
+        shared_string_set(&child->exit_signal, status->last_exit->signal);
+        child->exit_oom = status->last_exit->oom;
+        child->exit_at_ms = status->last_exit->at;
+    }
+    if (status->has_started_at) child->started_at_ms = status->started_at;
+    /* A process that is stopped before its execve has a start time too. */
+    bool stops = status->state == BROOD__CHILD_STATE__STOPPING ||
+                 status->state == BROOD__CHILD_STATE__STOPPED;
+    if (status->started_at != 0 && !stops && child->assigned_generation == child->generation)
+        child->has_run = true;
+    child->rare->restart_at_ms = status->has_restart_at ? status->restart_at : 0;
+    child->ready = status->ready;
+    string_set(&child->rare->status_text, status->status_text);
+    string_set(&child->rare->last_failure, status->last_failure);
+    child->rare->reloaded_index = status->reloaded_index;
+    string_set(&child->rare->reload_error, status->reload_trouble);
+    child->unkillable = status->unkillable;
+    child->failure = status->failure;
+    STRINGS_SET(child->rare, limits_in_force, status->limits_in_force, status->n_limits_in_force);
+    if (status->state == BROOD__CHILD_STATE__RUNNING) STRINGS_CLEAR(child->rare, tried_nodes);
+}
+
+void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch)
+{
+    if (child->prefetch != NULL) {
+        spec_unref(child->prefetch->outgoing);
+        g_free(child->prefetch->error);
+        g_clear_pointer(&child->prefetch, g_free);
+    }
+    if (prefetch == NULL) return;
+    child->prefetch = g_new(struct prefetch, 1);
+    *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
+                                         g_strdup(prefetch->error), prefetch->done};
+}
+
+bool child_is_unplaced(const struct child_record *child)
+{
+    return (child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0') ||
+           child_awaits_data(child);
+}
+
+bool child_wants_to_run(const struct child_record *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && child->rare->ended_at_ms == 0;
+}
+
+bool child_serves(const struct child_record *child)
+{
+    return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
+           child->rare->handoff_index == 0 && child->rare->turn != TURN(WAITS);
+}
+
+bool child_is_up(const struct child_record *child)
+{
+    return child_serves(child) && child->assigned_generation == child->generation;
+}
+
+bool child_is_missed(const struct child_record *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child_serves(child) &&
+           child->state != BROOD__CHILD_STATE__COMPLETED &&
+           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+}
+
+Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const struct spec *spec,
+                                    ProtobufCAllocator *arena)
+{
+    Brood__ChildSpec *message = spec_unpack_in(spec, arena);
+    if (arena != NULL) message->name = child->name;
+    else if (g_strcmp0(message->name, child->name) != 0) string_set(&message->name, child->name);
+    return message;
+}
+
+void child_set_revision(struct child_record *child, uint64_t revision)
+{
+    child->lineage.revision = revision & G_MAXINT32;
+}
+
+struct spec *child_assigned_spec(const struct child_record *child)
+{
+    return child->prefetch != NULL ? child->prefetch->outgoing : child->spec;
+}
+
+bool failure_is_of_node(Brood__ChildStatus__Failure failure)
+{
+    return failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT ||
+           failure == BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY ||
+           failure == BROOD__CHILD_STATUS__FAILURE__START_FAILED;
+}
+
+bool child_has_tried(const struct child_record *child, const char *node)
+{
+    return strings_contain(child->rare->tried_nodes, child->rare->n_tried_nodes, node);
+}
+
+#define OVERLAPS_MAX 16 /* per child; beyond that the oldest is dropped */
+
+static void remove_overlap(Brood__ChildRare *rare, size_t at)
+{
+    message_free(rare->overlaps[at]);
+    rare->n_overlaps -= 1;
+    memmove(rare->overlaps + at, rare->overlaps + at + 1,
+            (rare->n_overlaps - at) * sizeof *rare->overlaps);
+    if (rare->n_overlaps == 0) g_clear_pointer(&rare->overlaps, g_free);
+}
+
+void child_end_overlap(struct child_record *child, const char *node)
+{
+    for (size_t i = 0; i < child->rare->n_overlaps; i++) {
+        if (strcmp(child->rare->overlaps[i]->node, node) == 0) {
+            remove_overlap(child->rare, i);
+            return;
+        }
+    }
+}
+
+void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch)
+{
+    child_end_overlap(child, node);
+    Brood__ChildRare *rare = child->rare;
+    if (rare->n_overlaps >= OVERLAPS_MAX) remove_overlap(rare, 0);
+    Brood__Overlap *overlap = message_new(&brood__overlap__descriptor);
+    overlap->node = g_strdup(node);
+    overlap->epoch = epoch;
+    rare->overlaps = g_renew(Brood__Overlap *, rare->overlaps, rare->n_overlaps + 1);
+    rare->overlaps[rare->n_overlaps++] = overlap;
+}
+
+uint64_t child_overlap_on(const struct child_record *child, const char *node)
+{
+    for (size_t i = 0; i < child->rare->n_overlaps; i++)
+        if (strcmp(child->rare->overlaps[i]->node, node) == 0)
+            return child->rare->overlaps[i]->epoch;
+    return 0;
+}
+
+/* ------------------------------------------------------------ supervisors */
+
+struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec)
+{
+    struct supervisor_record *supervisor = g_new0(struct supervisor_record, 1);
+    g_atomic_ref_count_init(&supervisor->references);
+    supervisor->name = g_strdup(spec->name);
+    supervisor->spec = supervisor_canonical_copy(spec);
+    supervisor->reason = g_strdup("");
+    supervisor->restart_reason = g_strdup("");
+    return supervisor;
+}
+
+struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor)
+{
+    struct supervisor_record *copy =
+        record_copy_part(g_new(struct supervisor_record, 1), supervisor,
+                         offsetof(struct supervisor_record, name), sizeof *supervisor);
+    g_atomic_ref_count_init(&copy->references);
+    copy->name = g_strdup(supervisor->name);
+    copy->spec = message_copy(&supervisor->spec->base);
+    copy->reason = g_strdup(supervisor->reason);
+    copy->restart_reason = g_strdup(supervisor->restart_reason);
+    if (supervisor->window != NULL) copy->window = message_copy(&supervisor->window->base);
+    return copy;
+}
+
+bool supervisor_is_ordered(const struct supervisor_record *supervisor)
+{
+    return supervisor->spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+}
+
+bool child_is_ordered_by(const struct child_record *child,
+                         const struct supervisor_record *supervisor)
+{
+    return supervisor_is_ordered(supervisor) && !child->rare->surge && !child->spec->scheduled;
+}
+
+struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor)
+{
+    struct supervisor_record *mutable = (struct supervisor_record *)supervisor;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void supervisor_unref(struct supervisor_record *supervisor)
+{
+    if (supervisor == NULL || !g_atomic_int_dec_and_test(&supervisor->references)) return;
+    g_free(supervisor->name);
+    message_free(supervisor->spec);
+    g_free(supervisor->reason);
+    g_free(supervisor->restart_reason);
+    message_free(supervisor->window);
+    g_free(supervisor);
+}
+
+/* ------------------------------------------------------------------- nodes */
+
+struct node_record *node_new(const char *name)
+{
+    struct node_record *node = g_new0(struct node_record, 1);
+    g_atomic_ref_count_init(&node->references);
+    node->name = g_strdup(name);
+    node->reason = g_strdup("");
+    node->eligible = true;
+    node->registration = message_new(&brood__agent_registration__descriptor);
+    return node;
+}
+
+void node_set_reason(struct node_record *node, const char *reason)
+{
+    string_set(&node->reason, reason);
+    node->claims_ignored = false;
+}
+
+static int compare_labels(const void *a, const void *b)
+{
+    return strcmp((*(Brood__StringEntry *const *)a)->key, (*(Brood__StringEntry *const *)b)->key);
+}
+
+void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count)
+{
+    Brood__AgentRegistration *own = node->registration;
+    g_assert(count == 0 || labels != own->labels);
+    for (size_t i = 0; i < own->n_labels; i++)
+        message_free(own->labels[i]);
+    own->labels = g_renew(Brood__StringEntry *, own->labels, count);
+    own->n_labels = count;
+    for (size_t i = 0; i < count; i++) {
+        own->labels[i] = message_new(&brood__string_entry__descriptor);
+        own->labels[i]->key = g_strdup(labels[i]->key);
+        own->labels[i]->value = g_strdup(labels[i]->value);
+    }
+    if (count > 1) qsort(own->labels, count, sizeof *own->labels, compare_labels);
+}
+
+/* An agent sends its labels at every registration. Unless they changed, keep the current ones,
+ * which an operator may have edited. */
+static void update_agent_labels(struct node_record *node, Brood__StringEntry *const *labels,
+                                size_t count)
+{
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = 0; i < count; i++)
+        g_string_append_printf(text, "%s=%s\n", labels[i]->key, labels[i]->value);
+    if (g_strcmp0(text->str, node->agent_labels) == 0) return;
+    string_set(&node->agent_labels, text->str);
+    node_set_labels(node, labels, count);
+}
+
+struct node_record *node_copy(const struct node_record *node)
+{
+    struct node_record *copy = record_copy_part(g_new(struct node_record, 1), node,
+                                                offsetof(struct node_record, name), sizeof *node);
+    g_atomic_ref_count_init(&copy->references);
+    copy->name = g_strdup(node->name);
+    copy->registration = message_copy(&node->registration->base);
+    copy->reason = g_strdup(node->reason);
+    copy->aside_reason = g_strdup(node->aside_reason);
+    copy->agent_labels = g_strdup(node->agent_labels);
+    return copy;
+}
+
+void node_copy_registration(struct node_record *node, const Brood__AgentRegistration *registration)
+{
+    message_autofree Brood__AgentRegistration *old = node->registration;
+    Brood__AgentRegistration kept = *registration;
+    kept.n_children = kept.n_former = kept.base.n_unknown_fields = 0;
+    kept.past = NULL;
+    kept.has_uptime_ms = kept.has_shutting_down = false;
+    kept.has_containment = kept.has_weight = true;
+    kept.weight = CLAMP(kept.weight, 1, LIMIT_NODE_WEIGHT);
+    kept.labels = old->labels;
+    kept.n_labels = old->n_labels;
+    node->registration = message_copy(&kept.base);
+    update_agent_labels(node, registration->labels, registration->n_labels);
+}
+
+bool node_is_gone(const struct node_record *node)
+{
+    return node->state == BROOD__NODE_STATE__NODE_LOST ||
+           node->state == BROOD__NODE_STATE__NODE_LEFT;
+}
+
+bool node_is_flapping(const struct node_record *node)
+{
+    return node->aside_until_ms != 0;
+}
+
+struct node_record *node_ref(const struct node_record *node)
+{
+    struct node_record *mutable = (struct node_record *)node;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void node_unref(struct node_record *node)
+{
+    if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
+    g_free(node->name);
+    message_free(node->registration);
+    g_free(node->aside_reason);
+    g_free(node->agent_labels);
+    g_free(node->reason);
+    g_free(node);
+}
+
+/* -------------------------------------------------------- registered names */
+
+struct name_record *name_record_new(const char *name, Brood__NameSpec *spec)
+{
+    struct name_record *record = g_new0(struct name_record, 1);
+    g_atomic_ref_count_init(&record->references);
+    record->name = g_strdup(name);
+    record->spec = spec;
+    return record;
+}
+
+struct name_record *name_ref(const struct name_record *record)
+{
+    struct name_record *mutable = (struct name_record *)record;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void name_unref(struct name_record *record)
+{
+    if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;
+    message_free(record->spec);
+    g_free(record->name);
+    g_free(record);
+}

@@ -1,0 +1,65 @@
+/* records.h — creates, copies and edits the state's records. Pure. A record may be edited only
+ * until it is stored: copy it, edit the copy, store the copy. */
+#ifndef BROOD_RAFT_FSM_STORE_RECORDS_H
+#define BROOD_RAFT_FSM_STORE_RECORDS_H
+
+#include "lib/base/shared_string.h"
+#include "raft_fsm/store/state.h"
+
+/* From a canonical message, or from its packed bytes; NULL when they cannot be unpacked. */
+struct spec *spec_new(const Brood__ChildSpec *message);
+struct spec *spec_from_packed(const uint8_t *packed, size_t size);
+bool spec_in_group(const struct spec *spec, const char *group);
+bool spec_equal(const struct spec *a, const struct spec *b);
+
+struct child_record *child_record_new(const char *name, struct spec *spec); /* owns the reference */
+struct child_record *child_copy(const struct child_record *child); /* without the rendered caches */
+/* Finishes editing: the record replaces its own data with shared copies where possible. Invalidates
+ * earlier pointers to its shared strings and to its `rare`. */
+void child_compact(struct child_record *child, struct string_cache *strings);
+/* Replaces `rare`, and takes ownership of the message. */
+void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
+/* Copies what an agent reported: state, pid, ports, last exit and so on. */
+void child_copy_status(struct child_record *child, const Brood__ChildStatus *status);
+/* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
+void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
+/* Of a replica. */
+void child_set_revision(struct child_record *child, uint64_t revision);
+/* Sets a copy of `prefetch`; NULL ends it. */
+void child_set_prefetch(struct child_record *child, const struct prefetch *prefetch);
+/* A child has at most one overlap per node; a new one replaces it. */
+void child_add_overlap(struct child_record *child, const char *node, uint64_t epoch);
+void child_end_overlap(struct child_record *child, const char *node);
+/* Joins or leaves a group at run time. The groups of the spec are not affected. */
+void child_join(struct child_record *child, const char *group);
+void child_leave(struct child_record *child, const char *group);
+/* The first invariant that the record breaks, or NULL (invariants.c). */
+const char *child_check_invariants(const struct child_record *child);
+
+struct node_record *node_new(const char *name);
+struct node_record *node_copy(const struct node_record *node);
+void node_copy_registration(struct node_record *node, const Brood__AgentRegistration *registration);
+void node_set_reason(struct node_record *node, const char *reason); /* clears claims_ignored */
+void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
+
+struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec);
+struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor);
+/* Whether it restarts siblings together: one_for_all or rest_for_one. */
+bool supervisor_is_ordered(const struct supervisor_record *supervisor);
+/* Does the child take part in that supervisor's sibling restarts? A surge replica never does. */
+bool child_is_ordered_by(const struct child_record *child,
+                         const struct supervisor_record *supervisor);
+
+/* Takes ownership of the message. */
+struct name_record *name_record_new(const char *name, Brood__NameSpec *spec);
+
+/* Replaces a g_malloc'ed string; `value` NULL clears it. */
+void string_set(char **string, const char *value);
+/* Replaces a repeated string field of a message with a copy of `values`, which may borrow from it.
+ * An empty field is NULL, as in a new message. */
+#define STRINGS_SET(message, field, values, count)                                                 \
+    strings_set(&(message)->field, &(message)->n_##field, values, count)
+#define STRINGS_CLEAR(message, field) STRINGS_SET(message, field, NULL, 0)
+void strings_set(char ***strings, size_t *string_count, char *const *values, size_t count);
+
+#endif

@@ -1,0 +1,55 @@
+#include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+uint64_t schedule_wake_at_ms(const struct child_record *child)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    return record->error != NULL ? record->retry_at : record->next_due_at;
+}
+
+bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    return MAX(record->handled_until_at, record->unknown_until_at) > now_ms + SCHEDULE_AHEAD_MS;
+}
+
+static int compare_wake(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    uint64_t left_ms = schedule_wake_at_ms(left), right_ms = schedule_wake_at_ms(right);
+    if (left_ms != right_ms) return left_ms < right_ms ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+GTree *schedules_new(void)
+{
+    return g_tree_new(compare_wake);
+}
+
+void schedules_count(struct state *state, const struct child_record *child, bool one_more)
+{
+    if (child->rare->schedule == NULL) return;
+    if (one_more) g_tree_insert(state->schedules, (void *)child, NULL);
+    else g_tree_remove(state->schedules, child);
+    if (child->rare->schedule->error != NULL)
+        state->schedule_errors = one_more ? state->schedule_errors + 1 : state->schedule_errors - 1;
+}
+
+uint64_t state_schedules_wake_at_ms(const struct state *state)
+{
+    GTreeNode *first = g_tree_node_first(state->schedules);
+    return first != NULL ? schedule_wake_at_ms(g_tree_node_key(first)) : UINT64_MAX;
+}
+
+void state_each_scheduled(const struct state *state, child_visitor visit, void *data)
+{
+    GTreeNode *at = g_tree_node_first(state->schedules);
+    while (at != NULL && visit(g_tree_node_key(at), data))
+        at = g_tree_node_next(at);
+}
+
+size_t state_schedule_errors(const struct state *state)
+{
+    return state->schedule_errors;
+}

@@ -1,0 +1,30 @@
+/* schedules.h — the replicated state of jobs that have a schedule (docs/guides/schedules.md).
+ *
+ * The state machine never evaluates an expression or a time zone, because time zone data may differ
+ * between servers. The leader does (controlplane/decide/due_times.h), and proposes the due times
+ * that have passed together with the next one. Applying that (child/due_runs.c) records each of
+ * them as a run, as skipped or as missed, and moves child->rare->schedule past them in the same
+ * step. So no due time is handled twice, whoever leads and whatever its clock shows.
+ *
+ * Times are milliseconds since 1970. Pure. */
+#ifndef BROOD_RAFT_FSM_STORE_SCHEDULES_H
+#define BROOD_RAFT_FSM_STORE_SCHEDULES_H
+
+#include "raft_fsm/store/state.h"
+
+/* When the leader must next examine the schedule of this child, which has one. 0: at once. */
+uint64_t schedule_wake_at_ms(const struct child_record *child);
+/* The earliest such time of all children; UINT64_MAX if none has a schedule. O(log n). */
+uint64_t state_schedules_wake_at_ms(const struct state *state);
+/* Visits the children that have a schedule, by that time, until `visit` returns false. */
+void state_each_scheduled(const struct state *state, child_visitor visit, void *data);
+/* The number of schedules whose due times the leader cannot compute. */
+size_t state_schedule_errors(const struct state *state);
+
+/* More than the clocks of two servers usually differ by. */
+#define SCHEDULE_AHEAD_MS 60000
+/* Whether this child's schedule can start no run for more than SCHEDULE_AHEAD_MS after `now_ms`,
+ * because an earlier clock was ahead of the present one. */
+bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms);
+
+#endif

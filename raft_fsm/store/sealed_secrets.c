@@ -1,0 +1,176 @@
+#include "raft_fsm/store/sealed_secrets.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+char *const *state_secrets_keys(const struct state *state)
+{
+    return state->secrets_keys;
+}
+
+void state_note_secrets_key(struct state *state, const char *key)
+{
+    if (key == NULL || g_strv_contains((const char *const *)state->secrets_keys, key)) return;
+    size_t count = g_strv_length(state->secrets_keys);
+    state->secrets_keys = g_renew(char *, state->secrets_keys, count + 2);
+    state->secrets_keys[count] = g_strdup(key);
+    state->secrets_keys[count + 1] = NULL;
+}
+
+/* ------------------------------------------------------------------ secrets */
+
+struct walk {
+    secret_visitor visit;
+    void *data;
+};
+
+static void visit_spec(const struct walk *walk, const char *name, const struct spec *spec)
+{
+    if (spec == NULL || !spec->has_secrets) return;
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    for (size_t i = 0; i < message->n_secrets; i++)
+        walk->visit(name, message->secrets[i], walk->data);
+}
+
+static void visit_generations(const struct walk *walk, const char *name, struct generation newest)
+{
+    g_autoptr(GArray) list = history_list(&newest);
+    for (guint i = 0; i < list->len; i++)
+        visit_spec(walk, name, g_array_index(list, struct generation, i).spec);
+}
+
+static bool visit_child(const struct child_record *child, void *walk)
+{
+    const char *name = child->spec->service != NULL ? child->spec->service : child->name;
+    visit_generations(walk, name, child_generation(child));
+    if (child->prefetch != NULL) visit_spec(walk, name, child->prefetch->outgoing);
+    return true;
+}
+
+static bool visit_service(const struct service_record *service, void *walk)
+{
+    visit_generations(walk, service->name, service_generation(service));
+    return true;
+}
+
+static bool visit_deployment(const struct deployment *deployment, void *walk)
+{
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        visit_spec(walk, change->name, change->target);
+        visit_spec(walk, change->name, change->before);
+    }
+    return true;
+}
+
+void state_each_secret(const struct state *state, secret_visitor visit, void *data)
+{
+    struct walk walk = {visit, data};
+    state_each_service(state, NULL, visit_service, &walk);
+    state_each_child(state, NULL, visit_child, &walk);
+    state_each_deployment(state, UINT64_MAX, visit_deployment, &walk);
+}
+
+/* ------------------------------------------------------------------ servers */
+
+static bool is_member(const Brood__ServerRecord *server)
+{
+    return !server->awaited && !server->leaving;
+}
+
+bool server_keys_are_known(const Brood__ServerRecord *server)
+{
+    return is_member(server) && server->version != NULL; /* both come in one report */
+}
+
+bool server_has_key(const Brood__ServerRecord *server, const char *key)
+{
+    for (size_t i = 0; server != NULL && i < server->n_secrets_keys; i++)
+        if (strcmp(server->secrets_keys[i], key) == 0) return true;
+    return false;
+}
+
+bool server_has_same_keys(const Brood__ServerRecord *server, char *const *keys, size_t count)
+{
+    if (server->n_secrets_keys != count) return false;
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(server->secrets_keys[i], keys[i]) != 0) return false;
+    return true;
+}
+
+char *server_describe_keys(const Brood__ServerRecord *server)
+{
+    if (server->n_secrets_keys == 0) return g_strdup("no secrets key");
+    GString *text =
+        g_string_new(server->n_secrets_keys > 1 ? "the secrets keys" : "the secrets key");
+    for (size_t i = 0; i < server->n_secrets_keys; i++)
+        g_string_append_printf(text, "%s %s", i > 0 ? "," : "", server->secrets_keys[i]);
+    return g_string_free(text, FALSE);
+}
+
+const char *state_key_missing_on(const struct state *state, const Brood__ServerRecord *server)
+{
+    for (char *const *key = state->secrets_keys; *key != NULL; key++)
+        if (!server_has_key(server, *key)) return *key;
+    return NULL;
+}
+
+static size_t count_servers_like(const struct state *state, const Brood__ServerRecord *server)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *other = state_server(state, i);
+        count += server_keys_are_known(other) &&
+                 server_has_same_keys(other, server->secrets_keys, server->n_secrets_keys);
+    }
+    return count;
+}
+
+const Brood__ServerRecord *state_server_with_usual_keys(const struct state *state)
+{
+    const Brood__ServerRecord *usual = NULL;
+    size_t most = 0;
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (!server_keys_are_known(server) || server->n_secrets_keys == 0) continue;
+        size_t count = count_servers_like(state, server);
+        if (count <= most) continue;
+        usual = server;
+        most = count;
+    }
+    return usual;
+}
+
+const Brood__ServerRecord *state_server_with_unknown_keys(const struct state *state,
+                                                          uint64_t own_id)
+{
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->id != own_id && is_member(server) && !server_keys_are_known(server))
+            return server;
+    }
+    return NULL;
+}
+
+bool state_check_sealed(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
+                        struct fault *fault)
+{
+    if (!secrets_any_plain(specs, count)) return true;
+    const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
+    const char *key = usual != NULL ? usual->secrets_keys[0] : state_secrets_keys(state)[0];
+    if (key == NULL) return true;
+    g_autoptr(GString) keyless = g_string_new(NULL);
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (server->n_secrets_keys == 0 && !server->awaited)
+            g_string_append_printf(keyless, "%sserver %" G_GUINT64_FORMAT,
+                                   keyless->len > 0 ? ", " : "", server->id);
+    }
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "cannot encrypt the secret, because the leader has no secrets key; "
+                     "restart %s with a --secrets-key-file that contains the cluster's key %s",
+                     keyless->len > 0 ? keyless->str : "the leader", key);
+}

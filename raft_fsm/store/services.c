@@ -1,0 +1,329 @@
+#include "raft_fsm/store/services.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/history.h"
+#include "raft_fsm/store/services_internal.h"
+#include <string.h>
+
+/* ------------------------------------------------------------------ records */
+
+struct service_record *service_record_new(struct spec *spec)
+{
+    struct service_record *service = g_new0(struct service_record, 1);
+    g_atomic_ref_count_init(&service->references);
+    service->spec = spec;
+    service->name = spec->service;
+    return service;
+}
+
+struct service_record *service_copy(const struct service_record *service)
+{
+    struct service_record *copy = service_record_new(spec_ref(service->spec));
+    copy->revision = service->revision;
+    copy->lineage = service->lineage;
+    history_ref(copy->lineage.history);
+    copy->count = service->count;
+    if (service->update != NULL) copy->update = message_copy(&service->update->base);
+    copy->start_first = service->start_first;
+    copy->stopped = service->stopped;
+    copy->create_index = service->create_index;
+    copy->modify_index = service->modify_index;
+    return copy;
+}
+
+struct service_record *service_ref(const struct service_record *service)
+{
+    struct service_record *mutable = (struct service_record *)service;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void service_unref(struct service_record *service)
+{
+    if (service == NULL || !g_atomic_int_dec_and_test(&service->references)) return;
+    spec_unref(service->spec);
+    history_unref(service->lineage.history);
+    message_free(service->update);
+    g_free(service);
+}
+
+/* ---------------------------------------------------------------- the store */
+
+struct services *services_new(void)
+{
+    struct services *services = g_new0(struct services, 1);
+    services->all = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)service_unref);
+    services->per_node = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+    services->touched_nodes = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    return services;
+}
+
+void services_free(struct services *services)
+{
+    g_tree_unref(services->touched_nodes);
+    g_tree_unref(services->per_node);
+    g_tree_unref(services->all);
+    g_free(services);
+}
+
+static void announce(struct state *state, const struct service_record *service, const char *type)
+{
+    struct event event = {.topic = BROOD__EVENT__TOPIC__SERVICE,
+                          .type = type,
+                          .name = service->name,
+                          .supervisor = service->spec->supervisor,
+                          .state = -1,
+                          .previous_state = -1};
+    state_emit(state, &event);
+}
+
+void state_load_service(struct state *state, struct service_record *service)
+{
+    blobs_count_service(state->blobs, service, 1);
+    blobs_count_service(state->blobs, state_service(state, service->name), -1);
+    g_tree_remove(state->services->per_node, service->name);
+    g_tree_replace(state->services->all, (char *)service->name, service);
+    if (service->count == COUNT_PER_NODE)
+        g_tree_insert(state->services->per_node, (char *)service->name, service);
+}
+
+void state_store_service(struct state *state, struct service_record *next, const char *type)
+{
+    next->modify_index = state->revision;
+    announce(state, next, type);
+    waiting_moves_touch(state->waiting_moves, next->name); /* its budget may have changed */
+    state_load_service(state, next);
+}
+
+void state_remove_service(struct state *state, const char *name)
+{
+    const struct service_record *service = state_service(state, name);
+    state->specs_index = state->revision;
+    announce(state, service, "removed");
+    deployments_note_write(state, name);
+    blobs_count_service(state->blobs, service, -1);
+    g_tree_remove(state->services->per_node, name);
+    g_tree_remove(state->services->all, name);
+}
+
+/* ------------------------------------------------------------------ reading */
+
+const struct service_record *state_service(const struct state *state, const char *name)
+{
+    return g_tree_lookup(state->services->all, name);
+}
+
+const struct service_record *state_service_of(const struct state *state,
+                                              const struct child_record *child)
+{
+    return child->spec->service != NULL ? state_service(state, child->spec->service) : NULL;
+}
+
+void state_each_service(const struct state *state, const char *after, service_visitor visit,
+                        void *data)
+{
+    GTreeNode *at = g_tree_upper_bound(state->services->all, after != NULL ? after : "");
+    while (at != NULL && visit(g_tree_node_value(at), data))
+        at = g_tree_node_next(at);
+}
+
+size_t state_service_count(const struct state *state)
+{
+    return (size_t)g_tree_nnodes(state->services->all);
+}
+
+struct walk {
+    const char *service, *prefix;
+    child_visitor visit;
+    void *data;
+};
+
+static bool visit_if_replica(const struct child_record *child, void *data)
+{
+    const struct walk *walk = data;
+    if (g_strcmp0(child->spec->service, walk->service) == 0) return walk->visit(child, walk->data);
+    return g_str_has_prefix(child->name, walk->prefix);
+}
+
+void state_each_replica(const struct state *state, const char *service, const char *after,
+                        child_visitor visit, void *data)
+{
+    g_autofree char *prefix = g_strconcat(service, "-", NULL);
+    struct walk walk = {service, prefix, visit, data};
+    state_each_child(state, after != NULL && strcmp(after, prefix) > 0 ? after : prefix,
+                     visit_if_replica, &walk);
+}
+
+bool child_is_replica_of(const struct child_record *child, const char *service)
+{
+    return !child->rare->surge && g_strcmp0(child->spec->service, service) == 0;
+}
+
+static bool each_wanted_on_node(const struct state *state, const struct spec *spec,
+                                wanted_visitor visit, void *data)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (!per_node_wants(state, message, at.node)) continue;
+        g_autofree char *name = replica_name_on_node(spec->service, at.node->name);
+        if (!visit(name, state_child(state, name), data)) return false;
+    }
+    return true;
+}
+
+static bool put_at_index(const struct child_record *replica, void *data)
+{
+    GPtrArray *by_index = data;
+    int64_t index = replica_index(replica->spec->service, replica->name);
+    if (index >= 0 && index < by_index->len) by_index->pdata[index] = (void *)replica;
+    return true;
+}
+
+/* Most replicas exist. Walking them costs much less than making and looking up each name. */
+bool replicas_each_wanted(const struct state *state, const struct spec *spec, int32_t count,
+                          wanted_visitor visit, void *data)
+{
+    if (count == COUNT_PER_NODE) return each_wanted_on_node(state, spec, visit, data);
+    g_autoptr(GPtrArray) by_index = g_ptr_array_new();
+    g_ptr_array_set_size(by_index, count);
+    state_each_replica(state, spec->service, NULL, put_at_index, by_index);
+    for (guint i = 0; i < by_index->len; i++) {
+        const struct child_record *replica = by_index->pdata[i];
+        g_autofree char *name = replica == NULL ? replica_name(spec->service, i) : NULL;
+        bool goes_on = replica != NULL ? visit(replica->name, replica, data)
+                                       : visit(name, state_child(state, name), data);
+        if (!goes_on) return false;
+    }
+    return true;
+}
+
+/* `unpacked` is the service's template, if that is per node. */
+static bool is_surplus(const struct state *state, const struct service_record *service,
+                       const Brood__ChildSpec *unpacked, const struct child_record *replica)
+{
+    const char *pinned = replica->rare->pinned_node;
+    if (unpacked != NULL)
+        return pinned == NULL || !per_node_wants(state, unpacked, state_node(state, pinned));
+    return pinned != NULL || replica_index(service->name, replica->name) >= service->count;
+}
+
+static Brood__ChildSpec *unpack_if_per_node(const struct service_record *service)
+{
+    return service->count == COUNT_PER_NODE ? spec_unpack(service->spec) : NULL;
+}
+
+bool replica_is_surplus(const struct state *state, const struct service_record *service,
+                        const struct child_record *replica)
+{
+    message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
+    return is_surplus(state, service, unpacked, replica);
+}
+
+bool replica_is_outdated(const struct service_record *service, const struct child_record *replica)
+{
+    return replica->state != BROOD__CHILD_STATE__COMPLETED &&
+           !(spec_equal(replica->spec, service->spec) &&
+             spec_equal(child_assigned_spec(replica), service->spec));
+}
+
+struct census {
+    const struct state *state;
+    const struct service_record *service;
+    const Brood__ChildSpec *unpacked;
+    struct service_counts counts;
+};
+
+static bool count_replica(const struct child_record *replica, void *data)
+{
+    struct census *census = data;
+    if (replica->rare->surge || replica->removing) return true;
+    census->counts.replicas += 1;
+    census->counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
+    census->counts.outdated += replica_is_outdated(census->service, replica);
+    census->counts.surplus += is_surplus(census->state, census->service, census->unpacked, replica);
+    return true;
+}
+
+struct service_counts state_service_counts(const struct state *state,
+                                           const struct service_record *service)
+{
+    message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
+    struct census census = {state, service, unpacked, {.count = (uint32_t)MAX(service->count, 0)}};
+    for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
+        census.counts.count += per_node_wants(state, unpacked, at.node);
+    state_each_replica(state, service->name, NULL, count_replica, &census);
+    return census.counts;
+}
+
+Brood__Service *service_describe(const struct state *state, const struct service_record *service)
+{
+    struct service_counts counts = state_service_counts(state, service);
+    const struct change *change = state_change(state, service->name);
+    Brood__Service *shown = message_new(&brood__service__descriptor);
+    shown->name = g_strdup(service->name);
+    shown->spec = spec_unpack(service->spec);
+    spec_fill_defaults(shown->spec);
+    if (service->update != NULL) shown->update = message_copy(&service->update->base);
+    shown->desired = g_strdup(service->stopped ? "stopped" : "running");
+    if (change != NULL) shown->deployment = g_strdup(change->deployment->head->id);
+    MESSAGE_SET(shown, revision, service->revision);
+    MESSAGE_SET(shown, count, counts.count);
+    MESSAGE_SET(shown, per_node, service->count == COUNT_PER_NODE);
+    MESSAGE_SET(shown, start_first, service->start_first);
+    MESSAGE_SET(shown, replicas, counts.replicas);
+    MESSAGE_SET(shown, ready, counts.ready);
+    MESSAGE_SET(shown, outdated, counts.outdated);
+    MESSAGE_SET(shown, surplus, counts.surplus);
+    MESSAGE_SET(shown, mixed, change == NULL && counts.outdated + counts.surplus > 0);
+    MESSAGE_SET(shown, ran_well, service->lineage.ran_well);
+    MESSAGE_SET(shown, create_index, service->create_index);
+    MESSAGE_SET(shown, modify_index, service->modify_index);
+    return shown;
+}
+
+/* -------------------------------------------------------- per-node services */
+
+static bool find_unpinned(const struct child_record *child, void *found)
+{
+    *(bool *)found = child->rare->pinned_node == NULL;
+    return child->rare->pinned_node != NULL;
+}
+
+/* A replica leaves a draining node last, because the others may rely on it. One that is held on a
+ * lost node may still be running there. */
+bool node_keeps_replica(const struct state *state, const char *service,
+                        const struct node_record *node)
+{
+    if (node == NULL) return false;
+    if (node_is_gone(node)) {
+        g_autofree char *name = replica_name_on_node(service, node->name);
+        const struct child_record *replica = state_child(state, name);
+        return replica != NULL && replica->held && !replica->removing;
+    }
+    bool has_others = false;
+    if (node->draining) state_each_assigned(state, node->name, 0, find_unpinned, &has_others);
+    return !node->draining || has_others;
+}
+
+bool per_node_wants(const struct state *state, const Brood__ChildSpec *spec,
+                    const struct node_record *node)
+{
+    return node_keeps_replica(state, spec->service, node) &&
+           node_unmet_constraint(node, spec) == NULL;
+}
+
+const char *per_node_node_of(const struct state *state, const char *service, const char *replica)
+{
+    if (strlen(replica) <= strlen(service)) return NULL;
+    const struct node_record *named = state_node(state, replica + strlen(service) + 1);
+    if (named != NULL) return named->name;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) { /* its name was shortened */
+        g_autofree char *name = replica_name_on_node(service, at.node->name);
+        if (strcmp(name, replica) == 0) return at.node->name;
+    }
+    return NULL;
+}

@@ -1,0 +1,62 @@
+/* services.h — services: a template, a number of replicas, an update policy and numbered revisions.
+ * docs/guides/services.md has the rules. Pure; the state's lock guards it.
+ *
+ * A replica is a child whose spec has `service` set. It shares that spec with the service, so the
+ * name inside the spec is the service's: use child_unpack_spec. The service's record says what
+ * should run, and deployments (raft_fsm/rollout/) bring the replicas there. */
+#ifndef BROOD_RAFT_FSM_STORE_SERVICES_H
+#define BROOD_RAFT_FSM_STORE_SERVICES_H
+
+#include "lib/model/manifest/replica.h"
+#include "raft_fsm/store/state.h"
+
+/* Immutable once stored, like the other records. */
+struct service_record {
+    gatomicrefcount references;
+    const char *name;            /* inside `spec` */
+    struct spec *spec;           /* the template of the newest revision */
+    uint64_t revision;           /* from 1 */
+    struct lineage lineage;      /* its earlier revisions: see history.h */
+    int32_t count;               /* or COUNT_PER_NODE */
+    Brood__UpdatePolicy *update; /* NULL: its manifest has none */
+    bool start_first;
+    bool stopped; /* by an operator, so that new replicas are stopped too */
+    uint64_t create_index, modify_index;
+};
+struct service_record *service_ref(const struct service_record *service);
+/* Accepts NULL. */
+void service_unref(struct service_record *service);
+
+/* Borrowed until the state changes; NULL if there is none. */
+const struct service_record *state_service(const struct state *state, const char *name);
+/* The service of a replica; NULL for another child, and once the service has been removed. */
+const struct service_record *state_service_of(const struct state *state,
+                                              const struct child_record *child);
+/* In the order of names, from the first after `after` (NULL: all), until `visit` returns false. */
+typedef bool (*service_visitor)(const struct service_record *service, void *data);
+void state_each_service(const struct state *state, const char *after, service_visitor visit,
+                        void *data);
+size_t state_service_count(const struct state *state);
+
+/* The replicas of a service in the order of names, from the first after `after` (NULL: all),
+ * including surge replicas and those that are being removed. Cost: O(children whose name begins
+ * with "SERVICE-"). */
+void state_each_replica(const struct state *state, const char *service, const char *after,
+                        child_visitor visit, void *data);
+/* Whether the child is a replica beyond the service's count. */
+bool replica_is_surplus(const struct state *state, const struct service_record *service,
+                        const struct child_record *replica);
+/* Does its node run an earlier revision, or will it? */
+bool replica_is_outdated(const struct service_record *service, const struct child_record *replica);
+
+/* See the fields of the same names of Service in api.proto. */
+struct service_counts {
+    uint32_t count, replicas, ready, outdated, surplus;
+};
+/* Cost: that of state_each_replica, and O(nodes) for a per-node service. */
+struct service_counts state_service_counts(const struct state *state,
+                                           const struct service_record *service);
+/* What the API shows of a service, with all defaults of its spec. For message_free. */
+Brood__Service *service_describe(const struct state *state, const struct service_record *service);
+
+#endif

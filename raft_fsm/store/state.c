@@ -1,0 +1,515 @@
+#include "raft_fsm/store/state.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
+#include "lib/model/limits.h"
+#include "lib/model/spec/constraint.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/format.h"
+#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/tokens.h"
+#include <glib.h>
+#include <string.h>
+
+static struct child_slot *child_slot_of(const char *name)
+{
+    return (void *)(name - offsetof(struct child_slot, name));
+}
+
+static void child_slot_free(void *name)
+{
+    g_free(child_slot_of(name));
+}
+
+static void node_slot_free(void *data)
+{
+    struct node_slot *slot = data;
+    g_tree_unref(slot->assigned);
+    g_ptr_array_unref(slot->penalties);
+    node_unref(slot->record);
+    g_free(slot);
+}
+
+static void supervisor_slot_free(void *data)
+{
+    struct supervisor_slot *slot = data;
+    name_set_free(slot->children);
+    g_hash_table_unref(slot->by_node);
+    supervisor_unref(slot->record);
+    g_free(slot);
+}
+
+static void idempotency_free(struct idempotency *record)
+{
+    g_free(record->key);
+    g_free(record->name);
+    g_free(record);
+}
+
+static int compare_owned(const void *a, const void *b)
+{
+    const struct child_record *left = a, *right = b;
+    int order = strcmp(left->spec->owner, right->spec->owner);
+    return order != 0 ? order : strcmp(left->name, right->name);
+}
+
+struct state *state_new(void)
+{
+    struct state *state = g_new0(struct state, 1);
+    state->children = child_map_new();
+    state->names = g_hash_table_new_full(g_str_hash, g_str_equal, child_slot_free, NULL);
+    state->nodes = g_tree_new_full(compare_keys, NULL, NULL, node_slot_free);
+    state->node_names = g_hash_table_new(g_str_hash, g_str_equal);
+    state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
+    state->events = events_new(LIMIT_EVENTS);
+    state->strings = string_cache_new();
+    state->cluster_id = g_strdup("");
+    state->lease_ms = LIMIT_LEASE_DEFAULT_MS;
+    state->kill_budget_ms = 500;
+    state->max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
+    state->terms = message_new(&brood__lease_terms__descriptor);
+    state_fill_lease_terms(state, state->terms);
+    state->format = STATE_FORMAT_OLDEST;
+    state->servers = g_ptr_array_new_with_free_func(message_free);
+    state->removed_servers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    state->secrets_keys = g_new0(char *, 1);
+    state->idempotency = g_hash_table_new(g_str_hash, g_str_equal);
+    g_queue_init(&state->idempotency_order);
+    state->restarting = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->groups = groups_new();
+    state->blobs = blobs_new();
+    state->retained = retained_locations_new();
+    state->services = services_new();
+    state->waiting_moves = waiting_moves_new();
+    state->deployments = deployments_new();
+    state->owned = g_tree_new(compare_owned);
+    state->followers = followers_new();
+    state->schedules = schedules_new();
+    state->touched_followers = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    state->memory = memory_sums_new();
+    state->tokens = tokens_new();
+    state->external = external_names_new();
+    state->era.number = 1;
+    state->strays = strays_new();
+    Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
+    spec.name = (char *)"default";
+    struct supervisor_record *always = supervisor_record_new(&spec);
+    always->create_index = always->modify_index = 1; /* in a condition, 0 means absent */
+    state_load_supervisor(state, always);
+    return state;
+}
+
+void state_free(struct state *state)
+{
+    if (state == NULL) return;
+    /* The slots hold borrowed children, so they go first. */
+    g_hash_table_unref(state->node_names);
+    g_tree_unref(state->nodes);
+    g_tree_unref(state->supervisors);
+    groups_free(state->groups);
+    blobs_free(state->blobs);
+    retained_locations_free(state->retained);
+    waiting_moves_free(state->waiting_moves);
+    deployments_free(state->deployments);
+    services_free(state->services);
+    g_tree_unref(state->owned);
+    g_tree_unref(state->followers);
+    g_tree_unref(state->schedules);
+    g_tree_unref(state->touched_followers);
+    g_hash_table_unref(state->memory);
+    tokens_free(state->tokens);
+    external_names_free(state->external);
+    g_hash_table_unref(state->names);
+    name_set_free(state->children);
+    events_free(state->events);
+    string_cache_free(state->strings);
+    g_free(state->cluster_id);
+    message_free(state->terms);
+    g_ptr_array_unref(state->servers);
+    g_array_unref(state->removed_servers);
+    g_strfreev(state->secrets_keys);
+    g_hash_table_unref(state->idempotency);
+    for (GList *link = state->idempotency_order.head, *next = NULL; link != NULL; link = next) {
+        next = link->next;
+        idempotency_free(link->data); /* the link is a part of it */
+    }
+    g_tree_unref(state->restarting);
+    g_tree_unref(state->touched_places);
+    g_tree_unref(state->strays);
+    g_free(state);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+uint64_t state_revision(const struct state *state)
+{
+    return state->revision;
+}
+
+uint64_t state_at_ms(const struct state *state)
+{
+    return state->at_ms;
+}
+
+const struct events *state_events(const struct state *state)
+{
+    return state->events;
+}
+
+struct child_slot *state_child_slot(const struct state *state, const char *name)
+{
+    const char *found = g_hash_table_lookup(state->names, name);
+    return found != NULL ? child_slot_of(found) : NULL;
+}
+
+const struct child_record *state_child(const struct state *state, const char *name)
+{
+    const struct child_slot *slot = state_child_slot(state, name);
+    return slot != NULL ? slot->record : NULL;
+}
+
+struct node_slot *state_node_slot(const struct state *state, const char *name)
+{
+    return g_hash_table_lookup(state->node_names, name);
+}
+
+struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name)
+{
+    return g_tree_lookup(state->supervisors, name);
+}
+
+const struct node_record *state_node(const struct state *state, const char *name)
+{
+    const struct node_slot *slot = state_node_slot(state, name);
+    return slot != NULL ? slot->record : NULL;
+}
+
+const struct supervisor_record *state_supervisor(const struct state *state, const char *name)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, name);
+    return slot != NULL ? slot->record : NULL;
+}
+
+static GTreeNode *first_after(GTree *tree, const void *after)
+{
+    return after == NULL ? g_tree_node_first(tree) : g_tree_upper_bound(tree, after);
+}
+
+static void each_child(GTree *tree, const void *after, child_visitor visit, void *data)
+{
+    for (GTreeNode *at = first_after(tree, after); at != NULL; at = g_tree_node_next(at))
+        if (!visit(((const struct child_slot *)g_tree_node_value(at))->record, data)) return;
+}
+
+void state_each_child(const struct state *state, const char *after, child_visitor visit, void *data)
+{
+    child_map_each(state->children, after, visit, data);
+}
+
+void state_each_owned(const struct state *state, const char *owner, child_visitor visit, void *data)
+{
+    struct spec spec = {.owner = (char *)owner};
+    const struct child_record before = {.name = (char *)"", .spec = &spec};
+    for (GTreeNode *at = g_tree_upper_bound(state->owned, &before); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct child_record *child = g_tree_node_key(at);
+        if (strcmp(child->spec->owner, owner) != 0 || !visit(child, data)) return;
+    }
+}
+
+struct slot_walk {
+    child_visitor visit;
+    void *data;
+};
+
+static bool visit_slot(const char *name, void *data)
+{
+    const struct slot_walk *walk = data;
+    return walk->visit(child_slot_of(name)->record, walk->data);
+}
+
+void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
+                           void *data)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    if (slot != NULL)
+        name_set_each(slot->children, NULL, visit_slot, &(struct slot_walk){visit, data});
+}
+
+void state_each_assigned(const struct state *state, const char *node, uint64_t after,
+                         child_visitor visit, void *data)
+{
+    const struct node_slot *slot = state_node_slot(state, node);
+    if (slot == NULL) return;
+    /* No name sorts after this one, so the bound follows all children with the index `after`. */
+    struct child_record last = {.wanted_index = after, .name = (char *)"\xff"};
+    const struct child_slot bound = {.record = &last};
+    each_child(slot->assigned, after == 0 ? NULL : &bound, visit, data);
+}
+
+static bool collect(const struct child_record *child, void *data)
+{
+    g_ptr_array_add(data, child_ref(child));
+    return true;
+}
+
+GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t after)
+{
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_assigned(state, node, after, collect, children);
+    return children;
+}
+
+GPtrArray *state_supervised(const struct state *state, const char *supervisor)
+{
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    state_each_supervised(state, supervisor, collect, children);
+    return children;
+}
+
+bool state_next_node(const struct state *state, struct node_cursor *cursor)
+{
+    cursor->position =
+        cursor->node == NULL ? g_tree_node_first(state->nodes) : g_tree_node_next(cursor->position);
+    if (cursor->position == NULL) return false;
+    const struct node_slot *slot = g_tree_node_value(cursor->position);
+    cursor->node = slot->record;
+    cursor->children = (size_t)g_tree_nnodes(slot->assigned);
+    cursor->has_penalties = slot->penalties->len > 0;
+    return true;
+}
+
+void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data)
+{
+    for (GTreeNode *at = first_after(state->nodes, after); at != NULL; at = g_tree_node_next(at))
+        if (!visit(((const struct node_slot *)g_tree_node_value(at))->record, data)) return;
+}
+
+void state_each_supervisor(const struct state *state, const char *after, supervisor_visitor visit,
+                           void *data)
+{
+    for (GTreeNode *at = first_after(state->supervisors, after); at != NULL;
+         at = g_tree_node_next(at)) {
+        if (!visit(((const struct supervisor_slot *)g_tree_node_value(at))->record, data)) return;
+    }
+}
+
+size_t state_child_count(const struct state *state)
+{
+    return name_set_count(state->children);
+}
+
+size_t state_node_count(const struct state *state)
+{
+    return (size_t)g_tree_nnodes(state->nodes);
+}
+
+size_t state_node_child_count(const struct state *state, const char *node)
+{
+    const struct node_slot *slot = state_node_slot(state, node);
+    return slot != NULL ? (size_t)g_tree_nnodes(slot->assigned) : 0;
+}
+
+uint64_t state_node_wanted_index(const struct state *state, const char *node)
+{
+    const struct node_slot *slot = state_node_slot(state, node);
+    return slot != NULL ? slot->wanted_index : 0;
+}
+
+void state_child_counts(const struct state *state, size_t *counts, size_t size)
+{
+    memset(counts, 0, size * sizeof *counts);
+    for (GTreeNode *at = g_tree_node_first(state->supervisors); at != NULL;
+         at = g_tree_node_next(at)) {
+        const struct supervisor_slot *slot = g_tree_node_value(at);
+        for (size_t i = 0; i < MIN(size, CHILD_STATES); i++)
+            counts[i] += slot->by_state[i];
+    }
+}
+
+uint64_t state_kill_count(const struct state *state)
+{
+    return state->kills;
+}
+
+struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor)
+{
+    const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
+    struct supervisor_counts counts = {0};
+    if (slot == NULL) return counts;
+    counts.specs = (uint32_t)name_set_count(slot->children);
+    counts.active =
+        slot->by_state[BROOD__CHILD_STATE__STARTING] + slot->by_state[BROOD__CHILD_STATE__RUNNING] +
+        slot->by_state[BROOD__CHILD_STATE__STOPPING] + slot->by_state[BROOD__CHILD_STATE__UNKNOWN];
+    counts.stopped = slot->by_state[BROOD__CHILD_STATE__STOPPED] +
+                     slot->by_state[BROOD__CHILD_STATE__COMPLETED] +
+                     slot->by_state[BROOD__CHILD_STATE__SCHEDULED];
+    counts.failed = slot->by_state[BROOD__CHILD_STATE__FAILED];
+    memcpy(counts.by_state, slot->by_state, sizeof counts.by_state);
+    counts.waiting = slot->waiting;
+    counts.by_node = slot->by_node;
+    return counts;
+}
+
+uint64_t state_children_index(const struct state *state)
+{
+    return state->children_index;
+}
+
+uint64_t state_cluster_index(const struct state *state)
+{
+    return state->cluster_index;
+}
+
+struct cluster_settings state_settings(const struct state *state)
+{
+    return (struct cluster_settings){.cluster_id = state->cluster_id,
+                                     .lease_ms = state->lease_ms,
+                                     .kill_budget_ms = state->kill_budget_ms,
+                                     .max_outage_ms = state->max_outage_ms,
+                                     .maintenance_ms = state->maintenance_ms,
+                                     .maintenance_until = state->maintenance_until,
+                                     .rebalance = state->rebalance,
+                                     .format = state->format};
+}
+
+const Brood__LeaseTerms *state_lease_terms(const struct state *state)
+{
+    return state->terms;
+}
+
+void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms)
+{
+    MESSAGE_SET(terms, lease_ms, state->lease_ms);
+    MESSAGE_SET(terms, kill_budget_ms, state->kill_budget_ms);
+    MESSAGE_SET(terms, renew_ms, lease_renew_interval_ms(state->lease_ms, state_node_count(state)));
+    MESSAGE_SET(terms, max_outage_ms, state->max_outage_ms);
+    lease_terms_raise_longest(terms);
+}
+
+bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness)
+{
+    /* A recovered state does not know what has become of a node since the copy was made. */
+    if (state->era.settling) return witness->confirmed_dead;
+    const struct node_record *node = state_node(state, witness->name);
+    return node == NULL || node_is_gone(node);
+}
+
+uint64_t state_rebalance_index(const struct state *state)
+{
+    return state->rebalance_index;
+}
+
+const char *state_node_state_name(const struct state *state, const struct node_record *node)
+{
+    switch (node->state) {
+    case BROOD__NODE_STATE__NODE_SILENT: return "silent";
+    case BROOD__NODE_STATE__NODE_LOST: return "lost";
+    case BROOD__NODE_STATE__NODE_LEFT: return "left";
+    default: break;
+    }
+    if (node->leaving) return "leaving";
+    if (!node->draining) return "ready";
+    return state_node_child_count(state, node->name) > 0 ? "draining" : "drained";
+}
+
+bool node_is_too_old(const struct node_record *node, unsigned level)
+{
+    return node->registration->spec_level < level;
+}
+
+const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec)
+{
+    struct constraint parsed;
+    for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_require; i++) {
+        if (!constraint_parse(spec->placement->require[i], &parsed) ||
+            !constraint_holds(&parsed, node->name, node->registration->labels,
+                              node->registration->n_labels)) {
+            return spec->placement->require[i];
+        }
+    }
+    return NULL;
+}
+
+/* Why a child can run on no other node. */
+enum tie { TIE_NONE, TIE_BOUND, TIE_PINNED };
+
+static const char *find_refusal(const struct node_record *node, enum tie tie,
+                                const Brood__ChildSpec *spec, const char **constraint)
+{
+    if (constraint != NULL) *constraint = NULL;
+    switch (node->state) {
+    case BROOD__NODE_STATE__NODE_READY: break;
+    case BROOD__NODE_STATE__NODE_SILENT: return "silent";
+    case BROOD__NODE_STATE__NODE_LEFT: return "left";
+    default: return "lost";
+    }
+    if (node->leaving) return "leaving";
+    if (tie != TIE_PINNED && node->draining) return "draining";
+    if (tie == TIE_NONE) {
+        if (!node->eligible) return "not eligible";
+        if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";
+    }
+    if (spec != NULL && node_is_too_old(node, spec_level(spec))) return REFUSAL_OLD_AGENT;
+    const char *unmet = spec != NULL ? node_unmet_constraint(node, spec) : NULL;
+    if (constraint != NULL) *constraint = unmet;
+    return unmet != NULL ? "constraint not met" : NULL;
+}
+
+const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
+                               const char **constraint)
+{
+    return find_refusal(node, TIE_NONE, spec, constraint);
+}
+
+const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
+                               const Brood__ChildSpec *spec, const char **constraint)
+{
+    const char *pinned = child->rare->pinned_node;
+    if (constraint != NULL) *constraint = NULL;
+    if (pinned != NULL && strcmp(pinned, node->name) != 0)
+        return "this replica may run only on another node";
+    const char *refusal = binding_refuses(child, node);
+    if (refusal != NULL) return refusal;
+    enum tie tie = pinned != NULL || child->spec->follows != NULL ? TIE_PINNED
+                   : child_bound_node(child) != NULL              ? TIE_BOUND
+                                                                  : TIE_NONE;
+    return find_refusal(node, tie, spec, constraint);
+}
+
+void state_remember_key(struct state *state, struct idempotency *record)
+{
+    if (record->link.data == NULL) {
+        record->link.data = record;
+        g_hash_table_insert(state->idempotency, record->key, record);
+    } else {
+        g_queue_unlink(&state->idempotency_order, &record->link);
+    }
+    g_queue_push_tail_link(&state->idempotency_order, &record->link);
+    for (;;) {
+        struct idempotency *oldest = g_queue_peek_head(&state->idempotency_order);
+        if (record->at_ms - oldest->at_ms < LIMIT_IDEMPOTENCY_MS && /* true for `record` itself */
+            g_hash_table_size(state->idempotency) <= LIMIT_IDEMPOTENCY_KEYS) {
+            return;
+        }
+        state->forgotten_revision = MAX(state->forgotten_revision, oldest->revision);
+        g_queue_pop_head_link(&state->idempotency_order);
+        g_hash_table_remove(state->idempotency, oldest->key);
+        idempotency_free(oldest);
+    }
+}
+
+/* ----------------------------------------------- a child that is not found */
+
+bool state_no_child(const struct state *state, const char *name, const char *field,
+                    struct fault *fault)
+{
+    const char *hint = state_service(state, name) != NULL ? ": it is the name of a service"
+                       : state_node(state, name) != NULL  ? ": it is the name of a node"
+                                                          : "";
+    return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
+}

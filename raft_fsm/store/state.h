@@ -1,0 +1,406 @@
+/* state.h — the replicated state: supervisors, children, nodes, assignments, revision.
+ *
+ * Records are immutable once stored, and reference-counted: a change stores a new record. So a
+ * reader takes its references under the owner's lock and uses them without it. (The counts use the
+ * inline g_atomic_int_*, because the thread sanitizer cannot see inside g_atomic_ref_count_*.)
+ * Pure: no clock, no I/O; time comes in the commands. */
+#ifndef BROOD_RAFT_FSM_STORE_STATE_H
+#define BROOD_RAFT_FSM_STORE_STATE_H
+
+#include "lib/model/fault.h"
+#include "lib/model/schema/storage.pb-c.h"
+#include "raft_fsm/store/events.h"
+#include <glib.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A spec as it is stored: packed, with the few facts that decisions need often. Shared by all
+ * records of one generation, and by all replicas of one revision. */
+struct spec {
+    gatomicrefcount references;
+    uint32_t size;         /* of `packed` */
+    char *supervisor;      /* stored after `packed`, like the next two */
+    char *owner;           /* or NULL */
+    char *service;         /* whose template it is, or NULL */
+    char *follows;         /* placement.same_node_as, or NULL */
+    uint64_t memory_bytes; /* its limit; 0: none */
+    Brood__RestartPolicy restart;
+    Brood__PartitionPolicy partition;
+    int64_t retain_ms; /* -1: for ever */
+    uint32_t retries, keep_runs;
+    int64_t handoff_timeout_ms;
+    char **blobs; /* that its artifacts name; NULL-terminated, or NULL */
+    char **groups;
+    uint32_t group_count;
+    uint8_t level;        /* see SPEC_LEVEL */
+    bool constrained : 1; /* it has placement rules */
+    bool apart : 1;       /* placement.apart_from is not empty */
+    bool channel : 1;
+    bool scheduled : 1;                          /* it has a schedule: see schedules.h */
+    bool bound : 1;                              /* to its data: see data_locations.h */
+    bool has_state : 1;                          /* it has a state directory */
+    bool has_readiness : 1;                      /* it is not ready as soon as it starts */
+    bool has_secrets : 1, has_plain_secrets : 1; /* plain: not sealed */
+    uint8_t packed[];
+};
+struct spec *spec_ref(const struct spec *spec);
+void spec_unref(struct spec *spec);
+/* Unpacks the message. For message_free. The name in it may not be its child's: see
+ * child_unpack_spec. */
+Brood__ChildSpec *spec_unpack(const struct spec *spec);
+/* The same in an arena (lib/model/arena.h), which then owns it. */
+Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator);
+
+#define TURN(turn) BROOD__CHILD_RARE__TURN__##turn
+
+#define CHILD_STATES 11
+
+/* What a child has handed over: JSON text, immutable and shared by its records. */
+struct handoff_state;
+const char *handoff_state_text(const struct handoff_state *handoff);
+
+/* Where the spec of a child or service comes from. */
+struct lineage {
+    struct history *history; /* its earlier generations (history.h), or NULL */
+    uint64_t at_ms;          /* when this generation was made */
+    uint64_t deployment;     /* by which; 0: by none */
+    uint32_t returns_to;     /* the earlier generation, if a rollback made it; else 0 */
+    uint32_t revision : 31;  /* of a replica: the revision of its service that it has */
+    bool ran_well : 1;       /* see workload.h; never set for a replica */
+};
+
+/* An older generation keeps running while its node fetches the newest artifacts, or while a job
+ * finishes its run. Owned by the child's record. */
+struct prefetch {
+    struct spec *outgoing; /* the spec of assigned_generation, which keeps running */
+    uint64_t index;        /* when the fetch was requested */
+    char *error;           /* why its last attempt failed, or NULL */
+    bool done;             /* the node has the artifacts; a rollout decides when the child stops */
+};
+
+/* Its const strings are shared (lib/base/shared_string.h). The order of the fields avoids padding.
+ */
+struct child_record {
+    gatomicrefcount references;
+    uint32_t place; /* among the children that were created by one command */
+    struct spec *spec;
+    /* Never NULL. Stored records that have only its defaults share one read-only instance; a record
+     * that is being edited has its own. */
+    Brood__ChildRare *rare;
+    /* These two are not in `rare`, so that a copy of the record shares their bulk. */
+    struct prefetch *prefetch;           /* NULL, unless an older generation is still running */
+    struct handoff_state *handoff_state; /* waits for the next process; NULL: none */
+    uint64_t generation;
+    struct lineage lineage;
+    uint64_t create_index, modify_index;
+    const char *reason; /* "" or a sentence */
+    Brood__Desired desired;
+    Brood__ChildState state;
+    bool removing;     /* deleted; the record stays until its processes are gone */
+    bool ordered;      /* the state machine restarts it, not its agent */
+    bool has_run;      /* with this spec, so a start failure may be transient */
+    bool no_node_fits; /* it is pending because the scheduler has refused every node */
+
+    /* The assignment. node == NULL: none. */
+    bool want_down;
+    bool held; /* its process outlives the lease, even if the spec has changed since */
+    const char *node;
+    const char *previous_node; /* where it ran last: sticky */
+    uint64_t epoch;
+    uint64_t assigned_generation;
+    uint64_t wanted_index; /* when the agent's view of this assignment last changed */
+    uint64_t memory_bytes; /* the limit with which it was placed; see memory.h */
+
+    /* The agent's last report; kept after the assignment has ended. */
+    uint32_t incarnation;
+    uint32_t restarts; /* of earlier epochs; the current one adds incarnation - 1 */
+    int32_t pid;       /* 0: none */
+    uint32_t port_count;
+    struct {
+        char *label;
+        uint32_t number;
+    } *ports;
+    uint64_t started_at_ms;
+    const char *reported_reason;
+    Brood__ChildState reported_state;
+    Brood__ChildStatus__Failure failure;
+    bool ready, unkillable;
+    bool has_exit, exit_oom;
+    int32_t exit_code; /* -1: ended by a signal */
+    const char *exit_signal;
+    uint64_t exit_at_ms;
+
+    /* Caches of http/: JSON, set once, atomically; NULL until needed. */
+    char *rendered_child, *rendered_name;
+
+    char *name; /* right behind the record, so a search by name reads one cache line */
+};
+struct child_record *child_ref(const struct child_record *child);
+void child_unref(struct child_record *child);
+/* epoch · 65536 + incarnation; 0 before the first start. */
+uint64_t child_fencing_token(const struct child_record *child);
+uint32_t child_restarts(const struct child_record *child);
+/* Whether it is pending for a known cause, and not just about to be placed; or waits for its data.
+ */
+bool child_is_unplaced(const struct child_record *child);
+/* The spec that its node is to run: the outgoing one during a prefetch. Borrowed. */
+struct spec *child_assigned_spec(const struct child_record *child);
+/* Unpacks `spec`, which is or was the child's, with the child's own name in it. A replica or a
+ * surge replica shares a spec that has another name. With a NULL `arena`, for message_free. */
+Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const struct spec *spec,
+                                    ProtobufCAllocator *arena);
+/* Whether the child is desired to run, and has neither completed nor permanently failed. */
+bool child_wants_to_run(const struct child_record *child);
+/* Is it ready, and not about to be stopped? Accepts NULL. */
+bool child_serves(const struct child_record *child);
+/* The same, and with its newest spec. */
+bool child_is_up(const struct child_record *child);
+/* Whether the child should be serving but is not. Always false for a job. */
+bool child_is_missed(const struct child_record *child);
+/* Whether a start has failed for lack of something that another node may have. */
+bool failure_is_of_node(Brood__ChildStatus__Failure failure);
+/* Has this node been unable to start it, since it last ran or its spec changed? */
+bool child_has_tried(const struct child_record *child, const char *node);
+/* The older epoch that may still be running on that node, or 0. */
+uint64_t child_overlap_on(const struct child_record *child, const char *node);
+/* Is it in the group, by its spec or by having joined? */
+bool child_in_group(const struct child_record *child, const char *group);
+/* All of them, sorted, each once: char *, borrowed from the child. The caller unrefs the array. */
+GPtrArray *child_groups(const struct child_record *child);
+
+struct node_record {
+    gatomicrefcount references;
+    char *name;
+    /* The agent's last registration, without what was true only at that moment (children, former,
+     * past, uptime). `weight` is 1 … LIMIT_NODE_WEIGHT; `labels` are those in force, sorted by
+     * key. */
+    Brood__AgentRegistration *registration;
+    char *agent_labels; /* as the agent last sent them, to notice when they change */
+    Brood__NodeState state;
+    char *reason;
+    bool eligible; /* may be given children */
+    bool draining;
+    bool leaving;        /* its agent has announced a clean leave, and is stopping its children */
+    bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
+    char *aside_reason;  /* NULL, or why it is given no children for a while */
+    /* See flapping.h. Times are milliseconds since 1970. */
+    uint32_t losses;         /* in quick succession */
+    uint64_t lost_at_ms;     /* the last of them */
+    uint64_t aside_until_ms; /* 0: it is not set aside for them */
+    uint64_t drain_until_ms; /* the deadline of its drain; 0: none */
+    uint64_t session;
+    uint64_t create_index, modify_index;
+};
+struct node_record *node_ref(const struct node_record *node);
+void node_unref(struct node_record *node);
+/* Whether it is lost or has left, and so holds no lease. */
+bool node_is_gone(const struct node_record *node);
+/* Whether it is set aside for repeated losses. Such a node refuses no child, but is chosen last. */
+bool node_is_flapping(const struct node_record *node);
+
+/* The phase of a restart of siblings (child/sibling_restart.c): they stop in reverse order, and
+ * when all have stopped they start in order. */
+enum sibling_step {
+    SIBLINGS_IDLE,
+    SIBLINGS_STOPPING,
+    SIBLINGS_STARTING,
+};
+
+struct supervisor_record {
+    gatomicrefcount references;
+    char *name;
+    Brood__SupervisorSpec *spec; /* canonical */
+    bool by_manifest;            /* a manifest made its settings, so the next one can reset them */
+    bool removing;
+    uint64_t create_index, modify_index;
+
+    Brood__RestartWindow *window; /* of all children, with on_limit = stop_all; or NULL */
+    char *reason;                 /* why all of its children were stopped; "": they were not */
+    enum sibling_step step;
+    char *restart_reason; /* which child ended and how; "" when idle */
+    uint64_t restart_begun_ms;
+    uint64_t restart_not_before_ms; /* no start before this wall-clock time; 0: at once */
+};
+struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor);
+void supervisor_unref(struct supervisor_record *supervisor);
+
+/* A name for something that brood does not run. */
+struct name_record {
+    gatomicrefcount references;
+    char *name;
+    Brood__NameSpec *spec; /* canonical */
+    uint64_t create_index, modify_index;
+};
+struct name_record *name_ref(const struct name_record *record);
+void name_unref(struct name_record *record);
+
+struct state;
+struct state *state_new(void);
+void state_free(struct state *state);
+
+uint64_t state_revision(const struct state *state);
+uint64_t state_at_ms(const struct state *state);
+const struct events *state_events(const struct state *state);
+
+/* Look-ups return borrowed pointers, valid until the state changes; NULL when there is none. */
+const struct child_record *state_child(const struct state *state, const char *name);
+const struct node_record *state_node(const struct state *state, const char *name);
+const struct supervisor_record *state_supervisor(const struct state *state, const char *name);
+
+/* A registered name. It is never also the name of a child. */
+const struct name_record *state_name(const struct state *state, const char *name);
+size_t state_name_count(const struct state *state);
+/* The registered names whose last refresh came after the revision `after`, in that order.
+ * `refreshed_index` is its revision: what an expiry is decided on. */
+typedef bool (*name_visitor)(const struct name_record *record, uint64_t refreshed_index,
+                             void *data);
+void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit,
+                          void *data);
+
+/* Sets a not-found fault, with a hint if the name is a node's or a service's.
+ * Returns false, like fault_set. */
+bool state_no_child(const struct state *state, const char *name, const char *field,
+                    struct fault *fault);
+
+/* Walks in the order of names, from the first name after `after` (NULL: from the beginning), until
+ * `visit` returns false. */
+typedef bool (*child_visitor)(const struct child_record *child, void *data);
+typedef bool (*node_visitor)(const struct node_record *node, void *data);
+typedef bool (*supervisor_visitor)(const struct supervisor_record *supervisor, void *data);
+void state_each_child(const struct state *state, const char *after, child_visitor visit,
+                      void *data);
+void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data);
+void state_each_supervisor(const struct state *state, const char *after, supervisor_visitor visit,
+                           void *data);
+/* The nodes in a plain loop; none may be stored or removed meanwhile:
+ *     for (struct node_cursor at = {0}; state_next_node(state, &at);) … */
+struct node_cursor {
+    const struct node_record *node;
+    size_t children;    /* that are assigned to it */
+    bool has_penalties; /* they may have decayed */
+    GTreeNode *position;
+};
+bool state_next_node(const struct state *state, struct node_cursor *cursor);
+
+/* A node's penalty points (penalties.h) at `at_ms`: of one child, or of all if `child` is NULL. */
+uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,
+                            uint64_t at_ms);
+/* Each child that has failed there recently, by name; `since_ms`: since it failed last. */
+typedef void (*penalty_visitor)(const char *child, uint32_t points, uint64_t since_ms, void *data);
+void state_each_penalty(const struct state *state, const char *node, uint64_t at_ms,
+                        penalty_visitor visit, void *data);
+
+/* The children assigned to a node whose wanted_index is above `after`, in the order of that
+ * index. */
+void state_each_assigned(const struct state *state, const char *node, uint64_t after,
+                         child_visitor visit, void *data);
+/* The children of a supervisor, by name. */
+void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
+                           void *data);
+
+/* The same two as arrays of references, which stay valid while the state changes. The caller unrefs
+ * the array. */
+GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t after);
+GPtrArray *state_supervised(const struct state *state, const char *supervisor);
+
+/* The members of a group, by name, from the first after `after` (NULL: from the beginning). */
+void state_each_member(const struct state *state, const char *group, const char *after,
+                       child_visitor visit, void *data);
+/* The same together with the replicas of the service of that name, each child once. Look-ups and
+ * messages treat a service as a group. */
+void state_each_member_or_replica(const struct state *state, const char *group, const char *after,
+                                  child_visitor visit, void *data);
+/* The groups that have members, by name. `members` is their number. */
+typedef bool (*group_visitor)(const char *group, size_t members, void *data);
+void state_each_group(const struct state *state, const char *after, group_visitor visit,
+                      void *data);
+size_t state_member_count(const struct state *state, const char *group);
+
+size_t state_child_count(const struct state *state);
+size_t state_node_count(const struct state *state);
+/* How many children are in each state, by its number, of the first `size` states. Cost:
+ * O(supervisors). */
+void state_child_counts(const struct state *state, size_t *counts, size_t size);
+/* Stops that had to kill, among the commands that this server has applied since its start. */
+uint64_t state_kill_count(const struct state *state);
+size_t state_node_child_count(const struct state *state, const char *node);
+/* The highest wanted_index that any of the node's assignments has had. */
+uint64_t state_node_wanted_index(const struct state *state, const char *node);
+struct supervisor_counts {
+    uint32_t specs, active, stopped, failed;
+    uint32_t by_state[CHILD_STATES];
+    uint32_t waiting;    /* children that have a turn in a restart of siblings */
+    GHashTable *by_node; /* name → count (GPOINTER_TO_SIZE); NULL: no such supervisor. Borrowed */
+};
+struct supervisor_counts state_supervisor_counts(const struct state *state, const char *supervisor);
+/* The revision of the last change of any child, or of the cluster. */
+uint64_t state_children_index(const struct state *state);
+uint64_t state_cluster_index(const struct state *state);
+/* A node's state as it is shown: "ready", "silent", "lost", "draining", "drained", "leaving" or
+ * "left". Static. */
+const char *state_node_state_name(const struct state *state, const struct node_record *node);
+/* Checks that the node is ready and eligible, and meets the spec's constraints. Returns NULL if so,
+ * or else a static reason ("draining", "constraint not met"). For an unmet constraint, sets
+ * `*constraint` to its text, borrowed from the spec, unless `constraint` is NULL. */
+const char *state_node_refuses(const struct node_record *node, const Brood__ChildSpec *spec,
+                               const char **constraint);
+
+/* The same for a particular child. A replica of a per-node service is refused by all nodes but its
+ * own, which takes it even while it is draining, not eligible or set aside. So does the node of a
+ * follower's target; which node that is, follower_refusal decides. A child that is bound to its
+ * data is likewise refused by all other nodes, but also by its own during a drain. */
+const char *node_refuses_child(const struct node_record *node, const struct child_record *child,
+                               const Brood__ChildSpec *spec, const char **constraint);
+
+#define REFUSAL_OLD_AGENT "its agent is too old for this spec"
+/* Whether its agent would ignore a part of a spec of that level. */
+bool node_is_too_old(const struct node_record *node, unsigned level);
+
+/* The entry of placement.require that the node does not meet; NULL: it meets all. */
+const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec);
+
+/* The nodes that a child keeps apart from by its placement.apart_from: node → the entry that
+ * forbids it, both borrowed from the state and the spec. Cost: O(members of what it names). */
+GHashTable *state_apart_nodes(const struct state *state, const char *name,
+                              const Brood__ChildSpec *spec);
+/* Whether an entry of apart_from matches `child`. */
+bool apart_names(const char *entry, const struct child_record *child);
+
+struct cluster_settings {
+    const char *cluster_id; /* "" until the first leader has named it */
+    /* The operator's settings. Nodes hold leases under state_lease_terms, which are derived from
+     * them. */
+    int64_t lease_ms, kill_budget_ms, max_outage_ms;
+    int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
+    uint64_t maintenance_until; /* its end, in milliseconds since 1970; it may have passed */
+    Brood__RebalancePolicy rebalance;
+    uint32_t format; /* in use: see format.h */
+};
+/* The revision at which the current rebalance was requested; 0 if none is running. */
+uint64_t state_rebalance_index(const struct state *state);
+struct cluster_settings state_settings(const struct state *state);
+/* Borrowed; never NULL. Their version is 0 until a leader has stored the first ones. */
+const Brood__LeaseTerms *state_lease_terms(const struct state *state);
+/* Copies the durations of the settings into `terms`, and raises terms->longest to them. */
+void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms);
+/* Whether a witness of the terms is known to hold no lease, without which it cannot vouch. */
+bool state_witness_is_gone(const struct state *state, const Brood__Witness *witness);
+size_t state_server_count(const struct state *state);
+const Brood__ServerRecord *state_server(const struct state *state, size_t i); /* sorted by id */
+const Brood__ServerRecord *state_find_server(const struct state *state,
+                                             uint64_t id); /* NULL: there is none */
+/* The HTTP addresses of the servers that have joined and are not leaving. For g_strfreev. */
+char **state_server_addresses(const struct state *state);
+/* The newest format that all servers understand, as far as they have reported. */
+uint32_t state_known_format(const struct state *state);
+/* Above every id that a server has or ever had. */
+uint64_t state_next_server_id(const struct state *state);
+/* Whether a server with this id was removed from the cluster. */
+bool state_server_was_removed(const struct state *state, uint64_t id);
+
+/* The invariants of the state; NULL, or the first one that does not hold. Cost: O(state); used by
+ * tests and after a restore. */
+const char *state_check_invariants(const struct state *state);
+
+#endif

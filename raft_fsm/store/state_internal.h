@@ -1,0 +1,211 @@
+/* state_internal.h — the state's layout and the functions that change it. Private to raft_fsm/. */
+#ifndef BROOD_RAFT_FSM_STORE_STATE_INTERNAL_H
+#define BROOD_RAFT_FSM_STORE_STATE_INTERNAL_H
+
+#include "raft_fsm/store/blobs.h"
+#include "raft_fsm/store/child_map.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/penalties.h"
+#include "raft_fsm/store/records.h"
+#include "raft_fsm/store/state.h"
+#include "raft_fsm/store/waiting_moves.h"
+
+#define PROPOSERS_MAX 32 /* runs of servers whose last sequence is remembered */
+
+/* The indexes point to this slot, which lives as long as the name. So replacing a child's record
+ * touches no index, unless its supervisor or its assignment changes. */
+struct child_slot {
+    struct child_record *record; /* borrowed from state->children */
+    char name[];
+};
+
+/* A node's record and its mutable data. `assigned` holds child_slot, sorted by (wanted_index,
+ * name). */
+struct node_slot {
+    struct node_record *record;
+    GTree *assigned;
+    uint64_t wanted_index;
+    uint64_t report_sequence; /* of the newest report in the node's session */
+    GPtrArray *penalties;
+};
+
+struct supervisor_slot {
+    struct supervisor_record *record;
+    struct name_set *children; /* the names inside their child_slot */
+    GHashTable *by_node;       /* shared name → how many of its children are assigned there */
+    uint32_t by_state[CHILD_STATES];
+    uint32_t waiting; /* children that have a turn */
+};
+
+/* raft_fsm/store/groups.c: which children are in which group. */
+struct groups;
+struct groups *groups_new(void);
+void groups_free(struct groups *groups);
+/* The record is borrowed until it is taken out again. */
+void groups_add(struct groups *groups, const struct child_record *child);
+void groups_remove(struct groups *groups, const struct child_record *child);
+bool groups_has(const struct groups *groups, const char *group, const struct child_record *child);
+/* Of all groups together. */
+size_t groups_member_total(const struct groups *groups);
+
+/* raft_fsm/store/memory.c: the sums of each node, by its name. For g_hash_table_unref. */
+GHashTable *memory_sums_new(void);
+void memory_sums_count(GHashTable *sums, const struct child_record *child, bool one_more);
+bool memory_sums_equal(GHashTable *a, GHashTable *b);
+/* Whether the change frees memory that was reserved. Either record may be NULL. */
+bool memory_reservation_shrinks(const struct child_record *old, const struct child_record *next);
+
+/* raft_fsm/store/followers.c: marks the followers that the change of a child concerns, for
+ * followers_advance. Either record may be NULL. */
+void followers_note_child(struct state *state, const struct child_record *old,
+                          const struct child_record *next);
+
+/* raft_fsm/store/schedules.c: the records of children that have a schedule, borrowed, in the order
+ * of schedule_wake_at_ms. */
+GTree *schedules_new(void);
+/* Adds the child or removes it, if it has a schedule. */
+void schedules_count(struct state *state, const struct child_record *child, bool one_more);
+
+/* raft_fsm/store/external_names.c: the registered names of processes that brood does not run. */
+struct external_names;
+struct external_names *external_names_new(void);
+void external_names_free(struct external_names *names);
+/* Takes ownership of the record; it replaces one of the same name. No event, no stamp. */
+void external_names_put(struct external_names *names, struct name_record *record,
+                        uint64_t refreshed_index);
+void external_names_refresh(struct external_names *names, const char *name,
+                            uint64_t refreshed_index);
+void external_names_remove(struct external_names *names, const char *name);
+/* 0: there is no such name. */
+uint64_t external_names_refreshed_index(const struct external_names *names, const char *name);
+
+/* raft_fsm/store/era.c: processes that a recovered state does not have on their node. */
+struct stray {
+    char *name, *node;
+    uint64_t epoch;
+};
+GTree *strays_new(void);
+void state_add_stray(struct state *state, const char *name, const char *node, uint64_t epoch);
+/* An agent reports that a stray is dead, or cannot be killed. False: the status says neither. */
+bool state_apply_stray_status(struct state *state, const char *node,
+                              const Brood__ChildStatus *status);
+/* Forgets all strays of a node. Lease expiry is not enough for this: held strays outlive it. */
+void state_end_strays(struct state *state, const char *node);
+/* Whether a held child may still run on this node from before a recovery. */
+bool state_node_may_hold_strays(const struct state *state, const struct node_record *node);
+
+struct proposer {
+    uint64_t session, sequence, revision;
+};
+
+/* The outcome of a request with an Idempotency-Key. */
+struct idempotency {
+    GList link; /* in state->idempotency_order */
+    char *key;
+    uint64_t revision, at_ms; /* when it was last used */
+    uint64_t digest;
+    uint64_t deployment;
+    char *name;
+    bool created;
+};
+
+struct state {
+    uint64_t revision, at_ms;
+    uint64_t stamp_ms;  /* of the last command, as it came */
+    uint64_t steady_ms; /* grows with the stamps, by no more than LIMIT_STEADY_STEP_MS at once */
+    uint64_t children_index, cluster_index, specs_index;
+    struct name_set *children;  /* a child_map; shared with snapshots */
+    GHashTable *names;          /* set of child_slot.name; its iteration order is never used */
+    GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
+    GHashTable *node_names;     /* name → node_slot, for look-ups */
+    size_t overlapping;         /* children that may live twice */
+    struct groups *groups;
+    struct services *services;
+    struct deployments *deployments;
+    GTree *owned;             /* the records of children that have an owner, by owner and name */
+    GTree *followers;         /* see followers_new */
+    GTree *touched_followers; /* names; empty between two commands */
+    GHashTable *memory;       /* see memory_sums_new; its iteration order is never used */
+    struct external_names *external; /* names of what brood does not run */
+    struct blobs *blobs;
+    struct retained_locations *retained; /* of the data of removed children */
+    size_t awaiting_data;                /* see child_awaits_data */
+    GTree *schedules;                    /* see schedules_new */
+    size_t schedule_errors;              /* see state_schedule_errors */
+    struct waiting_moves *waiting_moves;
+    struct events *events;
+    struct string_cache *strings; /* of children and events */
+    struct tokens *tokens;
+    char **secrets_keys;         /* see state_secrets_keys */
+    const Brood__Caller *caller; /* of the command under way; may be NULL */
+    char *cluster_id;
+    uint32_t format;
+    int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
+    uint64_t maintenance_until;
+    Brood__LeaseTerms *terms;
+    Brood__RebalancePolicy rebalance;
+    uint64_t rebalance_index; /* see state_rebalance_index */
+    uint64_t outage_ms;       /* when no node was left, by at_ms; 0: never */
+    GPtrArray *servers;       /* Brood__ServerRecord *, by id */
+    GArray *removed_servers;  /* uint64_t, sorted */
+    struct proposer proposers[PROPOSERS_MAX];
+    size_t proposer_count;
+    GHashTable *idempotency;     /* key → idempotency; its iteration order is never used */
+    GQueue idempotency_order;    /* the same, oldest first */
+    uint64_t forgotten_revision; /* the latest use of any key that has been evicted */
+    GTree *restarting;           /* supervisors whose restart of siblings may be able to advance */
+    GTree *touched_places; /* node → enum place_change: where to look for misplaced children */
+    size_t apart;          /* children that keep apart from others */
+    uint32_t made;         /* children that the current command has created */
+    uint64_t kills;        /* see state_kill_count */
+    struct era era;
+    GTree *strays; /* struct stray, in the order of names */
+};
+
+struct child_slot *state_child_slot(const struct state *state, const char *name);
+struct node_slot *state_node_slot(const struct state *state, const char *name);
+struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
+/* The children of an owner, by name. */
+void state_each_owned(const struct state *state, const char *owner, child_visitor visit,
+                      void *data);
+
+/* Each store takes ownership of the record, stamps modify_index, keeps the secondary indexes, and
+ * adds an event of `type` (NULL: none). A child must satisfy child_check_invariants, and goes
+ * through child_compact. */
+void state_store_child(struct state *state, struct child_record *next, const char *type);
+void state_remove_child(struct state *state, const char *name);
+void state_store_node(struct state *state, struct node_record *next, const char *type);
+void state_remove_node(struct state *state, const char *name);
+void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type);
+void state_remove_supervisor(struct state *state, const char *name);
+/* Stores a change of a supervisor's restart bookkeeping. Its spec is the same, so modify_index
+ * stays. `type` NULL: no event. */
+void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
+                             const char *reason);
+/* Adds an event about `shown` without storing anything. */
+void state_note_child(struct state *state, const struct child_record *shown, const char *type,
+                      const char *reason);
+/* Sets the draft's revision, time and caller from the current command, and adds a copy. */
+void state_emit(struct state *state, struct event *draft);
+/* Pass -1 for no state, and NULL for no reason. */
+void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
+                     const char *name, int node_state, int previous_state, const char *reason);
+void state_put_server(struct state *state, const Brood__ServerRecord *server, const char *type);
+/* Its id is remembered, so that it is never used again. */
+void state_remove_server(struct state *state, uint64_t id);
+Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server);
+/* Store without setting modify_index or adding an event: for a restore. */
+void state_load_child(struct state *state, struct child_record *child);
+void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index);
+void state_load_supervisor(struct state *state, struct supervisor_record *supervisor);
+void state_load_server(struct state *state, const Brood__ServerRecord *server);
+void state_load_removed_server(struct state *state, uint64_t id);
+/* Adds the id to state_secrets_keys, unless it is there or NULL. */
+void state_note_secrets_key(struct state *state, const char *key);
+/* Adds or refreshes a key, and evicts the oldest ones. Takes ownership of the record, whose
+ * `revision` and `at_ms` are those of this use. */
+void state_remember_key(struct state *state, struct idempotency *record);
+
+#endif

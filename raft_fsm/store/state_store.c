@@ -1,0 +1,362 @@
+/* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
+#include "lib/base/message.h"
+#include "lib/base/shared_string.h"
+#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workload.h"
+
+#include <string.h>
+
+void state_emit(struct state *state, struct event *draft)
+{
+    draft->index = state->revision;
+    draft->at_ms = state->at_ms;
+    if (state->caller != NULL) {
+        draft->by = state->caller->name;
+        draft->from = state->caller->from;
+        draft->request_id = state->caller->request_id;
+    }
+    events_add(state->events, event_new(draft, state->strings));
+}
+
+void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
+                     const char *name, int node_state, int previous_state, const char *reason)
+{
+    struct event event = {.topic = topic,
+                          .type = type,
+                          .name = name,
+                          .reason = reason != NULL && reason[0] != '\0' ? reason : NULL,
+                          .state = node_state,
+                          .previous_state = previous_state};
+    state_emit(state, &event);
+}
+
+/* ---------------------------------------------------------------- children */
+
+static void count_on_node(struct supervisor_slot *supervisor, const char *node, bool one_more)
+{
+    if (node == NULL) return;
+    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(supervisor->by_node, node));
+    count = one_more ? count + 1 : count - 1;
+    if (count == 0) g_hash_table_remove(supervisor->by_node, node);
+    else
+        g_hash_table_insert(supervisor->by_node, (char *)shared_string_ref(node),
+                            GSIZE_TO_POINTER(count));
+}
+
+/* Updates the counters and the indexes of owners, followers and waiting moves for one child, and
+ * marks a restart of siblings as able to advance. */
+static void count_child(struct state *state, struct supervisor_slot *supervisor,
+                        const struct child_record *child, bool one_more)
+{
+    uint32_t step = one_more ? 1 : (uint32_t)-1;
+    supervisor->by_state[child->state] += step;
+    if (child->rare->turn != TURN(NONE)) supervisor->waiting += step;
+    if (child->spec->owner != NULL && one_more) g_tree_insert(state->owned, (void *)child, NULL);
+    else if (child->spec->owner != NULL) g_tree_remove(state->owned, child);
+    if (child->spec->follows != NULL && one_more)
+        g_tree_insert(state->followers, (void *)child, NULL);
+    else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
+    memory_sums_count(state->memory, child, one_more);
+    schedules_count(state, child, one_more);
+    if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
+    else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
+    if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
+    if (child_awaits_data(child))
+        state->awaiting_data = one_more ? state->awaiting_data + 1 : state->awaiting_data - 1;
+    if (child->rare->n_overlaps > 0)
+        state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
+    if (supervisor->record->step != SIBLINGS_IDLE)
+        g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);
+}
+
+static void unindex_child(struct state *state, struct child_slot *slot)
+{
+    const struct child_record *child = slot->record;
+    struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
+    count_child(state, supervisor, child, false);
+    count_on_node(supervisor, child->node, false);
+    name_set_remove(supervisor->children, slot->name);
+    groups_remove(state->groups, child);
+    if (child->node != NULL) g_tree_remove(state_node_slot(state, child->node)->assigned, slot);
+}
+
+static void index_assignment(struct state *state, struct child_slot *slot)
+{
+    const struct child_record *child = slot->record;
+    if (child->node == NULL) return;
+    struct node_slot *node = state_node_slot(state, child->node);
+    g_tree_insert(node->assigned, slot, slot);
+    node->wanted_index = MAX(node->wanted_index, child->wanted_index);
+}
+
+static void index_child(struct state *state, struct child_slot *slot)
+{
+    const struct child_record *child = slot->record;
+    struct supervisor_slot *supervisor = state_supervisor_slot(state, child->spec->supervisor);
+    count_child(state, supervisor, child, true);
+    count_on_node(supervisor, child->node, true);
+    name_set_put(supervisor->children, slot->name);
+    groups_add(state->groups, child);
+    index_assignment(state, slot);
+}
+
+static void add_slot(struct state *state, struct child_record *child)
+{
+    size_t size = strlen(child->name) + 1;
+    struct child_slot *slot = g_malloc(sizeof *slot + size);
+    slot->record = child;
+    memcpy(slot->name, child->name, size);
+    g_hash_table_add(state->names, slot->name);
+    index_child(state, slot);
+}
+
+/* Gives the slot a new record, and updates the trees whose order that changes. */
+static void change_slot(struct state *state, struct child_slot *slot, struct child_record *next)
+{
+    const struct child_record *old = slot->record;
+    if (strcmp(old->spec->supervisor, next->spec->supervisor) != 0) {
+        unindex_child(state, slot);
+        slot->record = next;
+        index_child(state, slot);
+        return;
+    }
+    struct supervisor_slot *supervisor = state_supervisor_slot(state, next->spec->supervisor);
+    count_child(state, supervisor, old, false);
+    count_child(state, supervisor, next, true);
+    if (g_strcmp0(old->node, next->node) != 0) {
+        count_on_node(supervisor, old->node, false);
+        count_on_node(supervisor, next->node, true);
+    }
+    groups_remove(state->groups, old);
+    groups_add(state->groups, next);
+    bool stays = g_strcmp0(old->node, next->node) == 0 && old->wanted_index == next->wanted_index;
+    if (!stays && old->node != NULL)
+        g_tree_remove(state_node_slot(state, old->node)->assigned, slot);
+    slot->record = next;
+    if (!stays) index_assignment(state, slot);
+}
+
+void state_load_child(struct state *state, struct child_record *child)
+{
+    struct child_slot *slot = state_child_slot(state, child->name);
+    child_compact(child, state->strings);
+    blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
+    if (slot == NULL) {
+        add_slot(state, child);
+        child_map_put(state->children, child);
+        return;
+    }
+    const struct child_record *old = slot->record;
+    change_slot(state, slot, child);
+    name_set_replace(state->children, old->name, child->name); /* releases the old record */
+}
+
+/* A restarted child has no reason, so its event says how the previous process ended. */
+static char *restart_reason(const struct child_record *old, const struct child_record *next)
+{
+    bool lives =
+        next->state == BROOD__CHILD_STATE__RUNNING || next->state == BROOD__CHILD_STATE__STARTING;
+    bool ended =
+        old != NULL && next->has_exit && (!old->has_exit || old->exit_at_ms != next->exit_at_ms);
+    if (!lives || !ended) return NULL;
+    if (next->exit_oom) return g_strdup("started again after it ran out of memory");
+    if (next->exit_signal != NULL)
+        return g_strdup_printf("started again after it was killed by signal %s", next->exit_signal);
+    return g_strdup_printf("started again after it exited with code %d", next->exit_code);
+}
+
+static void add_child_event(struct state *state, const char *type, const struct child_record *old,
+                            const struct child_record *next, const char *reason)
+{
+    const struct child_record *shown = next != NULL ? next : old;
+    g_assert(shown != NULL);
+    bool has_left = old != NULL && strcmp(old->spec->supervisor, shown->spec->supervisor) != 0;
+    struct event event = {
+        .topic = BROOD__EVENT__TOPIC__CHILD,
+        .type = type,
+        .name = shown->name,
+        .supervisor = shown->spec->supervisor,
+        .previous_supervisor = has_left ? old->spec->supervisor : NULL,
+        .node = next != NULL ? next->node : NULL,
+        .previous_node = old != NULL ? old->node : NULL,
+        .reason = reason,
+        .state = next != NULL ? (int)next->state : -1,
+        .previous_state = old != NULL ? (int)old->state : -1,
+        .epoch = shown->epoch,
+        .incarnation = shown->incarnation,
+        .pid = next != NULL ? next->pid : 0,
+        .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
+        .frees_memory = memory_reservation_shrinks(old, next),
+    };
+    state_emit(state, &event);
+}
+
+void state_note_child(struct state *state, const struct child_record *shown, const char *type,
+                      const char *reason)
+{
+    add_child_event(state, type, shown, shown, reason);
+}
+
+void state_store_child(struct state *state, struct child_record *next, const char *type)
+{
+    const char *fault = child_check_invariants(next);
+    const struct child_record *old = state_child(state, next->name);
+    g_assert(next != old); /* stored records are immutable */
+    if (G_UNLIKELY(fault != NULL)) {
+        g_error("child '%s' at revision %" G_GUINT64_FORMAT ": %s", next->name, state->revision,
+                fault);
+    }
+    next->modify_index = state->revision;
+    state->children_index = state->revision;
+    if (old == NULL || old->generation != next->generation || old->removing != next->removing)
+        state->specs_index = state->revision;
+    if (type == NULL && memory_reservation_shrinks(old, next)) type = "state"; /* for the leader */
+    if (type != NULL) {
+        g_autofree char *restarted = restart_reason(old, next);
+        add_child_event(state, type, old, next, next->reason[0] != '\0' ? next->reason : restarted);
+    }
+    changes_record_child(state, old, next);
+    state_load_child(state, next);
+}
+
+void state_remove_child(struct state *state, const char *name)
+{
+    g_assert(state_child(state, name) != NULL);
+    struct child_record *old = child_ref(state_child(state, name));
+    blobs_note_child(state->blobs, old, NULL);
+    struct supervisor_slot *slot = state_supervisor_slot(state, old->spec->supervisor);
+    state->children_index = state->revision;
+    state->specs_index = state->revision;
+    add_child_event(state, "removed", old, NULL, NULL);
+    data_retain(state, old);
+    changes_record_child(state, old, NULL);
+    unindex_child(state, state_child_slot(state, old->name));
+    g_hash_table_remove(state->names, old->name);
+    name_set_remove(state->children, old->name);
+    penalties_forget(state, name);
+    child_unref(old);
+    if (slot->record->removing && name_set_count(slot->children) == 0)
+        state_remove_supervisor(state, slot->record->name);
+}
+
+/* --------------------------------------------------- nodes and supervisors */
+
+static int compare_wanted(const void *a, const void *b, void *data)
+{
+    const struct child_record *left = ((const struct child_slot *)a)->record;
+    const struct child_record *right = ((const struct child_slot *)b)->record;
+    (void)data;
+    if (left->wanted_index != right->wanted_index)
+        return left->wanted_index < right->wanted_index ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
+void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index)
+{
+    struct node_slot *slot = state_node_slot(state, node->name);
+    if (slot == NULL) {
+        slot = g_new0(struct node_slot, 1);
+        slot->assigned = g_tree_new_full(compare_wanted, NULL, NULL, NULL);
+        slot->penalties = g_ptr_array_new_with_free_func(message_free);
+    } else {
+        g_tree_steal(state->nodes, node->name); /* the key belongs to the old record */
+        g_hash_table_remove(state->node_names, node->name);
+        node_unref(slot->record);
+    }
+    slot->record = node;
+    g_tree_insert(state->nodes, node->name, slot);
+    g_hash_table_insert(state->node_names, node->name, slot);
+    slot->wanted_index = MAX(slot->wanted_index, wanted_index);
+}
+
+/* Events show leaving and draining as states, although the record has them as flags. */
+static int event_node_state(const struct node_record *node)
+{
+    if (node->state != BROOD__NODE_STATE__NODE_READY) return (int)node->state;
+    if (node->leaving) return BROOD__NODE_STATE__NODE_LEAVING;
+    return node->draining ? BROOD__NODE_STATE__NODE_DRAINING : BROOD__NODE_STATE__NODE_READY;
+}
+
+static bool same_labels(const Brood__AgentRegistration *a, const Brood__AgentRegistration *b)
+{
+    if (a->n_labels != b->n_labels) return false;
+    for (size_t i = 0; i < a->n_labels; i++) {
+        if (strcmp(a->labels[i]->key, b->labels[i]->key) != 0 ||
+            strcmp(a->labels[i]->value, b->labels[i]->value) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void state_store_node(struct state *state, struct node_record *next, const char *type)
+{
+    g_assert(next != state_node(state, next->name));
+    const struct node_record *old = state_node(state, next->name);
+    if (old != NULL && !same_labels(old->registration, next->registration))
+        place_touch(state, next->name, PLACE_TERMS);
+    per_node_touch(state, next->name);
+    next->modify_index = state->revision;
+    if (type != NULL) {
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
+                        old != NULL ? event_node_state(old) : -1, next->reason);
+    }
+    state_load_node(state, next, 0);
+}
+
+void state_remove_node(struct state *state, const char *name)
+{
+    g_assert(state_node(state, name) != NULL && state_node_child_count(state, name) == 0);
+    const struct node_record *old = state_node(state, name);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "removed", name, -1, event_node_state(old),
+                    NULL);
+    per_node_touch(state, name);
+    g_hash_table_remove(state->node_names, name);
+    g_tree_remove(state->nodes, name);
+}
+
+void state_load_supervisor(struct state *state, struct supervisor_record *supervisor)
+{
+    g_assert(supervisor != state_supervisor(state, supervisor->name));
+    struct supervisor_slot *slot = state_supervisor_slot(state, supervisor->name);
+    if (slot == NULL) {
+        slot = g_new0(struct supervisor_slot, 1);
+        slot->children = name_set_new(NULL, NULL);
+        slot->by_node = g_hash_table_new_full(g_str_hash, g_str_equal,
+                                              (GDestroyNotify)shared_string_unref, NULL);
+    } else {
+        g_tree_steal(state->supervisors, supervisor->name); /* the key belongs to the old record */
+        supervisor_unref(slot->record);
+    }
+    slot->record = supervisor;
+    g_tree_insert(state->supervisors, supervisor->name, slot);
+}
+
+void state_store_supervisor(struct state *state, struct supervisor_record *next, const char *type)
+{
+    next->modify_index = state->revision;
+    state->specs_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, NULL);
+    state_load_supervisor(state, next);
+}
+
+void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,
+                             const char *reason)
+{
+    if (type != NULL)
+        state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, reason);
+    if (next->step != SIBLINGS_IDLE) g_tree_insert(state->restarting, g_strdup(next->name), NULL);
+    state_load_supervisor(state, next);
+}
+
+void state_remove_supervisor(struct state *state, const char *name)
+{
+    g_assert(state_supervisor_counts(state, name).specs == 0);
+    state->specs_index = state->revision;
+    state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, "removed", name, -1, -1, NULL);
+    g_tree_remove(state->supervisors, name);
+}

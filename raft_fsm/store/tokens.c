@@ -1,0 +1,150 @@
+#include "raft_fsm/store/tokens.h"
+
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+struct token_record *token_ref(const struct token_record *record)
+{
+    struct token_record *mutable = (struct token_record *)record;
+    g_atomic_int_inc(&mutable->references);
+    return mutable;
+}
+
+void token_unref(struct token_record *record)
+{
+    if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;
+    message_free(record->token);
+    g_free(record);
+}
+
+uint64_t token_revision(const Brood__Token *token)
+{
+    return g_str_has_prefix(token->id, "t-") ? g_ascii_strtoull(token->id + 2, NULL, 10) : 0;
+}
+
+struct tokens *tokens_new(void)
+{
+    struct tokens *tokens = g_new0(struct tokens, 1);
+    tokens->by_id = g_tree_new_full(compare_keys, NULL, NULL, (GDestroyNotify)token_unref);
+    tokens->by_hash = g_hash_table_new(g_str_hash, g_str_equal);
+    return tokens;
+}
+
+void tokens_free(struct tokens *tokens)
+{
+    g_hash_table_unref(tokens->by_hash);
+    g_tree_unref(tokens->by_id);
+    g_free(tokens);
+}
+
+const struct token_record *state_token(const struct state *state, const char *id)
+{
+    return g_tree_lookup(state->tokens->by_id, id);
+}
+
+/* The lookup time can leak information about a hash, but none about the secret. */
+const struct token_record *state_token_by_hash(const struct state *state, const char *hash)
+{
+    return g_hash_table_lookup(state->tokens->by_hash, hash);
+}
+
+const struct token_record *state_node_token(const struct state *state, const char *node)
+{
+    g_autofree char *id = g_strconcat(TOKEN_NODE_PREFIX, node, NULL);
+    return state_token(state, id);
+}
+
+const struct token_record *state_token_after(const struct state *state, const char *id)
+{
+    GTree *tree = state->tokens->by_id;
+    GTreeNode *next = id == NULL ? g_tree_node_first(tree) : g_tree_upper_bound(tree, id);
+    return next != NULL ? g_tree_node_value(next) : NULL;
+}
+
+bool state_tokens_bootstrapped(const struct state *state)
+{
+    return state->tokens->bootstrapped;
+}
+
+bool state_check_bootstrap(const struct state *state, struct fault *fault)
+{
+    return !state->tokens->bootstrapped ||
+           fault_set(fault, FAULT_CONFLICT, "",
+                     "the first admin token has already been created; if all admin tokens are "
+                     "lost, run 'brood server recover-token' on a server's machine");
+}
+
+uint64_t state_tokens_index(const struct state *state)
+{
+    return state->tokens->index;
+}
+
+bool state_check_certificate(const struct state *state, const char *node, uint64_t issued_ms,
+                             struct fault *fault)
+{
+    const struct token_record *record = state_node_token(state, node);
+    if (record == NULL || !record->token->has_revoked_at || issued_ms > record->token->revoked_at)
+        return true;
+    return fault_set(fault, FAULT_UNAUTHORIZED, "",
+                     "node '%s' was revoked, and its certificate predates the revocation: use a "
+                     "join token or a new certificate",
+                     node);
+}
+
+void state_remove_token(struct state *state, const char *id)
+{
+    const struct token_record *record = state_token(state, id);
+    state->tokens->index = state->revision;
+    if (record == NULL) return;
+    g_hash_table_remove(state->tokens->by_hash, record->hash);
+    g_tree_remove(state->tokens->by_id, id);
+}
+
+const struct token_record *state_store_token(struct state *state, const Brood__Token *token,
+                                             const char *hash)
+{
+    struct token_record *record = g_new(struct token_record, 1);
+    g_atomic_ref_count_init(&record->references);
+    record->token = message_copy(&token->base);
+    g_strlcpy(record->hash, hash, sizeof record->hash);
+    state_remove_token(state, record->token->id);
+    g_tree_insert(state->tokens->by_id, record->token->id, record);
+    if (record->hash[0] != '\0') g_hash_table_insert(state->tokens->by_hash, record->hash, record);
+    return record;
+}
+
+const char *state_restore_token(struct state *state, const Brood__SnapshotToken *kept)
+{
+    if (kept->token->id == NULL || state_token(state, kept->token->id) != NULL)
+        return "a token's id is missing or duplicated";
+    if (kept->sha256 != NULL &&
+        (!token_hash_is_valid(kept->sha256) || state_token_by_hash(state, kept->sha256) != NULL))
+        return "a token's hash is invalid or duplicated";
+    state_store_token(state, kept->token, kept->sha256 != NULL ? kept->sha256 : "");
+    return NULL;
+}
+
+const char *tokens_check_invariants(const struct state *state)
+{
+    size_t hashed = 0;
+    for (const struct token_record *record = state_token_after(state, NULL); record != NULL;
+         record = state_token_after(state, record->token->id)) {
+        const Brood__Token *token = record->token;
+        if (token->name == NULL || !name_is_valid(token->name)) return "a token has no valid name";
+        if ((unsigned)token->kind > BROOD__TOKEN__KIND__NODE ||
+            (token->kind == BROOD__TOKEN__KIND__USER) != (token->n_rules > 0) ||
+            !token_check_rules(token->rules, token->n_rules, NULL))
+            return "a token's rules do not match its kind";
+        if ((token->kind == BROOD__TOKEN__KIND__NODE) !=
+            (state_node_token(state, token->name) == record))
+            return "a token's id does not match its kind";
+        if (record->hash[0] == '\0' && !token->has_revoked_at) return "a token has no hash";
+        hashed += record->hash[0] != '\0';
+    }
+    return hashed == g_hash_table_size(state->tokens->by_hash)
+               ? NULL
+               : "the number of hashes does not match the number of tokens";
+}

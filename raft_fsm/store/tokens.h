@@ -1,0 +1,57 @@
+/* tokens.h — the tokens of the replicated state, by id and by the hash of their secret. Records are
+ * immutable and reference-counted, as those of state.h. Pure. */
+#ifndef BROOD_RAFT_FSM_STORE_TOKENS_H
+#define BROOD_RAFT_FSM_STORE_TOKENS_H
+
+#include "lib/model/auth/token_rules.h"
+#include "raft_fsm/store/state.h"
+
+/* A node token's id is this prefix plus the node's name. Other ids are "t-" plus a revision. */
+#define TOKEN_NODE_PREFIX "node-"
+
+struct token_record {
+    gatomicrefcount references;
+    Brood__Token *token;
+    char hash[TOKEN_HASH_SIZE]; /* "": it only records that a node was revoked */
+};
+struct token_record *token_ref(const struct token_record *record);
+void token_unref(struct token_record *record); /* accepts NULL */
+/* The revision that created a user or join token; 0 for that of a node. */
+uint64_t token_revision(const Brood__Token *token);
+
+/* Borrowed until the state changes; NULL: there is none. */
+const struct token_record *state_token(const struct state *state, const char *id);
+const struct token_record *state_token_by_hash(const struct state *state, const char *hash);
+const struct token_record *state_node_token(const struct state *state, const char *node);
+/* The first one whose id comes after `id`; NULL for the very first. */
+const struct token_record *state_token_after(const struct state *state, const char *id);
+/* Has there ever been a token with admin for all? */
+bool state_tokens_bootstrapped(const struct state *state);
+/* Fails with `conflict` if there has been such a token. */
+bool state_check_bootstrap(const struct state *state, struct fault *fault);
+/* Changes whenever a token does. Local to this server's copy of the state. */
+uint64_t state_tokens_index(const struct state *state);
+/* Fails with `unauthorized` if the node was revoked after its certificate was issued. */
+bool state_check_certificate(const struct state *state, const char *node, uint64_t issued_ms,
+                             struct fault *fault);
+
+/* ---- private to raft_fsm/ */
+
+struct tokens {
+    GTree *by_id;
+    GHashTable *by_hash; /* its iteration order is never used */
+    bool bootstrapped;
+    uint64_t index;
+};
+struct tokens *tokens_new(void);
+void tokens_free(struct tokens *tokens);
+/* Stores a copy, replacing the token with the same id, and returns it borrowed. `hash` must be
+ * unique. */
+const struct token_record *state_store_token(struct state *state, const Brood__Token *token,
+                                             const char *hash);
+void state_remove_token(struct state *state, const char *id);
+/* These two return what is wrong, or NULL. */
+const char *state_restore_token(struct state *state, const Brood__SnapshotToken *kept);
+const char *tokens_check_invariants(const struct state *state);
+
+#endif

@@ -1,0 +1,155 @@
+#include "raft_fsm/store/waiting_moves.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+
+/* Allows for the leader's tick, the commit, and delivery to the agent. */
+#define DUE_MARGIN_MS 1000
+/* The time allowed for a child with no stop timeout, as when its node shuts down. */
+#define UNLIMITED_STOP_MS (10 * 60 * 1000)
+
+/* A service and a group of the same name share their entry, which at worst causes a review that
+ * changes nothing. */
+struct waiting_moves {
+    GTree *all;           /* name → record */
+    GHashTable *by_peers; /* service or group → a tree like `all`; its order is never used */
+    GTree *touched;       /* keys of by_peers or of `all`, copied; empty between two commands */
+};
+
+struct waiting_moves *waiting_moves_new(void)
+{
+    struct waiting_moves *moves = g_new(struct waiting_moves, 1);
+    moves->all = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+    moves->by_peers =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_tree_unref);
+    moves->touched = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    return moves;
+}
+
+void waiting_moves_free(struct waiting_moves *moves)
+{
+    g_tree_unref(moves->all);
+    g_hash_table_unref(moves->by_peers);
+    g_tree_unref(moves->touched);
+    g_free(moves);
+}
+
+/* The names of the child's groups and of its service, borrowed from it. */
+static GPtrArray *peer_sets(const struct child_record *child)
+{
+    GPtrArray *sets = child_groups(child);
+    const char *service = child->spec->service;
+    if (service != NULL && !child_in_group(child, service)) g_ptr_array_add(sets, (char *)service);
+    return sets;
+}
+
+void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child)
+{
+    g_autoptr(GPtrArray) sets = peer_sets(child);
+    g_tree_insert(moves->all, child->name, (void *)child);
+    for (guint i = 0; i < sets->len; i++) {
+        GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
+        if (waiting == NULL) {
+            waiting = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+            g_hash_table_insert(moves->by_peers, g_strdup(sets->pdata[i]), waiting);
+        }
+        g_tree_insert(waiting, child->name, (void *)child);
+    }
+}
+
+void waiting_moves_remove(struct waiting_moves *moves, const struct child_record *child)
+{
+    g_autoptr(GPtrArray) sets = peer_sets(child);
+    g_tree_remove(moves->all, child->name);
+    for (guint i = 0; i < sets->len; i++) {
+        GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
+        g_tree_remove(waiting, child->name);
+        if (g_tree_nnodes(waiting) == 0) g_hash_table_remove(moves->by_peers, sets->pdata[i]);
+    }
+}
+
+void waiting_moves_touch(struct waiting_moves *moves, const char *peers)
+{
+    if (g_hash_table_contains(moves->by_peers, peers))
+        g_tree_insert(moves->touched, g_strdup(peers), NULL);
+}
+
+static void touch_peers(struct waiting_moves *moves, const struct child_record *child)
+{
+    if (child == NULL) return;
+    g_autoptr(GPtrArray) sets = peer_sets(child);
+    for (guint i = 0; i < sets->len; i++)
+        waiting_moves_touch(moves, sets->pdata[i]);
+}
+
+static bool is_same_to_peers(const struct child_record *a, const struct child_record *b)
+{
+    return a->state == b->state && child_serves(a) == child_serves(b) &&
+           child_is_missed(a) == child_is_missed(b) && spec_equal(a->spec, b->spec) &&
+           a->rare->n_joined == b->rare->n_joined;
+}
+
+void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
+                              const struct child_record *next)
+{
+    if (g_tree_nnodes(moves->all) == 0) return;
+    if (old != NULL && next != NULL) {
+        if (next->rare->move_waits && child_is_left_to_finish(old) &&
+            !child_is_left_to_finish(next))
+            g_tree_insert(moves->touched, g_strdup(next->name), NULL);
+        if (is_same_to_peers(old, next)) return;
+    }
+    touch_peers(moves, old);
+    touch_peers(moves, next);
+}
+
+bool waiting_moves_are_touched(const struct waiting_moves *moves)
+{
+    return g_tree_nnodes(moves->touched) > 0;
+}
+
+static gboolean add_to_tree(void *name, void *child, void *tree)
+{
+    g_tree_insert(tree, name, child);
+    return FALSE;
+}
+
+GPtrArray *waiting_moves_take_touched(struct waiting_moves *moves)
+{
+    g_autoptr(GTree) found = g_tree_new_full(compare_keys, NULL, NULL, NULL);
+    for (GTreeNode *at = g_tree_node_first(moves->touched); at != NULL; at = g_tree_node_next(at)) {
+        GTree *waiting = g_hash_table_lookup(moves->by_peers, g_tree_node_key(at));
+        if (waiting != NULL) g_tree_foreach(waiting, add_to_tree, found);
+        struct child_record *job = g_tree_lookup(moves->all, g_tree_node_key(at));
+        if (job != NULL) g_tree_insert(found, job->name, job);
+    }
+    g_tree_remove_all(moves->touched);
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    for (GTreeNode *at = g_tree_node_first(found); at != NULL; at = g_tree_node_next(at))
+        g_ptr_array_add(children, child_ref(g_tree_node_value(at)));
+    return children;
+}
+
+void state_each_waiting_move(const struct state *state, child_visitor visit, void *data)
+{
+    for (GTreeNode *at = g_tree_node_first(state->waiting_moves->all); at != NULL;
+         at = g_tree_node_next(at))
+        if (!visit(g_tree_node_value(at), data)) return;
+}
+
+uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child)
+{
+    if (node->drain_until_ms == 0) return UINT64_MAX;
+    /* A job gains more from time to finish than from time to stop. */
+    if (child_is_left_to_finish(child))
+        return node->drain_until_ms - MIN(node->drain_until_ms, DUE_MARGIN_MS);
+    const struct spec *spec = child->spec;
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    int64_t needed_ms = message->stop_delay_ms +
+                        (message->shutdown_ms < 0 ? UNLIMITED_STOP_MS : message->shutdown_ms);
+    /* The hand-off and the stop each get half of the time that is left. */
+    if (spec->channel && spec->handoff_timeout_ms > 0)
+        needed_ms = 2 * MAX(needed_ms, spec->handoff_timeout_ms);
+    return node->drain_until_ms - MIN(node->drain_until_ms, (uint64_t)needed_ms + DUE_MARGIN_MS);
+}

@@ -1,0 +1,35 @@
+/* waiting_moves.h — the index of the replicas whose move waits for the availability budget
+ * (rare->move_waits). It is derived from the children's records, so no snapshot contains it.
+ * child/moves.c decides about the moves. Pure; the state's lock guards it. */
+#ifndef BROOD_RAFT_FSM_STORE_WAITING_MOVES_H
+#define BROOD_RAFT_FSM_STORE_WAITING_MOVES_H
+
+#include "raft_fsm/store/state.h"
+
+/* In the order of names, until `visit` returns false. Cost: O(waiting moves). */
+void state_each_waiting_move(const struct state *state, child_visitor visit, void *data);
+
+/* When a replica has to begin leaving the node, regardless of its budget, to have its full time for
+ * a hand-off and a stop before the deadline of the node's drain; or when a job has to be stopped.
+ * In milliseconds since 1970; UINT64_MAX if there is no deadline. Unpacks the spec. */
+uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child);
+
+/* ---- for raft_fsm/ only */
+struct waiting_moves;
+struct waiting_moves *waiting_moves_new(void);
+void waiting_moves_free(struct waiting_moves *moves);
+/* For a record with move_waits, which is borrowed until it is removed again. */
+void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child);
+void waiting_moves_remove(struct waiting_moves *moves, const struct child_record *child);
+
+/* Marks the moves that this change of a child can unblock. One of the two may be NULL. */
+void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
+                              const struct child_record *next);
+/* Marks the moves of a service's replicas, or of a group's members. */
+void waiting_moves_touch(struct waiting_moves *moves, const char *peers);
+bool waiting_moves_are_touched(const struct waiting_moves *moves);
+/* Clears the marks, and returns references to the marked children, each once, in the order of
+ * names. The caller unrefs the array. */
+GPtrArray *waiting_moves_take_touched(struct waiting_moves *moves);
+
+#endif

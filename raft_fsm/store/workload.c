@@ -1,0 +1,193 @@
+#include "raft_fsm/store/workload.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/services_internal.h"
+
+#define LONG_RUN_MS 600000
+
+static bool is_own_workload(const struct child_record *child)
+{
+    return child != NULL && child->spec->service == NULL && !child->rare->surge && !child->removing;
+}
+
+bool state_workload(const struct state *state, const char *name, struct workload *workload)
+{
+    *workload = (struct workload){.service = state_service(state, name)};
+    if (workload->service != NULL) {
+        workload->newest = service_generation(workload->service);
+        return true;
+    }
+    const struct child_record *child = state_child(state, name);
+    if (!is_own_workload(child)) return false;
+    workload->child = child;
+    workload->newest = child_generation(child);
+    return true;
+}
+
+static bool collect_replica(const struct child_record *replica, void *children)
+{
+    if (!replica->rare->surge && !replica->removing) g_ptr_array_add(children, (void *)replica);
+    return true;
+}
+
+GPtrArray *workload_children(const struct state *state, const char *name)
+{
+    GPtrArray *children = g_ptr_array_new();
+    const struct child_record *child = state_child(state, name);
+    if (is_own_workload(child)) g_ptr_array_add(children, (void *)child);
+    if (state_service(state, name) != NULL)
+        state_each_replica(state, name, NULL, collect_replica, children);
+    return children;
+}
+
+bool workload_check_keeps_data(const struct state *state, const char *name, bool is_service,
+                               int32_t count, const char *field, struct fault *fault)
+{
+    struct workload old;
+    if (!state_workload(state, name, &old)) return true;
+    g_assert(old.newest.spec != NULL);
+    if (!old.newest.spec->bound) return true;
+    if (is_service == (old.service != NULL) &&
+        (!is_service || (count == COUNT_PER_NODE) == (old.service->count == COUNT_PER_NODE)))
+        return true;
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    const char *node = children->len == 1 ? child_bound_node(children->pdata[0]) : NULL;
+    return fault_set(fault, FAULT_CONFLICT, field,
+                     "'%s' is bound to its data, and this change of 'count' would leave the data "
+                     "behind; to keep using the data, run 'brood rm %s' (state directories are not "
+                     "deleted), then apply the manifest with placement.require 'node == %s'",
+                     name, name, node != NULL ? node : "NODE");
+}
+
+/* ------------------------------------------------------------- running well */
+
+static bool has_run_long(const struct state *state, const struct child_record *child)
+{
+    return child_is_up(child) && !child->spec->scheduled &&
+           MAX(child->started_at_ms, child->lineage.at_ms) + LONG_RUN_MS < state->at_ms;
+}
+
+/* Whether the spec of a scheduled job has run well, judging by its runs; `presumed` if they are
+ * inconclusive. */
+static bool judge_by_runs(const struct child_record *job, bool presumed)
+{
+    /* Unless the kept runs say otherwise, a success after the change was one of this spec. */
+    bool has_succeeded = job->rare->succeeded_at_ms > job->lineage.at_ms, has_failed = false;
+    for (size_t i = 0; i < job->rare->n_runs; i++) {
+        const Brood__Run *run = job->rare->runs[i];
+        bool is_own = run->generation == job->generation;
+        if (run->state == RUN(SUCCEEDED) && is_own) return true;
+        if (run->state == RUN(SUCCEEDED)) has_succeeded = false;
+        if (run->state == RUN(FAILED) && is_own) has_failed = true;
+    }
+    return presumed && (has_succeeded || !has_failed);
+}
+
+bool workload_ran_well(const struct state *state, const struct workload *workload)
+{
+    if (workload->newest.lineage.ran_well) return true;
+    const char *name = workload->child != NULL ? workload->child->name : workload->service->name;
+    if (state_change(state, name) != NULL) return false;
+    if (workload->child != NULL) return has_run_long(state, workload->child);
+    g_autoptr(GPtrArray) replicas = workload_children(state, name);
+    bool any = false;
+    for (guint i = 0; i < replicas->len; i++) {
+        if (replica_is_outdated(workload->service, replicas->pdata[i])) return false;
+        any = any || has_run_long(state, replicas->pdata[i]);
+    }
+    return any;
+}
+
+bool child_ran_well(const struct state *state, const struct child_record *child)
+{
+    const struct service_record *service = state_service_of(state, child);
+    if (service == NULL) return child->lineage.ran_well;
+    return service->lineage.ran_well && spec_equal(child->spec, service->spec);
+}
+
+/* This does not change the object, so modify_index is kept. */
+void workload_record_good_run(struct state *state, const char *name, const struct spec *spec)
+{
+    const struct service_record *service = state_service(state, name);
+    const struct child_record *child = state_child(state, name);
+    if (service != NULL && !service->lineage.ran_well && spec_equal(service->spec, spec)) {
+        struct service_record *next = service_copy(service);
+        next->lineage.ran_well = true;
+        state_load_service(state, next);
+    } else if (is_own_workload(child) && !child->lineage.ran_well &&
+               spec_equal(child->spec, spec) && (!spec->scheduled || judge_by_runs(child, true))) {
+        struct child_record *next = child_copy(child);
+        next->lineage.ran_well = true;
+        state_load_child(state, next);
+    }
+}
+
+void workloads_note_child(struct state *state, const struct child_record *old,
+                          struct child_record *next)
+{
+    if (next->spec->scheduled) next->lineage.ran_well = judge_by_runs(next, next->lineage.ran_well);
+    if (old == NULL || old->lineage.ran_well || !has_run_long(state, old)) return;
+    const char *name = old->spec->service != NULL ? old->spec->service : old->name;
+    struct workload workload;
+    if (!state_workload(state, name, &workload) || !workload_ran_well(state, &workload)) return;
+    if (old->spec->service != NULL) workload_record_good_run(state, name, old->spec);
+    else if (workload.child != NULL && next->generation == old->generation)
+        next->lineage.ran_well = true;
+}
+
+/* ------------------------------------------------------------------ secrets */
+
+bool spec_is_same_release(const struct spec *a, const struct spec *b)
+{
+    if (a == NULL || b == NULL) return a == b;
+    if (spec_equal(a, b)) return true;
+    if (!a->has_secrets && !b->has_secrets) return false;
+    message_autofree Brood__ChildSpec *left = spec_unpack(a), *right = spec_unpack(b);
+    Brood__ChildSpec bare_left = *left, bare_right = *right;
+    bare_left.n_secrets = bare_right.n_secrets = 0;
+    return message_equal(&bare_left.base, &bare_right.base);
+}
+
+struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *from,
+                                 const struct spec *to)
+{
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    message_autofree Brood__ChildSpec *before = spec_unpack(from), *after = spec_unpack(to);
+    secrets_follow(message, before, after);
+    return spec_new(message);
+}
+
+/* Do the generations after `number` differ from `spec` in nothing but secrets? */
+static bool only_secrets_followed(const GArray *list, const struct spec *spec, uint64_t number)
+{
+    for (guint i = 0; i < list->len; i++) {
+        const struct generation *generation = &g_array_index(list, struct generation, i);
+        if (generation->number > number && !spec_is_same_release(generation->spec, spec))
+            return false;
+    }
+    return true;
+}
+
+struct spec *workload_return_spec(const struct state *state, const struct spec_return *request)
+{
+    struct workload workload;
+    struct spec *result = spec_ref(request->spec);
+    if (!state_workload(state, request->name, &workload)) return result;
+    g_autoptr(GArray) list = history_list(&workload.newest);
+    if (spec_is_same_release(request->undone, result) && !spec_equal(request->undone, result) &&
+        only_secrets_followed(list, result, request->number))
+        return result;
+    for (guint i = list->len - 1; i > 0; i--) {
+        const struct generation *from = &g_array_index(list, struct generation, i), *to = from - 1;
+        if (to->number <= request->number || !spec_is_same_release(from->spec, to->spec) ||
+            (request->failed != 0 && to->lineage.deployment == request->failed))
+            continue;
+        struct spec *next = spec_follow_secrets(result, from->spec, to->spec);
+        spec_unref(result);
+        result = next;
+    }
+    return result;
+}
