@@ -64,7 +64,7 @@ packages_install() {
 built_with() {
     # The compiler that `configure` found; empty if the directory was never configured.
     compiler=$(sed -n 's/^CC = //p' "$1/Makefile" 2>/dev/null)
-    printf '%s\n' "arguments $2" "tree $PWD" "configure.ac $(cksum <configure.ac)" \
+    printf '%s\n' "arguments $2" "tree $(pwd -P)" "configure.ac $(cksum <configure.ac)" \
         "environment $(env | grep -E '^(CC|CFLAGS|CPPFLAGS|LDFLAGS|LIBS|PKG_CONFIG[A-Z_]*)=' | sort | tr '\n' ' ')"
     # Skip lines without a version: dpkg also lists packages that are only mentioned by other packages.
     # Also skip those that do not affect the objects: installing the tests' packages may upgrade them.

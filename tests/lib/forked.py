@@ -6,6 +6,7 @@ docs/decisions/0042-pytest.md explains why this is not pytest-forked."""
 
 import contextlib
 import fcntl
+import gc
 import multiprocessing
 import os
 import pathlib
@@ -85,6 +86,7 @@ def run_in_child(items, scratch, results):
         del items[:]
         pytest.fail("interrupted")  # unlike KeyboardInterrupt, this is followed by the teardown
 
+    gc.freeze()  # a collection would copy all of the parent's pages
     os.setsid()
     signal.signal(signal.SIGTERM, interrupt)
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGTERM)

@@ -14,16 +14,18 @@ JSON = "application/json"
 Request = collections.namedtuple("Request", "method target body headers")
 
 
-def resolve(item, document):
-    """A copy of `item` without $ref and allOf."""
+def resolve(item, document, resolved):
+    """A copy of `item` without $ref and allOf. `resolved` caches the components by reference."""
     if isinstance(item, list):
-        return [resolve(inner, document) for inner in item]
+        return [resolve(inner, document, resolved) for inner in item]
     if not isinstance(item, dict):
         return item
     if "$ref" in item:
         _, _, kind, name = item["$ref"].split("/")
-        return resolve(document["components"][kind][name], document)
-    item = {key: resolve(inner, document) for key, inner in item.items()}
+        if (kind, name) not in resolved:
+            resolved[kind, name] = resolve(document["components"][kind][name], document, resolved)
+        return resolved[kind, name]
+    item = {key: resolve(inner, document, resolved) for key, inner in item.items()}
     for part in reversed(item.pop("allOf", [])):  # a later part overrides an earlier one
         both = {
             "properties": part.get("properties", {}) | item.get("properties", {}),
@@ -144,7 +146,7 @@ class Api:
         document = cluster.api("GET", "/openapi.json")
         self.operations = {
             described["operationId"]: Operation(method, path, described)
-            for path, methods in resolve(document["paths"], document).items()
+            for path, methods in resolve(document["paths"], document, {}).items()
             for method, described in methods.items()
         }
         self.connection = connect(cluster.address(server), 30 * cluster.slow)

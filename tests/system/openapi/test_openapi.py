@@ -75,7 +75,7 @@ def typescript_client(options):
 
 @pytest.mark.timeout(900)
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=10000)
-@pytest.mark.busy
+@pytest.mark.extended
 def test_a_generated_typescript_client_deploys(typescript_client, cluster):
     with open(DESCRIPTION, encoding="utf-8") as file:
         expect(

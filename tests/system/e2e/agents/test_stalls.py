@@ -229,6 +229,7 @@ def has_sanitizer(pid):
     return b"__asan_init" in code or b"__tsan_init" in code
 
 
+@pytest.mark.extended
 @pytest.mark.heavy
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(servers=1, agents=1)

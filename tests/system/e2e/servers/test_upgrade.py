@@ -133,6 +133,7 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
 
 
 # Timed: a warden refuses a reload if the machine is too slow to start an agent within the lease.
+@pytest.mark.extended
 @pytest.mark.timed
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(installed=True, lease_ms=9000)
