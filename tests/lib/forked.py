@@ -91,7 +91,7 @@ def run_in_child(items, scratch, results):
     signal.signal(signal.SIGTERM, interrupt)
     LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
     os.environ["TMPDIR"] = tempfile.tempdir = scratch
-    if items[0].get_closest_marker("background"):
+    if items[0].get_closest_marker("background") and hasattr(items[0].config, "workerinput"):
         lower_priority()
     while items:
         item = items.pop(0)
