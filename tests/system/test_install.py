@@ -11,10 +11,9 @@ from tests.lib.cluster import DevCluster
 from tests.lib.harness import ROOT, call, expect, expect_equal, free_port, run
 
 
-def build_example(root, program):
+def build_example(root, source, program):
     """Builds hello.c with the flags from pkg-config, and runs it with the installed library."""
     (description,) = root.rglob("brood.pc")
-    (source,) = root.rglob("examples/hello.c")
     (library,) = root.rglob("libbrood.so")
     prefix = re.search(r"^prefix=(.*)", description.read_text(), re.M)[1]
     flags = call(
@@ -34,9 +33,9 @@ def test_the_installed_programs_pages_and_examples_work(options, directory, netw
     call("make", "-C", options.build, "install", f"DESTDIR={root}")
     (pages,) = root.rglob("doc/brood")
     run("tests/lint/check_references", pages)
-    build_example(root, f"{directory}/hello")
 
     (specs,) = root.rglob("examples/hello.json")
+    build_example(root, specs.with_name("hello.c"), f"{directory}/hello")
     relocated = pathlib.Path(directory, "hello.json")
     relocated.write_text(re.sub(r'"(?=/[^"]*/examples/)', f'"{root}', specs.read_text()))
     cluster = DevCluster(options, directory, free_port(), servers=1, agents=1, lease_ms=7500)
