@@ -18,7 +18,7 @@ from tests.lib.closed import ClosedCluster
 from tests.lib.cluster import DevCluster
 
 TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 3600  # of a test without the marker `timeout`
-GRACE_S = 60  # added, so that a test's own deadline, which has a better message, expires first
+GRACE_S = 180  # added, so that a test's own deadline, which has a better message, expires first
 
 
 def pytest_addoption(parser):
@@ -87,7 +87,7 @@ def pytest_collection_modifyitems(config, items):
     def position(item):
         """Long tests start first. Those that need the machine for themselves come last."""
         marks = {mark.name for mark in item.iter_markers()}
-        return "heavy" in marks, "timed" in marks, "shared_process" not in marks, -time_limit(item)
+        return "heavy" in marks, "shared_process" not in marks, -time_limit(item)
 
     items.sort(key=position)
     for item in items:

@@ -168,6 +168,7 @@ class Bench:
         return self.directories[-1]
 
     def cluster(self, **options):
+        options = {"lease_ms": 3000, "election_ms": None, **options}  # the defaults of `brood dev`
         made = DevCluster(self.options, self.directory(), free_port(), **options)
         made.start()
         return made

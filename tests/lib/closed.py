@@ -6,7 +6,7 @@ import secrets
 import ssl
 
 from tests.lib import programs
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import ELECTION_MS, LEASE_MS, Cluster
 from tests.lib.harness import call
 
 
@@ -56,9 +56,9 @@ class ClosedCluster(Cluster):
     """Requests and `run` send `token`, an admin token; `headers={"Authorization": None}` omits it.
     `environment` holds the variables for other commands. A program that exits is not restarted."""
 
-    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=None):
+    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=LEASE_MS):
         super().__init__(tools, directory, port, servers, agents)
-        self.lease_ms = lease_ms or int(3000 * self.slow)
+        self.lease_ms = max(lease_ms, int(3000 * self.slow))
         make_credentials(self)
 
     def new_server(self, number):
@@ -67,6 +67,8 @@ class ClosedCluster(Cluster):
             *self.authority.flags("server", number),
             "--lease-ms",
             str(self.lease_ms),
+            "--election-ms",
+            str(ELECTION_MS),
             "--admin-token-file",
             self.token_file,
             "--pid-file",

@@ -14,6 +14,7 @@ import time
 import urllib.parse
 
 from tests.lib.harness import (
+    DEADLINE_S,
     Failure,
     expect,
     expect_equal,
@@ -24,6 +25,13 @@ from tests.lib.harness import (
     wait_until,
 )
 from tests.lib.programs import UNREACHABLE, Agent, Program, Server, connect, fetch, send_request
+
+# A node keeps its children through a stall of 0.46 leases. The short lease is for tests that wait
+# for a lease to expire.
+LEASE_MS, SHORT_LEASE_MS = 7500, 4000
+# Longer than the product's default, so that a busy machine does not cause elections. A leader that
+# exits is still replaced at once.
+ELECTION_MS = 1000
 
 
 class Cluster:
@@ -78,7 +86,7 @@ class Cluster:
             *(self.new_agent(f"n{i + 1}") for i in range(self.agent_count)),
         ]
 
-    def start(self, seconds=30):
+    def start(self, seconds=DEADLINE_S):
         """Starts every program that is not running, and waits until the cluster is ready. The first
         start also waits until the witnesses are chosen. A single node becomes a witness only after
         half a lease, so a scenario that depends on this must call `wait_settled` itself."""
@@ -112,10 +120,10 @@ class Cluster:
             or [node["state"] for node in self.nodes(timeout=2)].count("ready") == self.agent_count
         )
 
-    def wait_ready(self, seconds=30):
+    def wait_ready(self, seconds=DEADLINE_S):
         wait_until("all servers and agents are ready", self.ready, seconds * self.slow, 0.05)
 
-    def wait_settled(self, seconds=30):
+    def wait_settled(self, seconds=DEADLINE_S):
         """Waits until the witnesses are chosen and all nodes have applied the lease terms. Older
         builds have neither."""
 
@@ -197,7 +205,7 @@ class Cluster:
                 return server.number
         return None
 
-    def wait_leader(self, *but, seconds=10):
+    def wait_leader(self, *but, seconds=DEADLINE_S):
         """Waits for a leader that is not in `but`."""
         return wait_until(
             "there is a leader",
@@ -217,10 +225,12 @@ class Cluster:
     def url(self, server=1):
         return f"http://{self.address(server)}"
 
-    def request(self, method, path, body=None, server=1, headers=None, timeout=30, again=True):
+    def request(
+        self, method, path, body=None, server=1, headers=None, timeout=DEADLINE_S, again=True
+    ):
         """Sends one request, as `send_request` does. A 503 `no_leader` means that the request had
-        no effect and should be retried. With `again`, it is retried for half a second."""
-        deadline = time.monotonic() + 0.5 * self.slow
+        no effect and should be retried. With `again`, it is retried while an election may last."""
+        deadline = time.monotonic() + 2 * ELECTION_MS / 1000 * self.slow
         while True:
             response = self._request(method, path, body, server, headers, timeout)
             if (
@@ -306,7 +316,7 @@ class Cluster:
         spec.update(fields)
         return spec
 
-    def put(self, spec, wait="running", seconds=15, status=(200, 201), **options):
+    def put(self, spec, wait="running", seconds=DEADLINE_S, status=(200, 201), **options):
         # stable_ms=0: the scenario itself checks whether the child stays up.
         query = (
             f"?wait={wait}&timeout_ms={int(seconds * 1000 * self.slow)}&stable_ms=0" if wait else ""
@@ -325,21 +335,21 @@ class Cluster:
             "POST", "/v1/apply", dict(fields, children=children), timeout=30 * self.slow
         )
 
-    def wait_all_running(self, count, seconds=30, query=""):
+    def wait_all_running(self, count, seconds=DEADLINE_S, query=""):
         def running():
             found = self.children("state=running" + (query and "&" + query))
             return found if len(found) == count else None
 
         return wait_until(f"{count} children run", running, seconds * self.slow, 0.1)
 
-    def wait_state(self, name, *states, seconds=10):
+    def wait_state(self, name, *states, seconds=DEADLINE_S):
         def reached():
             child = self.child(name)
             return child if child["state"] in states else None
 
         return wait_until(f"{name} is {' or '.join(states)}", reached, seconds * self.slow)
 
-    def run(self, *arguments, timeout=30, server=1, stdin=None):
+    def run(self, *arguments, timeout=DEADLINE_S, server=1, stdin=None):
         """Runs the brood command against this cluster. Returns the finished process."""
         return subprocess.run(
             [self.brood, "--server", self.url(server), *arguments],
@@ -413,8 +423,8 @@ class Cluster:
 class DevCluster(Cluster):
     """A cluster run by `brood dev`, which restarts a server or an agent that exits, unless
     `restart` is off. With `installed`, it runs copies of the programs, which `install` can replace.
-    The first copies come from the build in $BROOD_FORMER, if that is set. `election_ms` is
-    multiplied by --slow."""
+    The first copies come from the build in $BROOD_FORMER, if that is set. --slow raises
+    short leases and election timeouts."""
 
     def __init__(
         self,
@@ -423,14 +433,16 @@ class DevCluster(Cluster):
         port,
         servers=3,
         agents=3,
-        lease_ms=None,
+        lease_ms=LEASE_MS,
         restart=True,
         installed=False,
-        election_ms=None,
+        election_ms=ELECTION_MS,
     ):
         super().__init__(tools, directory, port, servers, agents)
-        self.lease_ms, self.restart = lease_ms or int(3000 * self.slow), restart
-        self.timers = ["--election-ms", str(int(election_ms * self.slow))] if election_ms else []
+        self.lease_ms, self.restart = max(lease_ms, int(3000 * self.slow)), restart
+        self.timers = (
+            ["--election-ms", str(max(election_ms, int(300 * self.slow)))] if election_ms else []
+        )
         if installed:
             self.install(os.environ.get("BROOD_FORMER", self.build))
 

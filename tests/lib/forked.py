@@ -14,7 +14,6 @@ import pickle
 import shutil
 import signal
 import tempfile
-import time
 
 import pytest
 from _pytest.runner import runtestprotocol
@@ -48,24 +47,13 @@ def tests_in_process_of(item):
 
 @contextlib.contextmanager
 def share_of_machine(item):
-    """Waits until the test may run beside those of the other workers. The lock file has two bytes:
-    a `heavy` test locks both, a `timed` test locks either, and ordinary tests share both."""
+    """Waits until the test may run beside those of the other workers. A `heavy` test takes the
+    lock exclusively, and ordinary tests share it."""
     with open(os.path.join(os.environ["TEST_RUN_DIRECTORY"], "lock"), "w+b") as file:
-
-        def try_lock(byte):
-            try:
-                fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
-            except BlockingIOError:
-                return False
-            return True
-
         if item.get_closest_marker("heavy"):
-            fcntl.lockf(file, fcntl.LOCK_EX, 2)
-        elif item.get_closest_marker("timed"):
-            while not (try_lock(0) or try_lock(1)):
-                time.sleep(0.1)
+            fcntl.lockf(file, fcntl.LOCK_EX)
         elif not item.get_closest_marker("background"):
-            fcntl.lockf(file, fcntl.LOCK_SH, 2)
+            fcntl.lockf(file, fcntl.LOCK_SH)
         yield
 
 

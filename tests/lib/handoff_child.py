@@ -59,10 +59,12 @@ signal.signal(signal.SIGTERM, on_terminate)
 channel = int(os.environ["BROOD_CHANNEL_FD"])
 os.set_blocking(channel, True)
 began = time.monotonic()
-count, rest, due = 0, b"", None
+count, rest, due, reads = 0, b"", None, False
 while not stopped:
     count += 1
-    reads = time.monotonic() - began >= float(options.get("read-after", 0)) / 1000
+    if not reads and time.monotonic() - began >= float(options.get("read-after", 0)) / 1000:
+        reads = True
+        record("reading", count)
     try:
         ready, _, _ = select.select([channel] if reads else [], [], [], 0.02)
     except InterruptedError:

@@ -16,6 +16,9 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 
+# How long a test waits for something that must happen. Only a failing test waits this long.
+DEADLINE_S = 60
+
 
 class Failure(Exception):
     """A failed check."""
@@ -31,7 +34,7 @@ def expect_equal(found, wanted, what):
         raise Failure(f"{what}: expected {wanted!r}, found {found!r}")
 
 
-def wait_until(what, condition, seconds=10.0, every=0.02):
+def wait_until(what, condition, seconds=DEADLINE_S, every=0.02):
     """Calls `condition` until it returns a true value, and returns that value. After a network
     error or a Failure, the call is retried."""
     deadline = time.monotonic() + seconds

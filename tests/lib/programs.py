@@ -11,7 +11,7 @@ import re
 import signal
 import subprocess
 
-from tests.lib.harness import Failure, expect
+from tests.lib.harness import DEADLINE_S, Failure, expect
 
 UNREACHABLE = (OSError, http.client.HTTPException)
 NOWHERE = {"placement": {"require": ["planet == mars"]}}  # makes a spec that fits no node
@@ -40,7 +40,7 @@ class Response:
         return f"{self.status} {self.text[:300]}"
 
 
-def connect(address, timeout=10):
+def connect(address, timeout=DEADLINE_S):
     """A connection for `send_request`. For a secured cluster it uses TLS and the admin token."""
     if address not in CLOSED:
         return http.client.HTTPConnection(address, timeout=timeout)

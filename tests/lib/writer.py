@@ -6,7 +6,7 @@ import subprocess
 import threading
 import time
 
-from tests.lib.harness import expect, expect_equal
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
 from tests.lib.programs import NOWHERE, UNREACHABLE, Server, fetch
 
 
@@ -54,9 +54,17 @@ class Writer(threading.Thread):
         """Of the acknowledged writes."""
         return {name for name, _ in self.acknowledged}
 
+    def wait_for_writes(self, count=20):
+        """Waits until `count` more writes have been acknowledged."""
+        wanted = len(self.acknowledged) + count
+        wait_until(
+            f"{count} more writes are acknowledged",
+            lambda: self.refused or len(self.acknowledged) >= wanted,
+        )
+
     def finish(self):
         self.ending.set()
-        self.join(10)
+        self.join(DEADLINE_S)
         expect(self.refused is None, f"a write was refused: {self.refused}")
         expect(self.acknowledged, "no write was acknowledged")
 

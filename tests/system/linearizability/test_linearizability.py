@@ -89,7 +89,7 @@ def await_answer(history, asker, name):
         asker.read("get", name, random.choice(SERVERS))
         return history.known > known
 
-    harness.wait_until("a read is answered after all was healed", answered, 10)
+    harness.wait_until("a read is answered after all was healed", answered)
 
 
 def check(options, path):

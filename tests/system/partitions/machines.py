@@ -11,9 +11,9 @@ import time
 
 from tests.lib import harness, programs
 from tests.lib.closed import make_credentials
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.credentials import Credentials
-from tests.lib.harness import call, expect, process_alive, wait_until
+from tests.lib.harness import DEADLINE_S, call, expect, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
 from tests.system.partitions.watch import Census, WitnessReader
 
@@ -22,6 +22,8 @@ HTTP_PORT, RAFT_PORT = 4700, 4701
 # Seconds: K of the lease's arithmetic, and what placing and starting may take.
 KILL_BUDGET = 0.5
 START = 0.5
+# Seconds that a busy machine may add to a promised time. test_series.py allows none.
+STALL_S = 1.5
 
 
 def cgroup_root():
@@ -191,7 +193,7 @@ class Machines(Cluster):
         directory,
         servers=3,
         agents=3,
-        lease_ms=2000,
+        lease_ms=SHORT_LEASE_MS,
         offsets=None,
         preload=None,
         small_disk=None,
@@ -412,8 +414,7 @@ class Machines(Cluster):
         return wait_until(
             "the children are listed",
             lambda: {child["spec"]["name"]: child for child in self.children("prefix=w-")},
-            10 * self.slow,
-            0.05,
+            every=0.05,
         )
 
     def bound(self, leader=False):
@@ -438,7 +439,7 @@ class Machines(Cluster):
                         found[name] = (start.ns - since_ns) / 1e9
             return len(found) == len(names)
 
-        wait_until(f"{len(names)} names run again", moved, limit + 10 * self.slow)
+        wait_until(f"{len(names)} names run again", moved, limit + DEADLINE_S)
         return found
 
     def check_witness_logs(self):
@@ -461,4 +462,4 @@ def destroy(cgroup):
             os.rmdir(directory)
         return True
 
-    wait_until(f"{cgroup} is empty", removed, 10)
+    wait_until(f"{cgroup} is empty", removed)

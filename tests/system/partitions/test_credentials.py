@@ -6,6 +6,7 @@ import threading
 
 import pytest
 
+from tests.lib.cluster import ELECTION_MS
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.writer import Load
 from tests.system.partitions.connections import break_connection, connections
@@ -48,7 +49,7 @@ def watch(cluster, before):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(sealed=True)
+@pytest.mark.cluster(sealed=True, server_flags=["--election-ms", str(ELECTION_MS)])
 def test_certificates_authority_and_secret_are_replaced_under_writes_while_connections_break(
     cluster,
 ):
@@ -73,10 +74,7 @@ def test_certificates_authority_and_secret_are_replaced_under_writes_while_conne
     def rest():
         broken = breaker.broken + 2
         wait_until(
-            "two more connections have been broken",
-            lambda: breaker.broken >= broken,
-            20 * cluster.slow,
-            0.05,
+            "two more connections have been broken", lambda: breaker.broken >= broken, every=0.05
         )
         watch(cluster, before)
 
@@ -130,18 +128,17 @@ def test_new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluste
         ),
     ):
         credentials.put(server, "server.pem", text)
-        wait_until(f"an alarm says: {why}", lambda w=why: w in alarm(), 10 * cluster.slow, 0.1)
+        wait_until(f"an alarm says: {why}", lambda w=why: w in alarm(), every=0.1)
         pid = cluster.pid(f"server-{leader}")
         for descriptor in connections(pid, RAFT_PORT):
             break_connection(pid, descriptor)
         wait_until(
             "all servers are heard again",
             lambda: all(each["reachable"] for each in cluster.get("/v1/cluster").json["servers"]),
-            10 * cluster.slow,
-            0.05,
+            every=0.05,
         )
         cluster.wait_leader()
     credentials.put(server, "server.pem", good)
     cluster.signal(server, signal.SIGHUP)  # it reads them at once, and goes on
-    wait_until("the alarm is over", lambda: not alarm(), 10 * cluster.slow, 0.1)
+    wait_until("the alarm is over", lambda: not alarm(), every=0.1)
     expect_equal(cluster.pid(f"server-{leader}"), pid, "the server's process")

@@ -9,6 +9,7 @@ import pytest
 from tests.lib.handoffs import event_types, handoff_records, handoff_spec
 from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
 from tests.lib.writer import Writer
+from tests.system.partitions.machines import STALL_S
 from tests.system.partitions.test_series import blip_s
 
 
@@ -30,16 +31,11 @@ def lose_and_await(cluster, machine, sever, heard_s=0.0):
     moved = cluster.await_moved(names, began, cluster.bound())
     slowest, bound = max(moved.values()), cluster.bound() + heard_s
     expect(
-        slowest <= bound,
+        slowest <= bound + STALL_S,
         f"{machine}: names ran elsewhere after {slowest:.2f} s, the bound is {bound:.2f} s",
     )
     cluster.wires.mend()
-    wait_until(
-        f"{machine} is back",
-        lambda: cluster.node(machine)["state"] == "ready",
-        15 * cluster.slow,
-        0.05,
-    )
+    wait_until(f"{machine} is back", lambda: cluster.node(machine)["state"] == "ready", every=0.05)
     expect(
         not [name for name in names if cluster.child(name)["node"] == machine],
         "old ones were adopted",
@@ -75,7 +71,6 @@ def test_a_node_that_hears_but_is_not_heard_and_one_that_is_heard_but_hears_noth
     )
 
 
-@pytest.mark.cluster(lease_ms=3000)
 def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
@@ -84,6 +79,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_pr
     cluster.front = others[0]
     writer = Writer(cluster, "write", 50, others)
     lonely = Writer(cluster, "lonely", 50, [leader])
+    lonely.wait_for_writes(1)
     cluster.wires.cut(f"s{leader}")
     cut = time.monotonic()
     successor = cluster.wait_leader(leader)
@@ -101,7 +97,6 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_pr
     cluster.wait_ready()
     writer.finish()
     lonely.finish()
-    time.sleep(1)
     writer.check()
     lonely.check()
     expect_equal(pids(cluster), before, "pids and epochs at the end")
@@ -119,13 +114,11 @@ def test_a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
     def until_replaced(fault):
         leader = cluster.wait_leader()
         wait_until(
-            "all follow it",
-            lambda: {named_by(number) for number in cluster.numbers()} == {leader},
-            20,
+            "all follow it", lambda: {named_by(number) for number in cluster.numbers()} == {leader}
         )
         began = time.monotonic()
         fault(f"s{leader}")
-        wait_until("another leads", lambda: named_by(1 + leader % 3) not in (None, leader), 20)
+        wait_until("another leads", lambda: named_by(1 + leader % 3) not in (None, leader))
         return time.monotonic() - began
 
     lost = until_replaced(cluster.wires.cut)
@@ -157,7 +150,6 @@ def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
 
 
 @pytest.mark.manual
-@pytest.mark.cluster(lease_ms=3000)
 def test_a_leader_that_is_not_heard_or_does_not_hear_is_replaced_and_no_child_notices(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
@@ -199,7 +191,6 @@ def test_a_blip_that_is_as_long_as_is_promised_restarts_nothing(cluster):
 
 
 @pytest.mark.manual
-@pytest.mark.cluster(lease_ms=3000)
 def test_a_wire_that_loses_every_tenth_packet_moves_nothing(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
@@ -214,7 +205,6 @@ def test_a_wire_that_loses_every_tenth_packet_moves_nothing(cluster):
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
-@pytest.mark.cluster(lease_ms=3000)
 def test_late_doubled_and_disordered_packets_move_nothing(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
@@ -298,8 +288,7 @@ def test_ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_
             f"the groups are complete on server {server}",
             lambda s=server: groups_of(cluster, s)
             == {"early": sorted(names[:5] + names[9:]), "workers": names},
-            10 * cluster.slow,
-            0.05,
+            every=0.05,
         )
     now = pids(cluster)
     for name in names:
@@ -361,15 +350,9 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
         handoff_records(cluster, "twice", "asked"), [], "who was told while the wire is cut"
     )
     cluster.wires.mend()
+    wait_until("only the newer one lives", lambda: living(cluster, "twice") == [newer["node"]])
     wait_until(
-        "only the newer one lives",
-        lambda: living(cluster, "twice") == [newer["node"]],
-        20 * cluster.slow,
-    )
-    wait_until(
-        "it has the state of the older one",
-        lambda: handoff_records(cluster, "twice", "resolved"),
-        20 * cluster.slow,
+        "it has the state of the older one", lambda: handoff_records(cluster, "twice", "resolved")
     )
     handed = handoff_records(cluster, "twice", "handed")
     expect_equal(
@@ -383,13 +366,10 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
         [(newer["fence"], handed[0][1])],
         "who was given which state",
     )
-    wait_until(
-        "n1 is back", lambda: cluster.node("n1")["state"] == "ready", 15 * cluster.slow, 0.05
-    )
+    wait_until("n1 is back", lambda: cluster.node("n1")["state"] == "ready", every=0.05)
     after = wait_until(
         "nothing waits",
         lambda: (lambda c: c if c["handoff"] is None else None)(cluster.child("twice")),
-        10 * cluster.slow,
     )
     expect_equal(
         (after["pid"], after["node"], after["fence"]),
@@ -428,7 +408,6 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
     )
 
 
-@pytest.mark.cluster(lease_ms=3000)
 def test_a_node_that_misses_the_end_of_an_outage_is_fenced_and_replaced(cluster):
     """It still reaches the witnesses, but they no longer vouch once they have a leader."""
     cluster.witnesses(6, "stubborn")

@@ -30,7 +30,7 @@ def frozen_peer(torture, minutes):
         return tally.acknowledged >= warm
 
     wait_until("the tables of bounded size are full", warmed, 120 * torture.slow, 0.2)
-    leader = wait_until("a leader", servers.leading, 20)
+    leader = wait_until("a leader", servers.leading)
     follower = next(server for server in servers if server is not leader)
     before, samples = leader.rss_kib(), []
     follower.freeze()

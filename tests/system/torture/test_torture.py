@@ -73,7 +73,7 @@ class Torture:
             expect(self.writers.broken is None, f"the writers broke: {self.writers.broken!r}")
             return self.writers.tally.acknowledged >= wanted
 
-        wait_until("writes are acknowledged again", written, 40 * self.slow, 0.02)
+        wait_until("writes are acknowledged again", written, every=0.02)
 
     def pause(self):
         deadline = time.monotonic() + 40 * self.slow
@@ -98,7 +98,7 @@ class Torture:
             return there if not gone else None
 
         try:
-            there = wait_until("what was removed has gone", removed, 10 * self.slow, 0.2)
+            there = wait_until("what was removed has gone", removed, every=0.2)
         except Failure:
             expect(gone, "the servers could not be compared")
             raise Failure(

@@ -97,7 +97,6 @@ def test_a_page_of_another_origin_cannot_use_the_api(cluster):
                 wait_until(
                     f"{way} from {host} reaches the server and is refused",
                     lambda: refusals() > before,
-                    10 * cluster.slow,
                 )
 
         # A name that changes its address: the page's own origin comes to be brood.
@@ -107,9 +106,7 @@ def test_a_page_of_another_origin_cannot_use_the_api(cluster):
         site.server_close()
         cluster.start()
         # The browser may still have a spare connection to the former site.
-        wait_until(
-            "the name leads to brood", lambda: status("GET", "/livez") == 403, 10 * cluster.slow
-        )
+        wait_until("the name leads to brood", lambda: status("GET", "/livez") == 403)
         expect_equal(
             (status("POST", stop), status("GET", "/v1/children")),
             (403, 403),
@@ -119,11 +116,7 @@ def test_a_page_of_another_origin_cannot_use_the_api(cluster):
         expect_equal((child["desired"], child["pid"]), ("running", pid), "the child after all this")
 
         browser.run("location = arguments[0];", cluster.url())
-        browser.wait(
-            "return document.title.endsWith('brood');",
-            seconds=10 * cluster.slow,
-            what="a link opens the dashboard",
-        )
+        browser.wait("return document.title.endsWith('brood');", what="a link opens the dashboard")
         expect(status("POST", stop) < 300, "the dashboard's own page cannot stop the child")
 
 
@@ -137,7 +130,6 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
             "return document.querySelector(arguments[0])?.textContent.includes(arguments[1]);",
             selector,
             text,
-            seconds=15 * cluster.slow,
             what=f"'{text}' stands in {selector}",
         )
 

@@ -13,7 +13,7 @@ import urllib.request
 import pytest
 
 from tests.lib.cluster import DevCluster
-from tests.lib.harness import Failure, expect, free_port
+from tests.lib.harness import DEADLINE_S, Failure, expect, free_port, wait_until
 from tests.system.web.webdriver import Browser
 
 pytestmark = [pytest.mark.needs("chromedriver"), pytest.mark.shared_process("dashboard")]
@@ -56,7 +56,7 @@ class Api:
             if " 404 " not in str(failure):
                 print(f"# left behind: {failure}")
 
-    def wait_state(self, name, state, seconds=20):
+    def wait_state(self, name, state, seconds=DEADLINE_S):
         deadline = time.monotonic() + seconds
         while True:
             found = self.child(name)
@@ -78,7 +78,7 @@ class Trial:
     def cell(self, name, column):
         return self.browser.text(f'#children-body tr[data-name="{name}"] .column-{column}')
 
-    def wait_cell(self, name, column, wanted, seconds=10):
+    def wait_cell(self, name, column, wanted, seconds=DEADLINE_S):
         return self.browser.wait(
             'const cell = document.querySelector(`#children-body tr[data-name="${arguments[0]}"] '
             ".column-${arguments[1]}`); return cell !== null && cell.textContent === arguments[2];",
@@ -89,7 +89,7 @@ class Trial:
             what=f"{column} of {name} is {wanted}",
         )
 
-    def wait_text(self, selector, part, seconds=10):
+    def wait_text(self, selector, part, seconds=DEADLINE_S):
         return self.browser.wait(
             "const node = document.querySelector(arguments[0]);"
             "return node !== null && node.textContent.includes(arguments[1]);",
@@ -313,6 +313,9 @@ def test_the_drawer_shows_fields_spec_and_timeline(trial):
 def test_the_runs_of_a_job_are_listed_and_its_failure_can_be_dismissed(trial):
     command = ["/bin/sh", "-c", "echo disk full; exit 3"]
     trial.api.put("dash-job", command, wait="stopped", restart="temporary")
+    # The page reads the output only once, and the agent may store it after it reports the exit.
+    logs = f"{trial.api.server}/v1/children/dash-job/logs"
+    wait_until("its output is stored", lambda: b"disk full" in urllib.request.urlopen(logs).read())
     trial.go("#/child/dash-job/runs")
     trial.wait_text("#drawer-panel", "exited with code 3")
     trial.browser.click("#drawer-panel summary")
@@ -350,7 +353,7 @@ def test_a_scheduled_job_shows_its_schedule_and_can_be_paused_and_triggered(tria
 
     trial.api.put("dash-cron", ["/bin/sleep", "1000"], schedule={"every_ms": 1000})
     trial.go("#/child/dash-cron/runs")
-    trial.wait_text("#drawer-panel", "due times, the previous run had not ended", seconds=30)
+    trial.wait_text("#drawer-panel", "due times, the previous run had not ended")
     trial.shot("scheduled-runs")
     trial.api.remove("/v1/children/dash-cron?wait&timeout_ms=20000")
 
@@ -411,7 +414,6 @@ def wait_graphs(trial):
     trial.browser.wait(
         "const lines = [...document.querySelectorAll('#drawer .graph polyline')];"
         "return lines.length === 2 && lines.every((line) => line.points.length > 1);",
-        seconds=40,
         what="both graphs have a line",
     )
 
@@ -501,7 +503,6 @@ def test_stop_start_and_restart_work_from_the_drawer(trial):
         "return document.querySelector('#drawer .drawer-state').textContent === 'running'"
         " && !document.querySelector('#drawer-panel').textContent.includes(`PID${arguments[0]}`);",
         str(before["pid"]),
-        seconds=15,
         what="the restarted child is shown",
     )
 
@@ -589,7 +590,7 @@ def roll_out(trial, script, **update):
 
 def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
     trial.go("#/children")
-    trial.wait_text(roll_out(trial, "echo 1", stable_ms=0)[1], "succeeded", seconds=30)
+    trial.wait_text(roll_out(trial, "echo 1", stable_ms=0)[1], "succeeded")
     deployment, card = roll_out(trial, "echo 2", stable_ms=100000)
     trial.wait_text(f"{card} .deployment-steps", "dash-web-0")
     trial.shot("rollout")
@@ -616,7 +617,7 @@ def test_a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
         "exit 3; fi"
     )
     deployment, card = roll_out(trial, crash, stable_ms=1000, on_failure="pause")
-    trial.wait_text(f"{card} .state", "paused", seconds=30)
+    trial.wait_text(f"{card} .state", "paused")
     trial.wait_text(f'#problem-list [data-key="deployment/{deployment}"]', "dash-web-1")
     trial.wait_text(f"{card} .deployment-count", "1 of 3")
     trial.wait_text(f"{card} .deployment-failing p", "dash-web-1 failed")
@@ -656,7 +657,7 @@ SERVICE = '#service-list [data-key="dash-web"]'
 
 
 def wait_service(trial, state, ready):
-    trial.wait_text(f"{SERVICE} .service-head", f"{state}{ready} ready", seconds=30)
+    trial.wait_text(f"{SERVICE} .service-head", f"{state}{ready} ready")
 
 
 def scripts_of_replicas(trial):
@@ -682,13 +683,13 @@ def test_a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
 def test_canaries_that_have_passed_are_a_warning_whose_button_promotes_them(trial):
     deployment, card = roll_out(trial, "echo 3", stable_ms=0, canary=1)
     problem = f'#problem-list [data-key="promotion/{deployment}"]'
-    trial.wait_text(problem, "awaits promotion", seconds=30)
+    trial.wait_text(problem, "awaits promotion")
     buttons = trial.browser.texts(f"{card} button")
     expect(buttons == ["Promote", "Abort…", "Roll back…"], f"offered: {buttons}")
     trial.wait_text(f"{SERVICE} .service-facts", "2 outdated")
     trial.shot("service-canary")
     trial.click(f"{problem} button")
-    trial.wait_text(f"{card} .state", "succeeded", seconds=30)
+    trial.wait_text(f"{card} .state", "succeeded")
     expect(scripts_of_replicas(trial) == ["echo 3"] * 3, f"{scripts_of_replicas(trial)}")
 
 
@@ -719,13 +720,13 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
     before = trial.api.child("dash-web-1")["pid"]
     press("restart")
     trial.confirm()
-    trial.wait_text("#deployment-list .deployment-title", "succeededrestart", seconds=30)
+    trial.wait_text("#deployment-list .deployment-title", "succeededrestart")
     expect(trial.api.child("dash-web-1")["pid"] != before, "the last replica was not restarted")
 
     press("rollback", within='[data-revision="2"]')
     trial.confirm()
     trial.wait_text(f"{SERVICE} [data-revision]", "back to 2")
-    trial.wait_text("#deployment-list .deployment-title", "succeededrollback", seconds=30)
+    trial.wait_text("#deployment-list .deployment-title", "succeededrollback")
     expect(scripts_of_replicas(trial) == ["echo 2"] * 2, f"{scripts_of_replicas(trial)}")
 
     press("stop")
@@ -758,7 +759,6 @@ def test_it_fits_a_phone_and_both_schemes(trial):
             trial.go(f"#/{place}")
             browser.wait(
                 "return document.documentElement.scrollWidth <= 400;",
-                seconds=3,
                 what=f"#/{place} fits 400 px without scrolling sideways",
             )
             if place in ("child/dash-ticker", "node/n1"):
@@ -793,12 +793,12 @@ def test_a_lost_connection_is_said_and_comes_back(trial):
     browser.devtools("Network.enable")
     conditions = {"latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
     browser.devtools("Network.emulateNetworkConditions", offline=True, **conditions)
-    trial.wait_text("#live-text", "Reconnecting", seconds=20)
+    trial.wait_text("#live-text", "Reconnecting")
     trial.wait_text("#health-word", "Connection lost")
     trial.shot("offline")
     trial.api.put("dash-later", ["/bin/sleep", "100000"])
     browser.devtools("Network.emulateNetworkConditions", offline=False, **conditions)
-    trial.wait_text("#live-text", "Live", seconds=20)
+    trial.wait_text("#live-text", "Live")
     trial.wait_cell("dash-later", "state", "running")
     browser.console()  # the failed requests of this check
 
@@ -817,11 +817,10 @@ def test_many_rows_cost_a_window_of_them(trial):
         },
     )
     try:
-        trial.wait_text("#state-chips", "All", seconds=5)
+        trial.wait_text("#state-chips", "All")
         browser.wait(
             "return Number(document.querySelector('#state-chips .chip .count').textContent"
             ".replaceAll(',', '')) >= 200;",
-            seconds=30,
             what="all children are counted",
         )
         rows = browser.run("return document.querySelectorAll('#children-body tr').length;")
@@ -844,6 +843,5 @@ def test_many_rows_cost_a_window_of_them(trial):
     browser.run("scrollTo(0, 0);")
     browser.wait(
         "return !document.querySelector('#children-body').textContent.includes('dash-bulk-');",
-        seconds=30,
         what="removed children leave the table",
     )

@@ -12,7 +12,7 @@ from tests.system.web.webdriver import Browser
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshots):
     def shows(selector, text):
-        trial.wait_text(selector, text, seconds=30 * cluster.slow)
+        trial.wait_text(selector, text)
 
     cluster.put({"name": "db", "command": ["/bin/sleep", "1000"]})
     cluster.put({"name": "done", "command": ["/bin/true"], "restart": "temporary"}, "completed")

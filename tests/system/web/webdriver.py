@@ -11,6 +11,8 @@ import time
 import urllib.error
 import urllib.request
 
+from tests.lib.harness import DEADLINE_S
+
 CHROMIUM_FLAGS = [
     "--headless=new",
     "--no-sandbox",
@@ -170,7 +172,7 @@ class Browser:
             selector,
         )
 
-    def wait(self, script, *arguments, seconds=10, what=None):
+    def wait(self, script, *arguments, seconds=DEADLINE_S, what=None):
         """Waits until the JavaScript returns something true, and answers it."""
         deadline = time.monotonic() + seconds
         while True:

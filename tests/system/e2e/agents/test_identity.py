@@ -8,12 +8,12 @@ import time
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
 from tests.lib.programs import Agent
 
 
-@pytest.mark.cluster(servers=1, agents=1, restart=False)
+@pytest.mark.cluster(servers=1, agents=1, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=50", "fork", count=4)])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(4)}
@@ -29,20 +29,13 @@ def test_a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster)
         copies.append(Agent(cluster, name, copy, cluster.url()).start())
     try:
         wait_until(
-            "the copy says that it is another agent",
-            lambda: "was copied" in copies[0].log_text(),
-            10 * cluster.slow,
+            "the copy says that it is another agent", lambda: "was copied" in copies[0].log_text()
         )
         wait_until(
             "and is told why it is refused",
             lambda: "another agent is using this node name" in copies[0].log_text(),
-            10 * cluster.slow,
         )
-        wait_until(
-            "under another name it is another node",
-            lambda: len(cluster.nodes()) == 2,
-            10 * cluster.slow,
-        )
+        wait_until("under another name it is another node", lambda: len(cluster.nodes()) == 2)
         assert_stays(
             "the first node",
             lambda: [cluster.node("n1")[field] for field in ("id", "session")],
@@ -76,11 +69,9 @@ def test_an_agent_finds_the_cluster_though_the_servers_that_it_was_given_are_gon
         agent = Agent(cluster, "s1", data, cluster.url(3)).start()
         try:
             wait_until(
-                "it has kept the servers",
-                lambda: os.path.exists(os.path.join(data, "servers")),
-                30 * cluster.slow,
+                "it has kept the servers", lambda: os.path.exists(os.path.join(data, "servers"))
             )
-            return wait_until("it is registered", lambda: registered(before), 30 * cluster.slow)
+            return wait_until("it is registered", lambda: registered(before))
         finally:
             agent.stop()
 
@@ -109,11 +100,10 @@ def test_an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
         return cluster.run("agent", "status", "--data-dir", data).stdout
 
     def expect_refusal():
-        wait_until("the agent says so", lambda: "delete the files" in local_status(), 30)
+        wait_until("the agent says so", lambda: "delete the files" in local_status())
         status = wait_until(
             "the new cluster says so",
             lambda: (done := cluster.run("status")).returncode == 1 and done.stdout,
-            30,
         )
         expect(f"node n1 at 127.0.0.1 belongs to cluster {own}" in status, status)
         expect_equal(cluster.nodes(), [], "the nodes of the new cluster")
@@ -122,15 +112,13 @@ def test_an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
     expect_refusal()
     cluster.kill("agent-n1/agent")
     wait_until(
-        "another agent starts", lambda: agent.log_text().count("connected to the warden") == 2, 30
+        "another agent starts", lambda: agent.log_text().count("connected to the warden") == 2
     )
     expect_refusal()
 
     swap_disk(".empty", ".real")
     wait_until(
-        "the agent is back",
-        lambda: re.search("lease granted(?!.*delete)", local_status(), re.S),
-        30,
+        "the agent is back", lambda: re.search("lease granted(?!.*delete)", local_status(), re.S)
     )
     expect_equal(cluster.wait_state("web", "running")["pid"], pid, "the child's pid")
 
@@ -143,9 +131,8 @@ def test_an_agent_refuses_another_cluster_until_it_is_told_to_join(cluster):
     cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
 
 
-@pytest.mark.timed
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=4, lease_ms=2000, restart=False)
+@pytest.mark.cluster(servers=1, agents=4, lease_ms=SHORT_LEASE_MS, restart=False)
 def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(cluster):
     cluster.disable_witnesses()  # three silent ones of four would hold the moves by themselves
     children = cluster.apply(
@@ -162,7 +149,7 @@ def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(
                 a for a in cluster.api("GET", "/v1/cluster")["alarms"] if a["code"] == "moves_held"
             ]
 
-        said = wait_until("moves are held", alarm, 15 * cluster.slow, 0.05)
+        said = wait_until("moves are held", alarm, every=0.05)
         remark(said[0]["detail"])
         expect(
             "brood_moves_held 1" in cluster.get("/metrics").text,
@@ -180,7 +167,7 @@ def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(
     began = time.monotonic()
     cluster.wait_all_running(8)
     remark(f"all run again {time.monotonic() - began:.1f} s after the agents")
-    wait_until("moves are not held any more", lambda: not alarm(), 10 * cluster.slow, 0.05)
+    wait_until("moves are not held any more", lambda: not alarm(), every=0.05)
     expect_equal(
         {child["spec"]["name"]: child["node"] for child in cluster.children()},
         places,

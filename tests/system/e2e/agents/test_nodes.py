@@ -7,10 +7,10 @@ import time
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, process_alive, remark, wait_until
 
 
-@pytest.mark.timed
 @pytest.mark.timeout(120)
 def test_a_drained_node_loses_none_of_200_children(cluster):
     """Each is stopped before it is started elsewhere."""
@@ -18,11 +18,7 @@ def test_a_drained_node_loses_none_of_200_children(cluster):
     before = cluster.wait_all_running(200, 60)
     mine = [child for child in before if child["node"] == "n2"]
     expect(len(mine) >= 50, f"only {len(mine)} of 200 on n2")
-    wait_until(
-        "they take the signal",
-        lambda: all(cluster.starts(child["name"]) for child in mine),
-        10 * cluster.slow,
-    )
+    wait_until("they take the signal", lambda: all(cluster.starts(child["name"]) for child in mine))
     began = time.monotonic()
     cluster.api("POST", "/v1/nodes/n2/drain", {"deadline_ms": 10000}, status=(200, 202))
 
@@ -32,9 +28,7 @@ def test_a_drained_node_loses_none_of_200_children(cluster):
 
     wait_until("all 200 run on other nodes", away, 60 * cluster.slow, 0.1)
     remark(f"{len(mine)} children moved in {time.monotonic() - began:.1f} s")
-    wait_until(
-        "the node is drained", lambda: cluster.node("n2")["state"] == "drained", 10 * cluster.slow
-    )
+    wait_until("the node is drained", lambda: cluster.node("n2")["state"] == "drained")
     expect(
         not any(process_alive(child["pid"]) for child in mine),
         "processes are left on the drained node",
@@ -50,16 +44,13 @@ def test_a_drained_node_loses_none_of_200_children(cluster):
     wait_until(
         "they have recorded their next start",
         lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
-        10 * cluster.slow,
     )
     witness_logs = cluster.witness_logs()
     for child in mine:
         words = [line[0] for line in witness_logs[child["spec"]["name"]] if line[0] != "beat"]
         expect_equal(words, ["start", "end", "start"], f"what {child['spec']['name']} saw")
     cluster.api("POST", "/v1/nodes/n2/undrain", status=(200, 202))
-    wait_until(
-        "the node is ready", lambda: cluster.node("n2")["state"] == "ready", 10 * cluster.slow
-    )
+    wait_until("the node is ready", lambda: cluster.node("n2")["state"] == "ready")
     cluster.put(cluster.witness_spec("new", "beat=250"))
     expect_equal(cluster.child("new")["node"], "n2", "the node with the fewest children")
 
@@ -84,10 +75,10 @@ def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     expect(all(word in said for word in ("to become ready", "no node fits", "--force")), said)
     expect_equal(nodes(), ["n1", "n1"], "the nodes of the replicas that still run")
     cluster.run("undrain", "n2")
-    wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3, 20 * cluster.slow)
+    wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3)
 
     drain(0, "n2", "--deadline", "7s", "--no-wait")
-    wait_until("the deadline has emptied the node", lambda: not nodes(), 20 * cluster.slow)
+    wait_until("the deadline has emptied the node", lambda: not nodes())
     events = [e for e in cluster.events(query="topic=node") if e["type"] == "budget_overridden"]
     expect_equal([("deadline" in e["reason"], e["name"]) for e in events], [(True, "n2")], "events")
 
@@ -120,13 +111,10 @@ def test_a_move_is_not_reported_as_done_while_it_waits_for_a_peer(cluster):
     )
     with open(gate, "w", encoding="ascii"):
         pass
-    wait_until(
-        "it has moved",
-        lambda: cluster.child("web-1")["node"] not in (None, before["node"]),
-        20 * cluster.slow,
-    )
+    wait_until("it has moved", lambda: cluster.child("web-1")["node"] not in (None, before["node"]))
 
 
+@pytest.mark.cluster(servers=1)
 def test_what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
     cluster.put(
         cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}), wait=None
@@ -143,7 +131,7 @@ def test_what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster)
         "PUT",
         "/v1/children/picky?wait=running&timeout_ms=1500",
         cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}),
-        timeout=10,
+        timeout=DEADLINE_S,
     )
     expect(answer.status in (409, 504), f"waiting for it: {answer}")
     expect("disk" in answer.text, f"the answer does not say why: {answer}")
@@ -164,7 +152,6 @@ def test_what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster)
     expect_equal(done.returncode, 5, f"a rollout that times out without a node: {done.stderr}")
 
 
-@pytest.mark.timed
 @pytest.mark.timeout(120)
 def test_a_thousand_children_in_one_apply(cluster):
     began = time.monotonic()
@@ -231,7 +218,7 @@ def test_an_apply_is_all_or_nothing(cluster):
     )
     expect_equal(problem["code"], "limit", "code of start_child past max_children")
     # A child makes room when it goes.
-    cluster.api("DELETE", "/v1/children/good-0?wait=stopped&timeout_ms=10000", status=204)
+    cluster.api("DELETE", "/v1/children/good-0?wait=stopped", status=204)
     cluster.api(
         "POST",
         "/v1/supervisors/small/children",
@@ -269,10 +256,10 @@ def test_an_apply_is_all_or_nothing(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=2, lease_ms=2000)
+@pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_a_node_that_is_lost_repeatedly_is_chosen_last_until_it_is_taken_back(cluster):
     def wait_node(condition):
-        wait_until("the state of n1", lambda: condition(cluster.node("n1")), 20 * cluster.slow)
+        wait_until("the state of n1", lambda: condition(cluster.node("n1")))
 
     while not cluster.node("n1")["set_aside"]:
         agent = cluster.kill("agent-n1", signal.SIGSTOP)

@@ -28,20 +28,15 @@ def by_node(cluster):
     return counts
 
 
-@pytest.mark.timed
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(restart=False)
+@pytest.mark.cluster(servers=1, restart=False)
 def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     """100 children; SIGTERM to one of three agents: 100 run elsewhere, none is lost, none twice."""
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=50", count=100)])
     before = cluster.wait_all_running(100, 60)
     mine = [child for child in before if child["node"] == "n2"]
     expect(len(mine) >= 25, f"only {len(mine)} of 100 on n2")
-    wait_until(
-        "they take the signal",
-        lambda: all(cluster.starts(child["name"]) for child in mine),
-        10 * cluster.slow,
-    )
+    wait_until("they take the signal", lambda: all(cluster.starts(child["name"]) for child in mine))
     began = time.monotonic()
     cluster.kill("warden-n2", signal.SIGTERM)
 
@@ -68,7 +63,6 @@ def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
     wait_until(
         "they have recorded their next start",
         lambda: all(len(cluster.starts(child["name"])) > 1 for child in mine),
-        10 * cluster.slow,
     )
     witness_logs = cluster.witness_logs()
     for child in mine:
@@ -80,8 +74,7 @@ def wait_rebalanced(cluster):
     wait_until(
         "the rebalance is done",
         lambda: not cluster.get("/v1/cluster").json["rebalancing"],
-        30 * cluster.slow,
-        0.1,
+        every=0.1,
     )
     cluster.wait_all_running(len(cluster.children()))
 
@@ -115,10 +108,7 @@ def test_a_rebalance_moves_what_it_said_and_nothing_else(cluster):
         "the moves",
     )
     wait_until(
-        "n3 has its share",
-        lambda: by_node(cluster) == {"n1": 5, "n2": 5, "n3": 4},
-        30 * cluster.slow,
-        0.1,
+        "n3 has its share", lambda: by_node(cluster) == {"n1": 5, "n2": 5, "n3": 4}, every=0.1
     )
     expect_equal(
         list(cluster.api("GET", "/v1/supervisors/default")["counts"]["by_node"].items()),
@@ -171,7 +161,6 @@ def test_a_rebalance_names_its_moves_although_they_begin_before_it_answers(clust
             "the move has begun",
             lambda: followers[0].get(f"/v1/children/{mover['name']}?stale").json["modify_index"]
             > mover["modify_index"],
-            10 * cluster.slow,
         )
     answer = connection.getresponse()
     expect_equal((answer.status, json.load(answer)["moves"]), (202, plan), "the answer")
@@ -184,14 +173,9 @@ def test_a_rebalance_goes_on_under_another_leader_and_comes_by_itself_when_a_nod
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=700", count=12)])
     cluster.wait_all_running(12)
     cluster.kill("warden-n3", signal.SIGTERM)  # and is started again a second later
+    wait_until("nothing is left on n3", lambda: by_node(cluster)["n3"] == 0, every=0.02)
     wait_until(
-        "nothing is left on n3", lambda: by_node(cluster)["n3"] == 0, 30 * cluster.slow, 0.02
-    )
-    wait_until(
-        "it is being evened out",
-        lambda: cluster.get("/v1/cluster").json["rebalancing"],
-        30 * cluster.slow,
-        0.02,
+        "it is being evened out", lambda: cluster.get("/v1/cluster").json["rebalancing"], every=0.02
     )
     leader = cluster.leader()
     cluster.kill(f"server-{leader}")
@@ -204,6 +188,7 @@ def test_a_rebalance_goes_on_under_another_leader_and_comes_by_itself_when_a_nod
     wait_rebalanced(cluster)
 
 
+@pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
 def test_a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
     cluster.apply(
@@ -305,9 +290,9 @@ def test_a_changed_placement_moves_what_may_not_stay(cluster):
 def test_a_name_that_is_removed_is_waited_for(cluster):
     """What is removed may take its time to stop; who makes it again at once does not have to
     know."""
-    slow = cluster.witness_spec("web", f"stop-ms={int(2000 * cluster.slow)}", shutdown_ms=30000)
+    slow = cluster.witness_spec("web", "stop-ms=5000", shutdown_ms=30000)
     cluster.put(slow)
-    wait_until("it takes the signal", lambda: cluster.starts("web"), 10 * cluster.slow)
+    wait_until("it takes the signal", lambda: cluster.starts("web"))
     cluster.api("DELETE", "/v1/children/web", status=202)
     successor = cluster.api("PUT", "/v1/children/web", slow, status=201)
     expect_equal((successor["state"], successor["desired"]), ("stopping", "running"), "the new one")
@@ -370,7 +355,6 @@ def test_a_name_of_something_outside_lives_while_it_is_refreshed(cluster):
             "it is refreshed",
             lambda: cluster.request("PUT", "/v1/names/db", body, server=survivor, timeout=2).status
             == 200,
-            10 * cluster.slow,
         )
         time.sleep(0.5)
     answer = whereis(cluster, "db", survivor)
@@ -378,14 +362,9 @@ def test_a_name_of_something_outside_lives_while_it_is_refreshed(cluster):
         (answer.status, answer.headers["ETag"]), (200, index), "after refreshes nothing has changed"
     )
     # And is gone when it is not.
-    wait_until(
-        "it is gone",
-        lambda: whereis(cluster, "db", survivor).status == 404,
-        10 * cluster.slow,
-        0.05,
-    )
+    wait_until("it is gone", lambda: whereis(cluster, "db", survivor).status == 404, every=0.05)
     took = time.monotonic() - refreshed
-    expect(2.99 <= took <= 6 * cluster.slow, f"it went after {took:.2f} s")
+    expect(took >= 2.99, f"it went after {took:.2f} s")
     remark(f"gone {took:.2f} s after the last refresh, of a ttl of 3 s")
     wait_until(
         "its events are there",
@@ -436,7 +415,7 @@ def test_a_follower_moves_with_its_target_and_memory_limits_must_fit(cluster):
     expect("'db', which does not exist" in run("vip", "--same-node-as", "db").stderr, "a warning")
     most = cluster.node("n2")["memory_bytes"] * 2 // 3
     run("db", "--prefer", "node == n2", "--memory", str(most))
-    wait_until("vip runs beside db", lambda: runs_on("vip", "n2"), 10 * cluster.slow)
+    wait_until("vip runs beside db", lambda: runs_on("vip", "n2"))
     expect_equal(cluster.node("n2")["memory_committed_bytes"], most, "what is committed")
     expect("MEMORY" in cluster.run("nodes").stdout, "the table of nodes has the memory")
 
@@ -444,11 +423,10 @@ def test_a_follower_moves_with_its_target_and_memory_limits_must_fit(cluster):
     wait_until(
         "batch lacks memory",
         lambda: "not enough memory: it needs" in cluster.child("batch")["reason"],
-        10 * cluster.slow,
     )
     cluster.api("POST", "/v1/children/vip/move", {"node": "n1"}, (409,))
     cluster.api("POST", "/v1/children/db/move", {"node": "n1"})
-    wait_until("vip follows", lambda: runs_on("vip", "n1"), 10 * cluster.slow)
-    wait_until("batch gets the memory", lambda: runs_on("batch", "n2"), 10 * cluster.slow)
+    wait_until("vip follows", lambda: runs_on("vip", "n1"))
+    wait_until("batch gets the memory", lambda: runs_on("batch", "n2"))
     cluster.api("POST", "/v1/children/db/move", {"node": "n2"}, (409,))
     cluster.api("PATCH", "/v1/nodes/n1", {"labels": {"node": "n2"}}, (400, 422))

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from tests.lib.closed import Authority, ClosedCluster
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.harness import (
     call,
     expect,
@@ -54,7 +54,7 @@ def expect_failure(cluster, words, *options):
 def expect_new_session(cluster, action):
     session = cluster.node("n1")["session"]
     action()
-    wait_until("an agent registers", lambda: cluster.node("n1")["session"] != session, 30)
+    wait_until("an agent registers", lambda: cluster.node("n1")["session"] != session)
 
 
 def expect_success(cluster):
@@ -143,14 +143,14 @@ def test_a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=4000)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(cluster):
     cluster.put(cluster.witness_spec("web"))
     cluster.wait_settled()
     status = [cluster.brood, "agent", "status", "--data-dir", f"{cluster.data}/agent-n1"]
     server = cluster.kill("server-1", signal.SIGSTOP)
     try:
-        wait_until("an outage", lambda: b"by witnesses" in subprocess.check_output(status), 60)
+        wait_until("an outage", lambda: b"by witnesses" in subprocess.check_output(status))
         with replaced(cluster.brood, passes_check_then(f'exec {cluster.brood}.good "$@"')):
             expect_failure(cluster, "did not renew the lease")
     finally:
@@ -158,7 +158,7 @@ def test_a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(clus
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=Installed, servers=1, agents=1)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(cluster):
     cluster.put(cluster.witness_spec("web"))
     agent = cluster.pid("agent-n1")

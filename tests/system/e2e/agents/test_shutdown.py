@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, wait_until
 
 ON_N1 = {"prefer": ["zone == a"]}
@@ -27,26 +28,25 @@ def test_each_child_of_a_leaving_node_moves_as_soon_as_it_has_ended(cluster):
     )
     cluster.put(cluster.witness_spec("front", partition="hold", placement=ON_N1))
     expect_equal({child["node"] for child in cluster.children()}, {"n1"}, "their nodes")
-    wait_until("slow handles its signal", armed.exists, 10 * cluster.slow)
+    wait_until("slow handles its signal", armed.exists)
 
     cluster.kill("warden-n1", signal.SIGTERM)
     wait_until(
         "front runs on n2",
         lambda: (child := cluster.child("front"))["state"] == "running" and child["node"] == "n2",
-        15 * cluster.slow,
     )
     expect(process_alive(slow["pid"]), "slow has ended")
     expect_equal(cluster.node("n1")["state"], "leaving", "the node")
     expect("node n1 is shutting down" in cluster.run("status").stdout, "status does not say so")
-    wait_until("slow was signalled", lambda: seen.exists() and seen.read_text(), 10 * cluster.slow)
+    wait_until("slow was signalled", lambda: seen.exists() and seen.read_text())
     expect('"stopping"' in seen.read_text(), f"at its signal it was {seen.read_text()}")
 
     cluster.kill("agent-n1")  # its successor completes the leave
     os.kill(slow["pid"], signal.SIGKILL)
-    wait_until("n1 has left", lambda: cluster.node("n1")["state"] == "left", 15 * cluster.slow)
+    wait_until("n1 has left", lambda: cluster.node("n1")["state"] == "left")
 
 
-@pytest.mark.cluster(servers=1, agents=1, restart=False, lease_ms=2000)
+@pytest.mark.cluster(servers=1, agents=1, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(cluster):
     cluster.disable_witnesses()
     pids = pathlib.Path(cluster.directory, "pids")
@@ -59,17 +59,15 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
         return [[int(word) for word in line.split()] for line in text.splitlines()]
 
     def crash():
-        before = wait_until("it has started", starts, 10 * cluster.slow)
+        before = wait_until("it has started", starts)
         os.kill(before[-1][0], signal.SIGKILL)
-        wait_until("it is restarted", lambda: len(starts()) > len(before), 10 * cluster.slow)
+        wait_until("it is restarted", lambda: len(starts()) > len(before))
         expect(starts()[-1][1] > before[-1][1], "its fencing token has not grown")
 
     log = pathlib.Path(cluster.data, "agent-n1.log")
     cluster.kill("server-1")
-    wait_until("the other is fenced", lambda: not process_alive(fenced["pid"]), 15 * cluster.slow)
-    wait_until(
-        "the fence kills", lambda: "lease expired: stopping the children" in log.read_text(), 15
-    )
+    wait_until("the other is fenced", lambda: not process_alive(fenced["pid"]))
+    wait_until("the fence kills", lambda: "lease expired: stopping the children" in log.read_text())
     # That is a tenth of the lease before its end.
     assert_stays("the held child keeps running", lambda: len(starts()) <= 1, 0.3)
     crash()
@@ -82,7 +80,6 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
         "a new warden has no lease to start it under",
         lambda: "name=held" in (text := log.read_text().rpartition("the warden has exited")[2])
         and "waiting for the node's lease" in text,
-        15 * cluster.slow,
     )
     assert_stays("it is not restarted", lambda: len(starts()) == count, 0.5)
 

@@ -57,7 +57,6 @@ class StalledCluster(Cluster):
 
 @pytest.mark.cluster(kind=StalledCluster, servers=1, agents=1)
 def test_server_agent_and_discovery_go_on_while_nobody_reads_their_log(cluster):
-    seconds = 10 * cluster.slow
     source, file = (pathlib.Path(cluster.directory, name) for name in ("web.in", "web.conf"))
     source.write_text("{{#group web}}{{name}};{{/group}}")
     dns_port = str(cluster.port + 5)
@@ -70,8 +69,8 @@ def test_server_agent_and_discovery_go_on_while_nobody_reads_their_log(cluster):
 
     for name, members in (("a", "a;"), ("b", "a;b;")):
         cluster.put({"name": name, "command": ["/bin/sleep", "600"], "groups": ["web"]})
-        wait_until(f"{name} is in the file", lambda m=members: file.read_text() == m, seconds)
-        wait_until(f"{name} is in DNS", lambda n=name: resolves(n), seconds)
+        wait_until(f"{name} is in the file", lambda m=members: file.read_text() == m)
+        wait_until(f"{name} is in DNS", lambda n=name: resolves(n))
     expect_equal(cluster.programs["dns"].stop(), 0, "the exit code of brood dns")
 
     time = r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z"
@@ -81,7 +80,7 @@ def test_server_agent_and_discovery_go_on_while_nobody_reads_their_log(cluster):
         time + " template info: wrote ",
         "^<6>agent info: start name=b ",
     ):
-        wait_until(f"the log has /{pattern}/", lambda p=pattern: cluster.log.shows(p), seconds)
+        wait_until(f"the log has /{pattern}/", lambda p=pattern: cluster.log.shows(p))
     cluster.put({"name": "c", "command": ["/bin/sleep", "600"]})
     expect(
         cluster.log.shows(r"^<4>warden warning: \d+ log lines were dropped$"),

@@ -13,6 +13,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
 
 STILL_SECONDS = int(os.environ.get("BROOD_STILL_SECONDS", 10))  # how long a stall lasts, at least
@@ -35,7 +36,7 @@ def halted_thread(thread):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
     cluster.put(cluster.witness_spec("web", "beat=0"))
     child = cluster.child("web")
@@ -48,8 +49,7 @@ def test_an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         node = wait_until(
             "the node is silent",
             lambda: (lambda node: node if node["state"] == "silent" else None)(cluster.node(name)),
-            30 * cluster.slow,
-            0.1,
+            every=0.1,
         )
         expect("agent is not responding" in node["reason"], node)
         alarms = cluster.get("/v1/cluster").json["alarms"]
@@ -70,12 +70,7 @@ def test_an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
         expect_equal(cluster.node(name)["state"], "silent", "the node's state")
         expect_equal(cluster.child("web")["state"], "unknown", "a child that nobody watches")
         cluster.api("POST", f"/v1/nodes/{name}/confirm-dead", {}, status=(409,))
-    wait_until(
-        "the node is ready again",
-        lambda: cluster.node(name)["state"] == "ready",
-        30 * cluster.slow,
-        0.1,
-    )
+    wait_until("the node is ready again", lambda: cluster.node(name)["state"] == "ready", every=0.1)
     expect_equal(cluster.child("web")["pid"], child["pid"], "the child's process")
     expect_equal(cluster.child("web")["state"], "running", "the child's state")
 
@@ -132,32 +127,27 @@ def test_an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
             ],
         }
     )
-    wait_until(
-        "it listens",
-        lambda: "it listens" in cluster.get("/v1/children/listener/logs").text,
-        10 * cluster.slow,
-    )
+    wait_until("it listens", lambda: "it listens" in cluster.get("/v1/children/listener/logs").text)
     for name in ("stopped", "crashed", "quiet"):
         cluster.put({"name": name, "command": ["/bin/sleep", "100000"]})
     pids = {name: cluster.child(name)["pid"] for name in ("stopped", "crashed", "quiet")}
     with frozen(disk):
         os.kill(pids["crashed"], 9)
         cluster.api("POST", "/v1/children/stopped/stop", {}, status=(200, 202))
-        wait_until("it is stopped", lambda: not process_alive(pids["stopped"]), 20 * cluster.slow)
+        wait_until("it is stopped", lambda: not process_alive(pids["stopped"]))
         cluster.api("POST", "/v1/children/listener/signal", {"signal": "SIGUSR1"})
-        wait_until("the signal has come", lambda: os.path.exists(note), 20 * cluster.slow)
+        wait_until("the signal has come", lambda: os.path.exists(note))
         wait_until(
             "an alarm says what is waited for",
             lambda: any(
                 "writing to '" in alarm["detail"]
                 for alarm in cluster.get("/v1/cluster").json["alarms"]
             ),
-            20 * cluster.slow,
-            0.1,
+            every=0.1,
         )
         expect("agent is not responding" not in cluster.node("n1")["reason"], cluster.node("n1"))
         expect(process_alive(pids["quiet"]), "a child was ended that has nothing to do with it")
-    cluster.wait_state("stopped", "stopped", seconds=30 * cluster.slow)
+    cluster.wait_state("stopped", "stopped")
     wait_until(
         "what had crashed runs again",
         lambda: cluster.child("crashed")["pid"] not in (None, pids["crashed"]),
@@ -234,7 +224,7 @@ def has_sanitizer(pid):
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(cluster):
-    """Their lines are short, so that they would take over 1 GB with the prefix that each gets."""
+    """Their short lines would take over 400 MB with the prefix that each gets."""
     disk = with_disk_of_its_own(cluster, "n1")
     if disk is None:
         remark("a disk of its own cannot be had here")
@@ -244,7 +234,7 @@ def test_a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory
     done = os.path.join(cluster.directory, "done")
     script = 'flock -s "$1" cat "$1"; echo >>"$2"; exec sleep 100000'
     with open(gate, "wb") as closed, open(done, "wb"):
-        closed.write(b"line\n" * 40000)
+        closed.write(b"line\n" * 16000)
         closed.flush()
         fcntl.flock(closed, fcntl.LOCK_EX)
         cluster.apply(
@@ -268,8 +258,7 @@ def test_a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory
                     "writing the output of" in alarm["detail"]
                     for alarm in cluster.get("/v1/cluster").json["alarms"]
                 ),
-                30 * cluster.slow,
-                0.2,
+                every=0.2,
             )
             wait_until(
                 "all have written everything",
@@ -312,19 +301,15 @@ def test_an_agent_replaces_its_dead_warden_although_a_reader_of_logs_hangs(clust
         http.client.HTTPConnection(cluster.url(1).removeprefix("http://"))
     ) as connection:
         connection.request("GET", "/v1/children/web/logs")
-        wait_until("the agent reads the log", has_reader, 15 * cluster.slow)
+        wait_until("the agent reads the log", has_reader)
         agent = cluster.pid("agent-n1")
         cluster.kill("warden-n1", signal.SIGKILL)
-        wait_until(
-            "the child runs again",
-            lambda: cluster.child("web")["pid"] not in (None, pid),
-            15 * cluster.slow,
-        )
+        wait_until("the child runs again", lambda: cluster.child("web")["pid"] not in (None, pid))
         expect_equal(cluster.pid("warden-n1"), agent, "the new warden")
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(cluster):
     """A file lease blocks exec as a dead file server does, for up to 45 s."""
     program = shutil.copy("/bin/sh", os.path.join(cluster.directory, "remote"))
@@ -354,7 +339,6 @@ def test_a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(
         wait_until(
             "the program is being opened",
             lambda: fcntl.fcntl(file, fcntl.F_GETLEASE) != fcntl.F_WRLCK,
-            15 * cluster.slow,
         )
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
         assert_stays(
@@ -417,7 +401,7 @@ def with_silent_directory_server(cluster, seconds):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_silent_directory_server_holds_up_the_starts_that_need_it_alone(cluster):
     seconds = max(STILL_SECONDS, int(8 * cluster.slow))
     if not with_silent_directory_server(cluster, seconds):

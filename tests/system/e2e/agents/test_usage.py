@@ -46,7 +46,7 @@ def expect_printed(cluster, pattern, *arguments):
         expect(re.search(pattern, output, re.M), output)
         return True
 
-    wait_until(f"brood {' '.join(arguments)} prints {pattern}", printed, 20 * cluster.slow, 0.2)
+    wait_until(f"brood {' '.join(arguments)} prints {pattern}", printed, every=0.2)
 
 
 def check_commands(cluster):

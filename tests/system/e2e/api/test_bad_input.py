@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
 
 GOOD = {"name": "x", "command": ["/bin/true"]}
 
@@ -777,7 +777,7 @@ def test_clients_that_wait_or_stall_hold_up_nobody(cluster):
     """Slow senders, slow readers and many that wait: others are answered."""
     stalled = []
     for i in range(300):
-        connection = socket.create_connection(("127.0.0.1", cluster.port), timeout=3)
+        connection = socket.create_connection(("127.0.0.1", cluster.port), timeout=DEADLINE_S)
         if i % 3 == 0:
             connection.sendall(
                 b"PUT /v1/children/slow HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
@@ -785,13 +785,13 @@ def test_clients_that_wait_or_stall_hold_up_nobody(cluster):
             )
         elif i % 3 == 1:
             connection.sendall(
-                b"GET /v1/children?index=999999&wait_ms=60000 HTTP/1.1\r\nHost: a\r\n\r\n"
+                b"GET /v1/children?index=999999&wait_ms=600000 HTTP/1.1\r\nHost: a\r\n\r\n"
             )
         else:
             connection.sendall(b"GET /v1/events HTTP/1.1\r\nHost: a\r\n\r\n")
         stalled.append(connection)
     try:
-        child = cluster.put({"name": "quick", "command": ["/bin/sleep", "100000"]}, seconds=5)
+        child = cluster.put({"name": "quick", "command": ["/bin/sleep", "100000"]})
         expect_equal(child["state"], "running", "a PUT beside 300 that wait")
     finally:
         for connection in stalled:

@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
 
 SLEEP = ["/bin/sleep", "100000"]
 HEADERS = ("X-Brood-Index", "X-Brood-Leader", "X-Brood-Last-Contact-Ms", "X-Request-Id")
@@ -158,7 +158,7 @@ def test_an_answer_to_head_is_its_headers_alone(cluster):
             "/livez",
             "/",
         ):
-            connection = http.client.HTTPConnection(host, int(port), timeout=5)
+            connection = http.client.HTTPConnection(host, int(port), timeout=DEADLINE_S)
             try:
                 for method in ("HEAD", "GET"):
                     connection.request(method, path if method == "HEAD" else "/livez")
@@ -235,14 +235,10 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
 def test_waiting_for_the_end_of_what_ends_by_itself(cluster):
     job = {"name": "job", "restart": "transient", "command": ["/bin/sh", "-c", "sleep 0.5"]}
     for server in both(cluster):
-        ended = cluster.api(
-            "PUT", "/v1/children/job?wait=stopped&timeout_ms=10000", job, status=201, server=server
-        )
+        ended = cluster.api("PUT", "/v1/children/job?wait=stopped", job, status=201, server=server)
         expect_equal(ended["state"], "completed", "state after ?wait=stopped")
         cluster.api("DELETE", "/v1/children/job?wait=stopped", status=204, server=server)
-    for_ever = cluster.api(
-        "PUT", "/v1/children/job?wait=stopped&timeout_ms=10000", {"command": SLEEP}, status=409
-    )
+    for_ever = cluster.api("PUT", "/v1/children/job?wait=stopped", {"command": SLEEP}, status=409)
     expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
 
 
@@ -329,7 +325,7 @@ def test_without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
         lambda: cluster.get("/v1/cluster?stale", server=left).json["leader"] is None,
     )
     spec = {"command": SLEEP}
-    for method, path, body in (
+    requests = (
         ("PUT", "/v1/children/c", spec),
         ("GET", "/v1/children/c", None),
         ("GET", "/v1/names/c?consistent", None),
@@ -339,8 +335,11 @@ def test_without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
         ("POST", "/v1/apply", {"children": [dict(spec, name="d")]}),
         ("POST", "/v1/nodes/n1/drain", None),
         ("DELETE", "/v1/children/c", None),
-    ):
-        answer = cluster.request(method, path, body, server=left, again=False)
+    )
+    # In parallel, because the server waits for an election before it refuses a request.
+    with concurrent.futures.ThreadPoolExecutor(len(requests)) as pool:
+        answers = pool.map(lambda each: cluster.request(*each, server=left, again=False), requests)
+    for (method, path, _), answer in zip(requests, answers):
         expect_equal(
             (answer.status, answer.json["code"], answer.json["retryable"]),
             (503, "no_leader", True),

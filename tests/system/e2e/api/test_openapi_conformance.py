@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import ELECTION_MS, Cluster
 from tests.lib.harness import ROOT, expect, expect_equal, remark, wait_until
 from tests.lib.programs import send_request
 from tests.system.e2e import malformed
@@ -66,11 +66,7 @@ def furnish(api, cluster):
         **RUNNING,
     )
     api("callChild", 200)
-    wait_until(
-        "it has output",
-        lambda: "heard" in cluster.get("/v1/children/web/logs").text,
-        10 * cluster.slow,
-    )
+    wait_until("it has output", lambda: "heard" in cluster.get("/v1/children/web/logs").text)
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
     api("putChild", 201, SLEEP | {"schedule": {"cron": "17 4 29 2 *"}}, name="nightly")
@@ -256,9 +252,7 @@ def follow(api, response, state="succeeded"):
     """Waits until the deployment that a response names is in that state, and returns its id."""
     number = response.json.get("deployment") or response.json["id"]
     wait_until(
-        f"{number} is {state}",
-        lambda: api("getDeployment", 200, id=number).json["state"] == state,
-        30,
+        f"{number} is {state}", lambda: api("getDeployment", 200, id=number).json["state"] == state
     )
     return number
 
@@ -428,26 +422,19 @@ def outages(api, cluster, own):
     wait_until(
         "the leader misses it",
         lambda: api("getCluster", 200).json["servers"][third - 1]["reachable"] is False,
-        10 * cluster.slow,
     )
     api("removeServer", 409, name=own)
     exercise(api, "transferLeadership", 202)
-    wait_until(
-        "it leads",
-        lambda: api("streamEvents", (503, 409), after=99999).status == 409,
-        10 * cluster.slow,
-    )
+    wait_until("it leads", lambda: api("streamEvents", (503, 409), after=99999).status == 409)
     cluster.server(leader).end(signal.SIGKILL)
-    wait_until(
-        "it has no leader", lambda: api("getReadiness", (200, 503)).status == 503, 10 * cluster.slow
-    )
+    wait_until("it has no leader", lambda: api("getReadiness", (200, 503)).status == 503)
     for name in ("pushBlob", "getSnapshot"):
         api(name, 503)
     api("copyBlob", 503, sha256=ABSENT["sha256"])
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, agents=1)
+@pytest.mark.cluster(kind=Cluster, agents=1, server_flags=["--election-ms", str(ELECTION_MS)])
 def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
     """Through a follower, so that each answer has also been forwarded."""
     # So that a transfer must pass over the dead server.

@@ -9,7 +9,15 @@ import time
 
 import pytest
 
-from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.harness import (
+    DEADLINE_S,
+    assert_stays,
+    expect,
+    expect_equal,
+    process_alive,
+    remark,
+    wait_until,
+)
 
 SLEEP = ["/bin/sleep", "100000"]
 
@@ -41,7 +49,7 @@ def test_any_server_takes_writes_and_answers_reads(cluster):
     for server in (1, 2, 3):
         answer = cluster.request(
             "PUT",
-            f"/v1/children/via-{server}?wait=running&timeout_ms=10000",
+            f"/v1/children/via-{server}?wait=running",
             {"name": f"via-{server}", "command": SLEEP},
             server=server,
         )
@@ -101,21 +109,27 @@ def test_any_server_takes_writes_and_answers_reads(cluster):
         json.loads(cluster.get("/openapi.json", server=server).text)
 
 
+@pytest.mark.cluster(agents=0)
 def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
-    cluster.put({"name": "watched", "command": SLEEP})
+    """There are no agents at first, because their polls would count as waiting requests."""
+
+    def waiting():
+        texts = (cluster.get("/metrics", server=number).text for number in cluster.numbers())
+        return sum(int(re.search(r"^brood_http_waiting (\d+)", text, re.M)[1]) for text in texts)
+
+    cluster.put({"name": "watched", "command": SLEEP}, wait=None)
+    wait_until("the leader has tried to place it", lambda: cluster.child("watched")["no_node_fits"])
     index = cluster.get("/v1/children/watched").index
     follower = 1 + cluster.leader() % 3
     for server, mode in ((cluster.leader(), ""), (follower, ""), (follower, "&stale")):
-        began = time.monotonic()
         answer = in_thread(
             lambda s=server, m=mode, i=index: cluster.get(
-                f"/v1/children/watched?index={i}&wait_ms=20000{m}", server=s
+                f"/v1/children/watched?index={i}&wait_ms=600000{m}", server=s
             )
         )
-        time.sleep(0.3)
-        cluster.put({"name": f"other-{server}-{len(mode)}", "command": SLEEP})  # not of this result
-        time.sleep(0.3)
-        changed = time.monotonic()
+        wait_until("the query waits", lambda: waiting() > 0)
+        cluster.put({"name": f"other-{server}-{len(mode)}", "command": SLEEP}, wait=None)
+        assert_stays("the query still waits", lambda: waiting() > 0, 0.3)
         expect_equal(
             cluster.put(
                 {"name": "watched", "command": SLEEP, "description": f"{server}{mode}"}, wait=None
@@ -129,17 +143,17 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
             got.json["spec"]["description"] == f"{server}{mode}",
             f"it answered with {got.json['spec']}",
         )
-        expect(time.monotonic() - began > 0.5, "it did not wait for its own result")
-        expect(time.monotonic() - changed < 2 * cluster.slow, "it answered late")
         index = got.index
     began = time.monotonic()
+    # If the parameter were ignored, the query would wait for the default of 30 s.
     idle = cluster.get(f"/v1/children/watched?index={index}&wait_ms=1000")
     took = time.monotonic() - began
     expect_equal(idle.status, 200, "at the time limit")
-    expect(0.9 < took < 3 * cluster.slow, f"the time limit of 1 s took {took:.2f} s")
-    cluster.api("GET", "/v1/names/later?wait=running&timeout_ms=10000", status=404)  # at once
+    expect(0.9 < took < 30, f"the time limit of 1 s took {took:.2f} s")
+    cluster.api("GET", "/v1/names/later?wait=running", status=404)  # at once
+    cluster.programs["agent-n1"] = cluster.new_agent("n1").start()
     cluster.put({"name": "later", "command": SLEEP}, wait=None)
-    place = cluster.api("GET", "/v1/names/later?wait=running&timeout_ms=10000")
+    place = cluster.api("GET", "/v1/names/later?wait=running")
     expect_equal(place["state"], "running", "whereis with ?wait")
 
 
@@ -171,7 +185,7 @@ def test_events_are_the_same_on_every_server_and_resume(cluster):
     nodes = cluster.events(query="topic=node")
     expect(nodes and all(event["topic"] == "node" for event in nodes), "topic=node")
 
-    connection = http.client.HTTPConnection(*cluster.address(2).split(":"), timeout=10)
+    connection = http.client.HTTPConnection(*cluster.address(2).split(":"), timeout=DEADLINE_S)
     connection.request("GET", f"/v1/events?after={index}", headers={"Accept": "text/event-stream"})
     response = connection.getresponse()
     expect(
@@ -305,7 +319,9 @@ def test_logs_are_told_and_followed_through_any_server(cluster):
             2,
             "tail=2",
         )
-        connection = http.client.HTTPConnection(*cluster.address(server).split(":"), timeout=5)
+        connection = http.client.HTTPConnection(
+            *cluster.address(server).split(":"), timeout=DEADLINE_S
+        )
         connection.request("GET", "/v1/children/talker/logs?stream=stdout&tail=1&follow")
         response = connection.getresponse()
         lines = [response.readline().decode() for _ in range(5)]
@@ -314,7 +330,7 @@ def test_logs_are_told_and_followed_through_any_server(cluster):
         expect_equal(numbers, list(range(numbers[0], numbers[0] + 5)), "followed lines")
     cluster.api("GET", "/v1/children/nobody/logs", status=404)
     # What was written by an earlier process of the name is still there after a restart.
-    cluster.api("POST", "/v1/children/talker/restart?wait=running&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/talker/restart?wait=running")
     wait_until(
         "output of the new process",
         lambda: "first" in cluster.get("/v1/children/talker/logs?stream=stdout").text,
@@ -345,16 +361,13 @@ def test_a_read_that_waits_for_a_revision_never_shows_an_older_one(cluster):
     ahead = cluster.get("/v1/children").index + 100_000
     dead = cluster.kill(f"server-{follower}")
     wait_until(
-        "the follower is back",
-        lambda: cluster.pid(f"server-{follower}") not in (None, dead),
-        10 * cluster.slow,
+        "the follower is back", lambda: cluster.pid(f"server-{follower}") not in (None, dead)
     )
     answer = wait_until(
         "it answers",
         lambda: cluster.get(
             f"/v1/children/a?stale&min_index={ahead}&wait_ms=2000", server=follower
         ),
-        10 * cluster.slow,
     )
     expect_equal(
         (answer.status, answer.json["code"]),

@@ -9,8 +9,8 @@ import time
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import (
-    Failure,
     assert_stays,
     expect,
     expect_equal,
@@ -54,6 +54,7 @@ if "http" in words:
     threading.Thread(target=server.serve_forever, daemon=True).start()
 if "notify" in words:
     notify("READY=1\nSTATUS=serving")
+    open(os.path.join(told, os.environ["BROOD_NAME"] + ".sent"), "w").close()
 while True:
     if "notify" in words and "WATCHDOG_USEC" in os.environ and not is_there("mute"):
         notify("WATCHDOG=1")
@@ -111,7 +112,6 @@ def test_a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
         lambda: (lambda child: child if child["status_text"] == "loading" else None)(
             cluster.child("web")
         ),
-        20 * cluster.slow,
     )
     expect_equal(
         (loading["state"], loading["ready"], loading["reason"]),
@@ -121,15 +121,11 @@ def test_a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
     answer = cluster.get("/v1/names/web?wait=running&timeout_ms=300")
     expect_equal(answer.status, 504, "waiting for it while it is not ready")
     tell(cluster, "web", "ready")
-    ready = cluster.wait_state("web", "running", seconds=20)
+    ready = cluster.wait_state("web", "running")
     expect_equal((ready["ready"], ready["pid"]), (True, loading["pid"]), "once it is ready")
-    wait_until(
-        "its new status",
-        lambda: cluster.child("web")["status_text"] == "serving",
-        20 * cluster.slow,
-    )
+    wait_until("its new status", lambda: cluster.child("web")["status_text"] == "serving")
     expect("serving" in cluster.run("show", "web").stdout, "brood show does not say what it says")
-    cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/web/stop?wait=stopped")
     stopped = cluster.child("web")
     expect_equal((stopped["ready"], stopped["status_text"]), (False, ""), "once it is stopped")
 
@@ -151,15 +147,14 @@ def test_what_a_daemon_says_while_there_is_no_agent_is_heard_by_the_next_one(clu
         lambda: (lambda child: child if child["status_text"] == "loading" else None)(
             cluster.child("late")
         ),
-        20 * cluster.slow,
     )
     early = cluster.child("early")
     agent = cluster.pid("agent-n1")
     os.kill(agent, signal.SIGSTOP)
     tell(cluster, "late", "ready")
-    time.sleep(0.5)
+    wait_until("it has sent READY=1", lambda: os.path.exists(f"{cluster.directory}/late.sent"))
     os.kill(agent, signal.SIGKILL)
-    after = cluster.wait_state("late", "running", seconds=30)
+    after = cluster.wait_state("late", "running")
     expect_equal(
         (after["pid"], after["ready"]), (late["pid"], True), "the one that became ready in between"
     )
@@ -183,11 +178,7 @@ def test_who_is_not_ready_in_time_is_stopped_with_that_reason_and_started_again(
         daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify", "timeout_ms": 700}),
         wait=None,
     )
-    wait_until(
-        "it is started anew",
-        lambda: (cluster.child("web")["incarnation"] or 0) > 2,
-        30 * cluster.slow,
-    )
+    wait_until("it is started anew", lambda: (cluster.child("web")["incarnation"] or 0) > 2)
     expect(
         any(
             "not ready within 700 ms: READY=1 was not received" in reason
@@ -196,7 +187,7 @@ def test_who_is_not_ready_in_time_is_stopped_with_that_reason_and_started_again(
         "the reason",
     )
     tell(cluster, "web", "ready")
-    cluster.wait_state("web", "running", seconds=20)
+    cluster.wait_state("web", "running")
     once = daemon(
         cluster,
         "once",
@@ -206,7 +197,7 @@ def test_who_is_not_ready_in_time_is_stopped_with_that_reason_and_started_again(
         ready={"type": "http", "port": "http", "timeout_ms": 600},
     )
     cluster.put(once, wait=None)
-    failed = cluster.wait_state("once", "failed", seconds=20)
+    failed = cluster.wait_state("once", "failed")
     expect(
         "not ready within 600 ms: GET :" in failed["reason"] and "refused" in failed["reason"],
         failed["reason"],
@@ -223,9 +214,7 @@ def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(clu
         cluster.put(daemon(cluster, name, "http=1", "wait=1", ready=ready), wait=None)
     tell(cluster, "page", "fail")
     before = {
-        name: wait_until(
-            "it is started", lambda name=name: cluster.child(name)["pid"], 20 * cluster.slow
-        )
+        name: wait_until("it is started", lambda name=name: cluster.child(name)["pid"])
         for name in ("page", "port")
     }
 
@@ -238,7 +227,7 @@ def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(clu
     untell(cluster, "page", "fail")
     tell(cluster, "port", "ready")
     for name, pid in before.items():
-        child = cluster.wait_state(name, "running", seconds=30)
+        child = cluster.wait_state(name, "running")
         expect_equal((child["pid"], child["ready"], child["incarnation"]), (pid, True, 1), name)
     # A number instead of a label.
     number = free_port()
@@ -259,7 +248,7 @@ def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(clu
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
-    quick = {"interval_ms": 200, "timeout_ms": 500, "failures": 3}
+    quick = {"interval_ms": 200, "timeout_ms": 1500, "failures": 3}
     page = dict(quick, type="http", port="http", path="/healthz")
     script = os.path.join(cluster.directory, "check")
     with open(script, "w", encoding="ascii") as file:
@@ -280,7 +269,7 @@ def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
             "muted",
             "notify=1",
             ready={"type": "notify"},
-            health={"type": "notify", "interval_ms": 300, "failures": 3},
+            health={"type": "notify", "interval_ms": 1000, "failures": 3},
         ),
         # It ends well when it is told to, which a transient child is not started again for, unless
         # a check has failed.
@@ -296,7 +285,7 @@ def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     assert_stays(
         "incarnations of the healthy children",
         lambda: {name: cluster.child(name)["incarnation"] for name in specs},
-        2,
+        4,
         equal_to=dict.fromkeys(specs, 1),
     )
     before = {name: cluster.child(name) for name in specs}
@@ -309,11 +298,11 @@ def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
         return (cluster.child(name)["incarnation"] or 0) > 1
 
     for name in specs:
-        wait_until(f"'{name}' is started again", lambda name=name: again(name), 30 * cluster.slow)
+        wait_until(f"'{name}' is started again", lambda name=name: again(name))
     for name, words in (
         ("status", "failed 3 times in a row; last error: GET :"),
-        ("hanging", "no response within 500 ms"),
-        ("muted", "watchdog timeout: WATCHDOG=1 was not received for 900 ms"),
+        ("hanging", "no response within 1500 ms"),
+        ("muted", "watchdog timeout: WATCHDOG=1 was not received for 3000 ms"),
         ("command", "exited with code 1"),
     ):
         found = reasons(cluster, name)
@@ -325,9 +314,7 @@ def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
     os.unlink(os.path.join(cluster.directory, "ill"))
     for name in specs:
         wait_until(
-            f"'{name}' is well again",
-            lambda name=name: cluster.child(name)["state"] == "running",
-            30 * cluster.slow,
+            f"'{name}' is well again", lambda name=name: cluster.child(name)["state"] == "running"
         )
     expect(
         not process_alive(before["status"]["pid"]),
@@ -339,7 +326,6 @@ def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
         lambda: (lambda child: os.path.exists(f"{script}.passed.{child['fence']}") and child)(
             cluster.child("command")
         ),
-        30 * cluster.slow,
     )
     cluster.put({key: value for key, value in specs["command"].items() if key != "health"})
     open(os.path.join(cluster.directory, "ill"), "w", encoding="ascii").close()
@@ -398,7 +384,7 @@ def test_a_port_counts_once_the_child_itself_listens_there(cluster):
         restart="temporary",
     )
     cluster.put(again, wait=None)
-    failed = cluster.wait_state("again", "failed", seconds=30)
+    failed = cluster.wait_state("again", "failed")
     expect(
         f"port {port}: the port is in use by pid {os.getpid()} (" in failed["reason"]
         and ", not by this child" in failed["reason"],
@@ -411,7 +397,7 @@ def test_a_port_counts_once_the_child_itself_listens_there(cluster):
         "while another program has its port",
     )
     forgotten.close()
-    ready = cluster.wait_state("web", "running", seconds=30)
+    ready = cluster.wait_state("web", "running")
     expect_equal(
         (ready["pid"], ready["incarnation"]), (started["pid"], 1), "once it has the port itself"
     )
@@ -424,9 +410,7 @@ def test_a_port_counts_once_the_child_itself_listens_there(cluster):
             ports={"dns": port},
             ready={"type": "tcp", "port": "dns"},
         )
-        expect_equal(
-            cluster.put(beside, seconds=30)["incarnation"], 1, "beside a program at another address"
-        )
+        expect_equal(cluster.put(beside)["incarnation"], 1, "beside a program at another address")
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -449,7 +433,7 @@ def test_who_has_a_port_at_one_address_is_told_when_a_child_ends_without_it(clus
                 },
                 wait=None,
             )
-            failed = cluster.wait_state(name, "failed", seconds=20)
+            failed = cluster.wait_state(name, "failed")
             expect_equal(failed["failure"], "port_taken", failed["reason"])
             expect(
                 f"port {port} ('http') is in use by pid {os.getpid()} (" in failed["reason"],
@@ -505,7 +489,7 @@ def test_a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
         "before they are well",
     )
     open(os.path.join(cluster.directory, "well"), "w", encoding="ascii").close()
-    ready = cluster.wait_state("db", "running", seconds=30)
+    ready = cluster.wait_state("db", "running")
     expect_equal(
         (ready["incarnation"], cluster.child("patient")["incarnation"]), (1, 1), "incarnations"
     )
@@ -516,7 +500,6 @@ def test_a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
         wait_until(
             f"'{name}' is started again",
             lambda name=name: (cluster.child(name)["incarnation"] or 0) > 1,
-            30 * cluster.slow,
         )
         expect(
             any(
@@ -525,11 +508,9 @@ def test_a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
             ),
             f"the reason of '{name}'",
         )
-        cluster.api("DELETE", f"/v1/children/{name}?wait=stopped&timeout_ms=15000", status=(204,))
+        cluster.api("DELETE", f"/v1/children/{name}?wait=stopped", status=(204,))
     wait_until(
-        "nothing of a check is left",
-        lambda: not any(process_alive(pid) for pid in started()),
-        20 * cluster.slow,
+        "nothing of a check is left", lambda: not any(process_alive(pid) for pid in started())
     )
 
 
@@ -544,7 +525,6 @@ def test_one_that_is_no_process_of_the_child_is_not_believed(cluster):
         lambda: (lambda child: child if child["status_text"] == "loading" else None)(
             cluster.child("web")
         ),
-        20 * cluster.slow,
     )
     with open(f"/proc/{child['pid']}/environ", "rb") as file:
         path = next(
@@ -560,7 +540,7 @@ def test_one_that_is_no_process_of_the_child_is_not_believed(cluster):
         equal_to=["starting", "loading"],
     )
     tell(cluster, "web", "ready")
-    cluster.wait_state("web", "running", seconds=20)
+    cluster.wait_state("web", "running")
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -582,8 +562,7 @@ def test_programs_that_know_systemd_need_no_change(cluster):
                     "--nopidfile",
                     f"--address=unix:path={cluster.directory}/bus",
                 ],
-            },
-            seconds=20,
+            }
         )
     if shutil.which("systemd-notify"):
         tried.append("script")
@@ -597,14 +576,9 @@ def test_programs_that_know_systemd_need_no_change(cluster):
                     "-c",
                     "systemd-notify --ready --status='up and well'; exec sleep 600",
                 ],
-            },
-            seconds=20,
+            }
         )
-        wait_until(
-            "its status",
-            lambda: cluster.child("script")["status_text"] == "up and well",
-            20 * cluster.slow,
-        )
+        wait_until("its status", lambda: cluster.child("script")["status_text"] == "up and well")
     remark(", ".join(tried) if tried else "none is there")
     for name in tried:
         expect_equal(cluster.child(name)["incarnation"], 1, f"incarnation of '{name}'")
@@ -625,7 +599,7 @@ def test_a_hundred_checked_children_write_nothing_while_nothing_changes(cluster)
                     "type": "exec",
                     "command": ["/bin/true"],
                     "interval_ms": 1000,
-                    "timeout_ms": 5000,
+                    "timeout_ms": 60000,
                 },
             }
         )
@@ -638,30 +612,26 @@ def test_a_hundred_checked_children_write_nothing_while_nothing_changes(cluster)
                 "type": "exec",
                 "command": ["/bin/sleep", "600"],
                 "interval_ms": 500,
-                "timeout_ms": 60000,
+                "timeout_ms": 600000,
             },
         }
     )
     # Its deployment writes until it has ended.
     cluster.api("POST", "/v1/apply?wait=running", {"children": children}, timeout=60)
-    cluster.wait_all_running(101, seconds=60)
+    cluster.wait_all_running(101)
     before = {child["spec"]["name"]: child["pid"] for child in cluster.children()}
 
     def index():
         return cluster.get("/v1/children/c1").index
 
-    wait_until(
-        "all is told",
-        lambda: (lambda first: (time.sleep(1), index() == first)[1])(index()),
-        30 * cluster.slow,
-    )
+    wait_until("all is told", lambda: (lambda first: (time.sleep(1), index() == first)[1])(index()))
     assert_stays("the revision while checks pass", index, 5, equal_to=index())
     expect_equal(
         {child["spec"]["name"]: child["pid"] for child in cluster.children()}, before, "pids"
     )
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_chatty_status_is_told_now_and_then(cluster):
     code = (
         "import os,socket,time\nend=socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\n"
@@ -677,16 +647,12 @@ def test_a_chatty_status_is_told_now_and_then(cluster):
         }
     )
     cluster.put(daemon(cluster, "calm", "notify=1", ready={"type": "notify"}))
-    wait_until(
-        "its status",
-        lambda: cluster.child("chatty")["status_text"].startswith("request"),
-        20 * cluster.slow,
-    )
+    wait_until("its status", lambda: cluster.child("chatty")["status_text"].startswith("request"))
     time.sleep(3)
     cluster.wait_settled()
+    began = time.monotonic()
     first = cluster.get("/v1/children/chatty").index
     time.sleep(5)
     grown = cluster.get("/v1/children/chatty").index - first
-    expect(grown <= 3, f"the revision grew by {grown} in 5 s")
-    if grown < 0:
-        raise Failure("the revision went back")
+    took = time.monotonic() - began
+    expect(0 <= grown <= 1 + took / 2, f"the revision grew by {grown} in {took:.1f} s")

@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, process_alive, wait_until
 from tests.system.e2e.children.test_runner_features import Child, gate, hook, replace_agent, sh
 
@@ -78,12 +79,12 @@ def test_a_killed_runner_is_cleaned_up_once_and_before_the_next_start(cluster):
     )
 
     warden = cluster.kill("warden-n1", signal.SIGTERM)
-    wait_until("the node has left", lambda: not process_alive(warden), 20 * cluster.slow)
+    wait_until("the node has left", lambda: not process_alive(warden))
     expect_equal(leaving.diary(), ["start 1", "clean 1 KILL 1"], "what ran as the node left")
     expect_equal(owed(cluster), [], "what is still owed")
 
 
-@pytest.mark.cluster(servers=1, agents=1, lease_ms=4000)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_node_cleans_up_without_servers_after_the_fence_and_after_a_crash(cluster):
     cluster.disable_witnesses()
     fenced = start(cluster, "fenced", shutdown_ms=0)
@@ -94,12 +95,12 @@ def test_a_node_cleans_up_without_servers_after_the_fence_and_after_a_crash(clus
         fenced.notes("clean 1 KILL 1")
         expect_equal(held.diary(), ["start 1"], "what ran of a child that outlives the lease")
         cluster.kill_node("n1")  # `brood dev` starts it again
-        wait_until("nothing is owed", lambda: not owed(cluster), 20 * cluster.slow)
+        wait_until("nothing is owed", lambda: not owed(cluster))
         expect_equal(held.diary(), ["start 1", "clean 1 open-sesame KILL 1"], "what ran")
         expect(not has_directory(fenced) and not has_directory(held), "a directory is left")
     finally:
         os.kill(server, signal.SIGCONT)
-    wait_until("it runs again", lambda: held.diary()[2:] == ["start 1"], 30 * cluster.slow)
+    wait_until("it runs again", lambda: held.diary()[2:] == ["start 1"])
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -151,7 +152,7 @@ def test_a_child_that_never_claimed_a_shared_directory_does_not_remove_it(cluste
         db.becomes("stopped")
         os.rmdir(db.diary()[0])
         db.ask("start")
-        wait_until("db waits", lambda: "data is missing" in db["reason"], 20 * cluster.slow)
+        wait_until("db waits", lambda: "data is missing" in db["reason"])
         db.ask("stop")
         db.becomes("stopped")
         expect(has_directory(web), "a running child has lost its directory")
@@ -167,14 +168,14 @@ def test_secrets_are_masked_in_a_clean_up_that_ended_without_an_agent(cluster):
     web.notes("last")
     cluster.kill("agent-n1", signal.SIGSTOP)
     web.allow("last")
-    wait_until("nothing is owed", lambda: not owed(cluster), 20 * cluster.slow)
+    wait_until("nothing is owed", lambda: not owed(cluster))
     replace_agent(cluster)
 
     def output():
         text = cluster.run("logs", "web").stdout
         return "key " in text and text
 
-    text = wait_until("its output is stored", output, 20 * cluster.slow)
+    text = wait_until("its output is stored", output)
     expect("key ***" in text, text)
 
 
@@ -204,4 +205,4 @@ def test_a_clean_up_runs_without_its_working_directory_and_environment_file(clus
     late.becomes("failed")
     expect_equal(normal.diary() + late.diary(), ["unwritable", "unwritable 1"], "what ran")
     for words in (f"working directory '{release}'", f"skipping environment file '{settings}'"):
-        wait_until(words, lambda w=words: w in cluster.run("logs", "normal").stdout, 20)
+        wait_until(words, lambda w=words: w in cluster.run("logs", "normal").stdout)

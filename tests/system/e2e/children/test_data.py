@@ -27,7 +27,7 @@ def waits_for_data(cluster, words):
         child = cluster.child("db")
         return child["binding"]["waits"] and words in child["reason"] and child
 
-    child = wait_until(f"db waits: {words}", waiting, 20 * cluster.slow)
+    child = wait_until(f"db waits: {words}", waiting)
     problems = json.loads(cluster.run("status", "-o", "json").stdout)["problems"]
     expect(any(words in problem["detail"] for problem in problems), problems)
     alarms = cluster.api("GET", "/v1/cluster")["alarms"]
@@ -40,7 +40,7 @@ def runs_again(cluster, before):
         child = cluster.child("db")
         return child["state"] == "running" and child["fence"] != before["fence"] and child
 
-    return wait_until("db runs again", running, 20 * cluster.slow)
+    return wait_until("db runs again", running)
 
 
 def lose_and_restore(cluster, state, away):
@@ -58,7 +58,7 @@ def lose_and_restore(cluster, state, away):
     cluster.kill(f"agent-{db['node']}")
     away.rename(state)
     db = runs_again(cluster, db)
-    wait_until("its second start is noted", lambda: starts() == 2, 10 * cluster.slow)
+    wait_until("its second start is noted", lambda: starts() == 2)
 
     brood(cluster, "stop", "db")
     (state / "starts").unlink()

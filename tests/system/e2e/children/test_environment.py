@@ -43,7 +43,7 @@ def told(path):
         except OSError:
             return None
 
-    return wait_until(f"{os.path.basename(path)} is written", read, 30)
+    return wait_until(f"{os.path.basename(path)} is written", read)
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -112,7 +112,6 @@ def test_a_child_of_any_user_can_open_its_standard_output_by_name(cluster):
             f"both lines of {user}",
             lambda where=logs: sorted(cluster.get(where, again=True).text.split())
             == ["one", "two"],
-            20,
         )
 
 
@@ -128,7 +127,6 @@ def test_what_a_spec_says_of_its_environment_wins(cluster):
     wait_until(
         "its line",
         lambda: cluster.get("/v1/children/web/logs").text == "/srv de_DE.UTF-8 /bin/false\n",
-        20,
     )
     refused = cluster.api(
         "PUT",

@@ -39,9 +39,7 @@ def test_what_has_run_waits_for_its_program_and_its_directory(cluster):
     for name, fields in specs.items():
         cluster.put(dict(fields, name=name))
     comm = pathlib.Path(f"/proc/{cluster.child('by-program')['pid']}/comm")
-    wait_until(
-        "the shell has read its script", lambda: comm.read_text() == "sleep\n", 10 * cluster.slow
-    )
+    wait_until("the shell has read its script", lambda: comm.read_text() == "sleep\n")
     for path in (program, place):
         os.rename(path, path + ".away")
     os.kill(cluster.child("by-program")["pid"], signal.SIGKILL)  # its agent tries it again
@@ -53,7 +51,6 @@ def test_what_has_run_waits_for_its_program_and_its_directory(cluster):
             lambda name=name: (
                 lambda now: now if now["state"] == "backoff" and now["node"] is None else None
             )(cluster.child(name)),
-            60,
         )
         expect(
             "away" not in child["reason"] and cluster.directory in child["reason"],
@@ -62,7 +59,7 @@ def test_what_has_run_waits_for_its_program_and_its_directory(cluster):
     for path in (program, place):
         os.rename(path + ".away", path)
     for name in specs:
-        cluster.wait_state(name, "running", seconds=60)
+        cluster.wait_state(name, "running")
     # What never ran by its spec fails for good.
     cluster.put({"name": "by-program", "command": [program + ".never"]}, wait=None)
     cluster.wait_state("by-program", "failed")
@@ -80,7 +77,7 @@ def test_a_worker_that_ends_well_is_started_again_each_time(cluster):
         },
         wait=None,
     )
-    wait_until("it has run ten times", lambda: lines_of(runs) >= 10, 30 * cluster.slow)
+    wait_until("it has run ten times", lambda: lines_of(runs) >= 10)
     child = cluster.child("worker")
     expect(
         child["failure"] is None and child["node"] is not None, f"good ends were counted: {child}"
@@ -115,7 +112,7 @@ def test_other_logs_and_another_way_to_write_a_spec_need_no_other_process(cluste
             if name.endswith(".2")
         ]
 
-    wait_until("its files are as small as they should be by now", rotated, 30 * cluster.slow)
+    wait_until("its files are as small as they should be by now", rotated)
     expect_equal(cluster.child("talker")["pid"], pid, "pid at the end")
 
 
@@ -211,7 +208,7 @@ def test_a_job_that_is_waited_for_passes_its_exit_code_on(cluster):
             f"trap 'exit 0' TERM; touch {begun}; while :; do sleep 0.1; done",
         ]
     )
-    wait_until("it runs", lambda: os.path.exists(begun), 20 * cluster.slow)
+    wait_until("it runs", lambda: os.path.exists(begun))
     cluster.run("stop", "polite")
     expect_equal(
         waits.wait(30 * cluster.slow),
@@ -232,11 +229,7 @@ def test_a_good_end_by_a_signal_is_a_success(cluster):
         )
         pid = cluster.child(name)["pid"]
         cluster.api("POST", f"/v1/children/{name}/signal", {"signal": "SIGTERM"})
-        wait_until(
-            f"the end of {name} is known",
-            lambda: cluster.child(name)["last_exit"],
-            20 * cluster.slow,
-        )
+        wait_until(f"the end of {name} is known", lambda: cluster.child(name)["last_exit"])
         child = cluster.wait_state(name, state)
         expect_equal(child["last_exit"]["signal"], "SIGTERM", f"last exit of {name}")
         expect(not process_alive(pid), f"the first process of {name} lives on")
@@ -247,7 +240,7 @@ def test_a_good_end_by_a_signal_is_a_success(cluster):
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_what_ends_at_once_was_not_started_well(cluster):
-    crash = ["/bin/sh", "-c", "sleep 0.3; echo no such database >&2; exit 1"]
+    crash = ["/bin/sh", "-c", "sleep 0.1; echo no such database >&2; exit 1"]
     done = cluster.run("run", "by-run", "--", *crash)
     expect_equal(done.returncode, 1, "exit code of run")
     expect("no such database" in done.stderr, f"run does not say why: {done.stderr}")

@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, process_alive, remark, table, wait_until
 
 EATER = ["python3", "-c", "x = []\nwhile True: x.append(bytearray(1 << 20))"]
@@ -34,7 +35,7 @@ def memory_is_limited_by_cgroups(child):
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(agents=3, restart=False)
+@pytest.mark.cluster(agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     """They are shown as a table."""
     sleeper = ["/bin/sleep", "100000"]
@@ -196,9 +197,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             expect(told, f"{name} is {child['state']}, {child['failure']}: {reason!r}")
             return child
 
-        child = wait_until(
-            f"{name} is {' or '.join(states)} with its class and reason", reached, 30 * cluster.slow
-        )
+        child = wait_until(f"{name} is {' or '.join(states)} with its class and reason", reached)
         rows.append((name, child["state"], child["failure"] or "-", child["reason"]))
         return child
 
@@ -231,7 +230,6 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     wait_until(
         "their wardens have fenced both",
         lambda: not process_alive(fence_me["pid"]) and not process_alive(lose_me["pid"]),
-        20 * cluster.slow,
     )
     for pid in servers:
         os.kill(pid, signal.SIGCONT)
@@ -240,10 +238,9 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
     wait_until(
         "the other one's node has said so, too",
         lambda: cluster.child("lost")["failure"] == "fenced",
-        20 * cluster.slow,
     )
     cluster.api("POST", "/v1/children/lost/start", status=(200, 202))
-    lose_me = cluster.wait_state("lost", "running", seconds=20 * cluster.slow)
+    lose_me = cluster.wait_state("lost", "running")
     node = lose_me["node"]
     cluster.kill_node(node)
     seen("lost", ("failed",), "lost", (f"its node '{node}' was lost",))
@@ -258,7 +255,6 @@ def processor_seconds(pid):
         ) / os.sysconf("SC_CLK_TCK")
 
 
-@pytest.mark.timed
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10000)
 def test_a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(cluster):
@@ -293,7 +289,7 @@ def test_a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_fre
             what_they_say(), {("backoff", "port_taken", None, reason)}, "what they say"
         )
         is None,
-        40 * cluster.slow,
+        every=0.5,
     )
     took = processor_seconds(agent) - before
     remark(f"{took:.2f} s of the agent's processor time")
@@ -340,9 +336,8 @@ def test_limits_are_in_force_and_the_child_says_by_what(cluster):
     wait_until(
         "another agent has adopted it",
         lambda: cluster.node("n1")["state"] == "ready" and cluster.pid("agent-n1"),
-        20 * cluster.slow,
     )
-    again = cluster.wait_state("bounded", "running", seconds=20 * cluster.slow)
+    again = cluster.wait_state("bounded", "running")
     expect_equal(
         (again["pid"], again["limits_in_force"]),
         (child["pid"], words),
@@ -350,7 +345,7 @@ def test_limits_are_in_force_and_the_child_says_by_what(cluster):
     )
     told = cluster.run("show", "bounded")
     expect(words[0] in told.stdout, f"`brood show` does not say what is in force: {told.stdout}")
-    cluster.api("POST", "/v1/children/bounded/stop?wait=stopped&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/bounded/stop?wait=stopped")
     expect_equal(cluster.child("bounded")["limits_in_force"], [], "limits of one that is stopped")
 
 
@@ -361,14 +356,14 @@ def test_a_program_that_is_only_on_another_node_is_found_there(cluster):
     is."""
     path = os.path.join(cluster.directory, "comes-later")
     cluster.put({"name": "web", "command": [path, "100000"]}, wait=None)
-    child = cluster.wait_state("web", "failed", seconds=20 * cluster.slow)
+    child = cluster.wait_state("web", "failed")
     expect_equal(
         (child["failure"], child["tried_nodes"]),
         ("bad_command", ["n1"]),
         "after its only node has tried",
     )
     os.symlink("/bin/sleep", path)
-    started = cluster.api("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
+    started = cluster.api("POST", "/v1/children/web/start?wait=running")
     expect_equal(
         (started["state"], started["failure"], started["tried_nodes"]),
         ("running", None, []),
@@ -393,7 +388,7 @@ def test_who_waits_for_a_child_hears_nothing_of_the_node_that_lacks_its_program(
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=2, lease_ms=2000)
+@pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
     """Its agent renews all the time, so the leader moves nothing; its guardian fences them, then
     ends it, and the agent takes its place."""
@@ -410,7 +405,7 @@ def test_the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
         child = cluster.child("web")
         return child if child["state"] == "running" and child["fence"] > before["fence"] else None
 
-    after = wait_until("it runs again", again, 30 * cluster.slow, 0.05)
+    after = wait_until("it runs again", again, every=0.05)
     remark(f"{time.monotonic() - began:.1f} s after the halt")
     expect_equal(after["node"], node, "its node")
     expect(not process_alive(halted), "the halted warden is still there")

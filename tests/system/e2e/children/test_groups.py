@@ -32,13 +32,11 @@ def test_a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
             )
 
     check("at first")
-    wait_until("w-1 says that it runs", lambda: cluster.starts("w-1"), 10 * cluster.slow)
+    wait_until("w-1 says that it runs", lambda: cluster.starts("w-1"))
     os.kill(cluster.child("w-1")["pid"], signal.SIGKILL)
-    wait_until(
-        "the next process of w-1", lambda: len(cluster.starts("w-1")) == 2, 10 * cluster.slow
-    )
+    wait_until("the next process of w-1", lambda: len(cluster.starts("w-1")) == 2)
     check("after a crash")
-    cluster.api("POST", "/v1/children/alone/move?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/alone/move?wait=running")
     check("after a move")
     cluster.stop()
     cluster.start()
@@ -53,7 +51,7 @@ def test_a_child_stays_in_its_groups_through_crash_move_and_power_cut(cluster):
             (child["node"], child["pid"], "running"),
             "a member's place",
         )
-    cluster.api("POST", "/v1/children/alone/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/alone/stop?wait=stopped")
     expect_equal(members(cluster, "night", "?state=running"), ["w-1"], "those of 'night' that run")
     expect_equal(
         cluster.run("groups", "-o", "name", "night").stdout.split(),

@@ -2,10 +2,10 @@
 
 import os
 import signal
-import time
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.handoffs import event_types, handoff_records, handoff_spec, timeline
 from tests.lib.harness import expect, expect_equal, process_alive, remark, wait_until
 
@@ -35,6 +35,7 @@ def other(node):
     return "n2" if node == "n1" else "n1"
 
 
+@pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(90)
 def test_a_moved_child_has_its_state_again(cluster):
     child = cluster.put(handoff_spec(cluster, "heir"))
@@ -54,7 +55,6 @@ def test_a_moved_child_has_its_state_again(cluster):
         "it was started again",
         lambda: cluster.child("heir")["fence"] > moved["fence"]
         and cluster.child("heir")["state"] == "running",
-        20 * cluster.slow,
     )
     expect_equal(
         handoff_records(cluster, "heir", "given"), given, "what it was given after a crash"
@@ -77,9 +77,7 @@ def test_a_drained_node_hands_the_state_of_its_children_over(cluster):
     if cluster.child("stays")["node"] != "n1":
         move(cluster, "stays", "n2" if cluster.child("stays")["node"] != "n2" else "n3")
     cluster.api("POST", "/v1/nodes/n1/drain", {"deadline_ms": 10000}, status=(200, 202))
-    wait_until(
-        "the node is drained", lambda: cluster.node("n1")["state"] == "drained", 40 * cluster.slow
-    )
+    wait_until("the node is drained", lambda: cluster.node("n1")["state"] == "drained")
     for name in mine:
         child = wait_heir(cluster, name)
         expect(child["node"] != "n1", f"{name} is on the drained node")
@@ -90,6 +88,7 @@ def test_a_drained_node_hands_the_state_of_its_children_over(cluster):
     remark(f"{len(mine)} children with their states")
 
 
+@pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
 def test_a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
     specs = {
@@ -119,12 +118,11 @@ def test_a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
                 f"{name} was given a state",
             )
     # One that takes its time to read: that is said, and it is given its state when it does.
-    late = cluster.put(handoff_spec(cluster, "late", "read-after=1500", handoff_timeout_ms=400))
-    wait_until("it has said that it started", lambda: cluster.starts("late"), 10 * cluster.slow)
-    began = time.monotonic()
-    wait_until("it reads", lambda: time.monotonic() > began + 1.7)
+    late = cluster.put(handoff_spec(cluster, "late", "read-after=4000", handoff_timeout_ms=2000))
+    wait_until("it has said that it started", lambda: cluster.starts("late"))
+    wait_until("it reads its channel", lambda: handoff_records(cluster, "late", "reading"))
     move(cluster, "late", other(late["node"]))
-    wait_until("it is said", lambda: cluster.child("late")["handoff_reason"], 10 * cluster.slow)
+    wait_until("it is said", lambda: cluster.child("late")["handoff_reason"])
     wait_heir(cluster, "late")
     expect_equal(
         timeline(cluster, "late"),
@@ -160,6 +158,7 @@ def wait_rebalanced(cluster):
     cluster.wait_all_running(len(cluster.children()))
 
 
+@pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
 def test_a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(cluster):
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
@@ -220,6 +219,7 @@ def test_a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_
     remark(f"{' and '.join(moved)} have their states")
 
 
+@pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
 def test_a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_place(cluster):
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
@@ -232,15 +232,13 @@ def test_a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_p
     plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
     expect_equal([move["to"] for move in plan], ["n3"], "where to")
     goes, stays = plan[0]["name"], next(name for name in before if name != plan[0]["name"])
-    wait_until("it was asked", lambda: handoff_records(cluster, goes, "asked"), 20 * cluster.slow)
+    wait_until("it was asked", lambda: handoff_records(cluster, goes, "asked"))
     expect_equal(
         cluster.api("POST", "/v1/rebalance?dry_run")["moves"],
         [],
         "what is left to move while it is asked",
     )
-    wait_until(
-        "it has answered", lambda: handoff_records(cluster, goes, "handed"), 20 * cluster.slow
-    )
+    wait_until("it has answered", lambda: handoff_records(cluster, goes, "handed"))
     rebalancing, mover = cluster.api("GET", "/v1/cluster")["rebalancing"], cluster.child(goes)
     expect(
         rebalancing or (mover["node"], mover["state"]) == ("n3", "running"),
@@ -253,10 +251,8 @@ def test_a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_p
     expect_equal(timeline(cluster, stays), [], "the timeline of the other one")
 
 
-def reach(cluster, name, what, question, seconds=20):
-    return wait_until(
-        f"{name}: {what}", lambda: question(cluster.child(name)), seconds * cluster.slow, 0.005
-    )
+def reach(cluster, name, what, question):
+    return wait_until(f"{name}: {what}", lambda: question(cluster.child(name)), every=0.02)
 
 
 def before_its_start(cluster, name, child, to):
@@ -292,7 +288,7 @@ STEPS = [
 def die_at_each_step(cluster):
     for step, options, fields in STEPS:
         name = step.__name__.replace("_", "-")
-        child = cluster.put(handoff_spec(cluster, name, *options, **fields), seconds=20)
+        child = cluster.put(handoff_spec(cluster, name, *options, **fields))
         to = other(child["node"])
         step(cluster, name, child, to)
         found = wait_heir(cluster, name, 40)
@@ -306,23 +302,22 @@ def die_at_each_step(cluster):
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(lease_ms=2000)
+@pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
 def test_a_target_that_dies_at_any_step_and_comes_back_does_not_lose_the_state(cluster):
     for to in die_at_each_step(cluster):
         wait_until(
             "the node is back",
             lambda n=to: cluster.node(n)["state"] == "ready" and cluster.pid(f"agent-{n}"),
-            30 * cluster.slow,
         )
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(agents=5, lease_ms=2000, restart=False)
+@pytest.mark.cluster(servers=1, agents=5, lease_ms=SHORT_LEASE_MS, restart=False)
 def test_a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster):
     dead = set()
     for step, options, fields in STEPS:
         name = step.__name__.replace("_", "-")
-        child = cluster.put(handoff_spec(cluster, name, *options, **fields), seconds=20)
+        child = cluster.put(handoff_spec(cluster, name, *options, **fields))
         to = next(
             node for node in ("n1", "n2", "n3", "n4", "n5") if node not in dead | {child["node"]}
         )
@@ -333,7 +328,7 @@ def test_a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(lease_ms=2000)
+@pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
 def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
     child = cluster.put(handoff_spec(cluster, "heir", "stop-ms=3000"))
     to = other(child["node"])
@@ -349,14 +344,12 @@ def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(lease_ms=10000)
+@pytest.mark.cluster(servers=1, lease_ms=10000)
 def test_agents_that_die_alone_ask_and_give_again(cluster):
     """Their wardens, and the children, live on."""
     child = cluster.put(handoff_spec(cluster, "asked", "answer-after=600"))
     move(cluster, "asked", other(child["node"]), wait=False)
-    wait_until(
-        "it was asked", lambda: handoff_records(cluster, "asked", "asked"), 10 * cluster.slow
-    )
+    wait_until("it was asked", lambda: handoff_records(cluster, "asked", "asked"))
     cluster.kill(f"agent-{child['node']}")
     wait_heir(cluster, "asked")
     child = cluster.put(handoff_spec(cluster, "given", "read-after=1500"))
@@ -368,7 +361,7 @@ def test_agents_that_die_alone_ask_and_give_again(cluster):
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(lease_ms=3000)
+@pytest.mark.cluster(lease_ms=SHORT_LEASE_MS)
 def test_a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
     steps = {
         "asked": (
@@ -389,18 +382,16 @@ def test_a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
         ),
     }
     for name, (options, fields, reached) in steps.items():
-        child = cluster.put(handoff_spec(cluster, name, *options, **fields), seconds=20)
+        child = cluster.put(handoff_spec(cluster, name, *options, **fields))
         to = other(child["node"])
         move(cluster, name, to, wait=False)
         reach(cluster, name, "the step", lambda c, r=reached, t=to: r(c, t))
         leader = cluster.leader()
         cluster.kill(f"server-{leader}")
-        wait_until("another leads", lambda gone=leader: cluster.leader() != gone, 20 * cluster.slow)
+        wait_until("another leads", lambda gone=leader: cluster.leader() != gone)
         expect_equal(wait_heir(cluster, name, 40)["node"], to, f"{name}: where it runs")
         wait_until(
-            "the server is back",
-            lambda s=leader: cluster.get("/readyz", server=s).status == 200,
-            30 * cluster.slow,
+            "the server is back", lambda s=leader: cluster.get("/readyz", server=s).status == 200
         )
 
 
@@ -411,7 +402,7 @@ def freeze(cluster, node):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(lease_ms=2000)
+@pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
 def test_with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(cluster):
     cluster.may_overlap.add("twice")
     child = cluster.put(handoff_spec(cluster, "twice", partition="overlap"))
@@ -427,7 +418,6 @@ def test_with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(
             if c["node"] not in (None, child["node"]) and c["state"] == "running"
             else None
         )(cluster.child("twice")),
-        20 * cluster.slow,
     )
     expect(process_alive(child["pid"]), "the older one was stopped")
     expect(
@@ -435,14 +425,10 @@ def test_with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(
         f"the reason does not say where the older one is: {newer['reason']!r}",
     )
     os.kill(agent, signal.SIGCONT)
-    wait_until("the older one is gone", lambda: not process_alive(child["pid"]), 20 * cluster.slow)
+    wait_until("the older one is gone", lambda: not process_alive(child["pid"]))
     handed = handoff_records(cluster, "twice", "handed")
     expect_equal([fence for fence, _ in handed], [child["fence"]], "who has handed a state over")
-    wait_until(
-        "the newer one has its state",
-        lambda: handoff_records(cluster, "twice", "resolved"),
-        20 * cluster.slow,
-    )
+    wait_until("the newer one has its state", lambda: handoff_records(cluster, "twice", "resolved"))
     expect_equal(
         handoff_records(cluster, "twice", "resolved"),
         [(newer["fence"], handed[0][1])],
@@ -462,7 +448,7 @@ def test_with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(lease_ms=2000)
+@pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
 def test_with_overlap_an_older_one_without_an_answer_goes_all_the_same(cluster):
     cluster.may_overlap |= {"silent", "plain"}
     silent = cluster.put(
@@ -487,15 +473,8 @@ def test_with_overlap_an_older_one_without_an_answer_goes_all_the_same(cluster):
                 if found["node"] not in (None, c["node"]) and found["state"] == "running"
                 else None
             )(cluster.child(n)),
-            20 * cluster.slow,
         )
         os.kill(agent, signal.SIGCONT)
-        wait_until(
-            "the older one is gone", lambda c=child: not process_alive(c["pid"]), 20 * cluster.slow
-        )
+        wait_until("the older one is gone", lambda c=child: not process_alive(c["pid"]))
         expect_equal(cluster.child(name)["pid"], newer["pid"], f"the pid of the newer {name}")
-        wait_until(
-            "the node is ready",
-            lambda c=child: cluster.node(c["node"])["state"] == "ready",
-            20 * cluster.slow,
-        )
+        wait_until("the node is ready", lambda c=child: cluster.node(c["node"])["state"] == "ready")

@@ -33,9 +33,7 @@ def test_runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
     expect('brood_job_failed{name="job",supervisor="default"} 1' in metrics, metrics)
     expect('brood_child_up{name="job"' not in metrics, "the job looks like a daemon that is down")
     expect_equal(cluster.run("dismiss", "job").returncode, 0, "exit code of dismiss")
-    wait_until(
-        "it has expired", lambda: cluster.get("/v1/children/job").status == 404, 10 * cluster.slow
-    )
+    wait_until("it has expired", lambda: cluster.get("/v1/children/job").status == 404)
     fails = {"name": "job", "command": ["/bin/false"], "restart": "temporary", "retries": 1}
     answer = cluster.request("PUT", "/v1/children/job?wait=completed", fails)
     expect(answer.status == 409 and "run 1 of 'job' failed" in answer.text, f"waited for: {answer}")

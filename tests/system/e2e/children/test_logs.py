@@ -10,7 +10,8 @@ import threading
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
 
 # Each process says where it begins, counts, and has last words.
 TALKER = """trap 'echo "$BROOD_FENCE ends"; exit 0' TERM
@@ -112,44 +113,36 @@ def test_followed_output_goes_with_its_child_until_that_is_removed(cluster):
                     is_heard(lines, fence)
                     for lines in [lines_printed()] + [follower.lines for follower in followers]
                 ),
-                10 * cluster.slow,
             )
 
         all_hear(fences[0])
         for step in ("move", "move", "restart"):
             before = cluster.child("talker")
             after = cluster.api(
-                "POST", f"/v1/children/talker/{step}?wait=running&timeout_ms=15000", timeout=20
+                "POST", f"/v1/children/talker/{step}?wait=running", timeout=DEADLINE_S
             )
             expect_equal(
                 after["node"] != before["node"], step == "move", f"another node after {step}"
             )
             fences.append(after["fence"])
             all_hear(fences[-1])
-        cluster.api("POST", "/v1/children/talker/stop?wait=stopped&timeout_ms=15000", timeout=20)
+        cluster.api("POST", "/v1/children/talker/stop?wait=stopped", timeout=DEADLINE_S)
         wait_until(
             "the last words are heard",
             lambda: all(follower.lines[-1] == f"{fences[-1]} ends" for follower in followers),
-            10 * cluster.slow,
         )
         expect(
             not any(follower.ended for follower in followers),
             "a follower of a stopped child was left",
         )
         fences.append(
-            cluster.api(
-                "POST", "/v1/children/talker/start?wait=running&timeout_ms=15000", timeout=20
-            )["fence"]
+            cluster.api("POST", "/v1/children/talker/start?wait=running", timeout=DEADLINE_S)[
+                "fence"
+            ]
         )
         all_hear(fences[-1])
-        cluster.api(
-            "DELETE", "/v1/children/talker?wait&timeout_ms=15000", status=(200, 204), timeout=20
-        )
-        wait_until(
-            "all answers end",
-            lambda: all(follower.ended for follower in followers),
-            10 * cluster.slow,
-        )
+        cluster.api("DELETE", "/v1/children/talker?wait", status=(200, 204), timeout=DEADLINE_S)
+        wait_until("all answers end", lambda: all(follower.ended for follower in followers))
         for server, follower in enumerate(followers, 1):
             expect(not follower.cut, f"the answer of server {server} was cut")
             check_whole(follower.lines, fences, f"server {server}")
@@ -164,7 +157,7 @@ def test_followed_output_goes_with_its_child_until_that_is_removed(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=3, restart=False)
+@pytest.mark.cluster(agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_followed_output_goes_on_after_its_node_is_lost(cluster):
     """Once the node falls silent, once it dies. An agent that comes back cuts the answer: what its
     child wrote meanwhile is not in it."""
@@ -176,7 +169,6 @@ def test_followed_output_goes_on_after_its_node_is_lost(cluster):
         wait_until(
             "it is heard",
             lambda: sum(line.startswith(f"{fences[-1]} ") for line in follower.lines) > 3,
-            10 * cluster.slow,
         )
         lost = cluster.child("talker")["node"]
         if "warden" in units:
@@ -189,23 +181,18 @@ def test_followed_output_goes_on_after_its_node_is_lost(cluster):
                 lambda: (lambda c: c["state"] == "running" and c["node"] != lost and c["fence"])(
                     cluster.child("talker")
                 ),
-                20 * cluster.slow,
             )
         )
-        wait_until(
-            "it is heard from there",
-            lambda: f"{fences[-1]} begins" in follower.lines,
-            10 * cluster.slow,
-        )
+        wait_until("it is heard from there", lambda: f"{fences[-1]} begins" in follower.lines)
         return pids
 
     silent = lose(["agent"], signal.SIGSTOP)
     try:
         lose(["agent", "warden"], signal.SIGKILL)
-        wait_until("it goes on", lambda: f"{fences[-1]} 3" in follower.lines, 10 * cluster.slow)
+        wait_until("it goes on", lambda: f"{fences[-1]} 3" in follower.lines)
         expect(not follower.ended, "the answer has ended")
         cluster.kill("agent-" + cluster.child("talker")["node"])
-        wait_until("the answer ends", lambda: follower.ended, 15 * cluster.slow)
+        wait_until("the answer ends", lambda: follower.ended)
         expect(follower.cut, "an answer that is not whole has ended as if it were")
         expect_equal(
             len(follower.lines), len(set(follower.lines)), "lines, and lines that are not repeated"
@@ -247,7 +234,6 @@ def test_the_commands_that_follow_outlive_a_restart_of_their_only_server(cluster
         wait_until(
             "they are heard",
             lambda: len(told("logs")) > 5 and len(told("run")) > 5 and told("events"),
-            10 * cluster.slow,
         )
         cluster.kill("server-1", signal.SIGKILL)
         wait_until("the server is back", lambda: cluster.get("/readyz").status == 200)
@@ -273,7 +259,7 @@ def test_the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
     wait_until(
         "it has output", lambda: f"{old['fence']} 2" in cluster.get("/v1/children/talker/logs").text
     )
-    new = cluster.api("POST", "/v1/children/talker/move?wait=running&timeout_ms=15000", timeout=20)
+    new = cluster.api("POST", "/v1/children/talker/move?wait=running", timeout=DEADLINE_S)
     expect(new["node"] != old["node"], "it has not moved")
     for server in (1, 2, 3):
         wait_until(
@@ -306,7 +292,7 @@ def test_output_has_times_and_none_of_a_removed_child(cluster):
         wait_until(f"{text} is told", lambda: text in cluster.get("/v1/children/job/logs").text)
 
     run("first")
-    cluster.api("DELETE", "/v1/children/job?wait&timeout_ms=15000", status=(200, 204), timeout=20)
+    cluster.api("DELETE", "/v1/children/job?wait", status=(200, 204), timeout=DEADLINE_S)
     run("second")
     expect_equal(
         cluster.get("/v1/children/job/logs").text, "second\n", "the output of the second one"
@@ -350,7 +336,6 @@ def test_no_child_waits_for_an_agent_or_a_disk_that_stands_still(cluster):
         wait_until(
             f"it has written {lines} lines more",
             lambda: os.path.exists(beats) and os.path.getsize(beats) > enough,
-            30 * cluster.slow,
         )
 
     goes_on(200)  # more than waits for the disk
@@ -378,7 +363,6 @@ def test_no_child_waits_for_an_agent_or_a_disk_that_stands_still(cluster):
     wait_until(
         "the log tells what the agent did not read",
         lambda: "bytes of output were lost here: the agent did not read" in log(),
-        30 * cluster.slow,
     )
     os.close(full)
 

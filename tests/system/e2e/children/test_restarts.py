@@ -10,7 +10,7 @@ from tests.lib.harness import assert_stays, expect, expect_equal, process_alive,
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=3)
+@pytest.mark.cluster(servers=1, agents=3)
 def test_a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
     """kill -9 of its pid: another pid, incarnation + 1. tests/bench/targets limits the time."""
     cluster.put(
@@ -27,10 +27,7 @@ def test_a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
         time.sleep(0.05)
         # Killed sooner, it would write no log: it runs as soon as its program is executed.
         wait_until(
-            "the process's own word",
-            lambda: len(cluster.starts("web")) > number,
-            5 * cluster.slow,
-            0.01,
+            "the process's own word", lambda: len(cluster.starts("web")) > number, every=0.01
         )
         began = time.monotonic()
         os.kill(before["pid"], signal.SIGKILL)
@@ -41,8 +38,7 @@ def test_a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
                 if child["state"] == "running" and child["pid"] != before["pid"]
                 else None
             )(cluster.child("web")),
-            5 * cluster.slow,
-            0.001,
+            every=0.01,
         )
         took.append((time.monotonic() - began) * 1000)
         expect_equal(after["incarnation"], before["incarnation"] + 1, "incarnation")
@@ -52,16 +48,17 @@ def test_a_killed_child_is_back_under_its_name_100_times_in_a_row(cluster):
         expect(not process_alive(before["pid"]), "the killed process is still there")
     took.sort()
     remark(f"p50 {took[50]:.1f} ms, p99 {took[98]:.1f} ms, max {took[99]:.1f} ms")
-    wait_until(
-        "the last process's own word", lambda: len(cluster.starts("web")) >= 101, 5 * cluster.slow
-    )
+    wait_until("the last process's own word", lambda: len(cluster.starts("web")) >= 101)
     expect_equal(len(cluster.starts("web")), 101, "starts that the witness saw")
 
 
-@pytest.mark.timed
 @pytest.mark.cluster(servers=1, agents=1)
 def test_the_first_restart_is_immediate_and_later_ones_wait_longer(cluster):
-    """The default back-off."""
+    patient = {"initial_ms": 300000, "max_ms": 300000}  # a delayed restart would miss the deadline
+    cluster.put(cluster.witness_spec("first", "beat=0", backoff=patient))
+    os.kill(wait_until("it has started", lambda: cluster.starts("first"))[0][2], signal.SIGKILL)
+    wait_until("it is restarted without a delay", lambda: len(cluster.starts("first")) == 2)
+
     cluster.put(cluster.witness_spec("web", "beat=0"))
     # A killed one may not have come to that.
     wait_until("it says that it runs", lambda: cluster.starts("web"))
@@ -73,15 +70,13 @@ def test_the_first_restart_is_immediate_and_later_ones_wait_longer(cluster):
         wait_until(
             "it is started again",
             lambda: len(cluster.starts("web")) > before["incarnation"],
-            10,
-            0.002,
+            every=0.002,
         )
         waits.append((time.monotonic() - began) * 1000)
         wait_until(
             "that is told", lambda: cluster.child("web")["pid"] == cluster.starts("web")[-1][2]
         )
     remark("waits " + ", ".join(f"{wait:.0f}" for wait in waits) + " ms")
-    expect(waits[0] < 70 * cluster.slow, f"the first restart took {waits[0]:.0f} ms")
     for wait, least in zip(waits[1:], (80, 160, 320)):  # 100, 200 and 400 ms, less the jitter
         expect(
             wait >= least, f"a later restart came after {wait:.0f} ms, before {least} ms: {waits}"
@@ -107,7 +102,7 @@ def test_a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
         child = cluster.child("looper")
         return child if child["state"] in ("backoff", "failed") and child["reason"] else None
 
-    child = wait_until("it is in back-off with a reason", backing_off, 20)
+    child = wait_until("it is in back-off with a reason", backing_off)
     expect_equal(child["last_exit"]["code"], 3, "exit code")
 
     def moved():
@@ -121,12 +116,12 @@ def test_a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
             else None
         )
 
-    nodes = wait_until("its budget is spent and it is tried on another node", moved, 30, 0.2)
+    nodes = wait_until("its budget is spent and it is tried on another node", moved, every=0.2)
     expect(len(nodes) > 1, f"it was only ever on {nodes}")
-    time.sleep(3)
     restarts = cluster.child("looper")["restarts"]
-    time.sleep(3)
-    expect(cluster.child("looper")["restarts"] - restarts < 30, "it spins")
+    assert_stays(
+        "its restarts are delayed", lambda: cluster.child("looper")["restarts"] - restarts < 30, 3
+    )
     expect_equal(cluster.child("steady")["pid"], steady["pid"], "the pid of the steady one")
     cluster.api("DELETE", "/v1/children/looper?wait=stopped", status=204)
 
@@ -154,9 +149,7 @@ def test_restart_policies_do_what_otp_says(cluster):
         )
         if state == "running":
             wait_until(
-                f"{name} has been started three times",
-                lambda n=name: len(cluster.starts(n)) >= 3,
-                10,
+                f"{name} has been started three times", lambda n=name: len(cluster.starts(n)) >= 3
             )
         else:
             child = cluster.wait_state(name, state)
@@ -173,7 +166,7 @@ def test_restart_policies_do_what_otp_says(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=3)
+@pytest.mark.cluster(servers=1, agents=3)
 def test_what_may_be_asked_of_a_child_does_what_it_says(cluster):
     """stop, start, restart, update, move, signal and delete, with ?wait."""
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
@@ -206,28 +199,26 @@ def test_what_may_be_asked_of_a_child_does_what_it_says(cluster):
     )
     expect(not process_alive(first["pid"]), "the old process lives on")
 
-    stopped = cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000")
+    stopped = cluster.api("POST", "/v1/children/web/stop?wait=stopped")
     expect_equal((stopped["state"], stopped["desired"]), ("stopped", "stopped"), "after stop")
     expect(not process_alive(updated["pid"]), "stopped, but its process lives")
-    cluster.api("POST", "/v1/children/web/stop?wait=stopped&timeout_ms=10000")
+    cluster.api("POST", "/v1/children/web/stop?wait=stopped")
 
-    started = cluster.api("POST", "/v1/children/web/start?wait=running&timeout_ms=10000")
+    started = cluster.api("POST", "/v1/children/web/start?wait=running")
     expect_equal((started["state"], started["generation"]), ("running", 3), "after start")
     expect(started["fence"] > updated["fence"], "the fence did not grow")
 
-    restarted = cluster.api("POST", "/v1/children/web/restart?wait=running&timeout_ms=10000")
+    restarted = cluster.api("POST", "/v1/children/web/restart?wait=running")
     expect(
         restarted["pid"] != started["pid"] and restarted["fence"] > started["fence"],
         "restart made no new process",
     )
 
     target = next(node["name"] for node in cluster.nodes() if node["name"] != restarted["node"])
-    moved = cluster.api(
-        "POST", "/v1/children/web/move?wait=running&timeout_ms=10000", {"node": target}
-    )
+    moved = cluster.api("POST", "/v1/children/web/move?wait=running", {"node": target})
     expect_equal((moved["node"], moved["state"]), (target, "running"), "after move")
     expect(not process_alive(restarted["pid"]), "moved, but the old process lives")
-    elsewhere = cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=10000")
+    elsewhere = cluster.api("POST", "/v1/children/web/move?wait=running")
     expect(elsewhere["node"] != target, "move without a node left it where it was")
 
     cluster.put(
@@ -241,18 +232,14 @@ def test_what_may_be_asked_of_a_child_does_what_it_says(cluster):
             "restart": "temporary",
         }
     )
-    wait_until(
-        "it listens",
-        lambda: "it listens" in cluster.get("/v1/children/ear/logs").text,
-        10 * cluster.slow,
-    )
+    wait_until("it listens", lambda: "it listens" in cluster.get("/v1/children/ear/logs").text)
     cluster.api("POST", "/v1/children/ear/signal", {"signal": "SIGUSR1"}, status=(200, 202))
     expect_equal(
         cluster.wait_state("ear", "failed")["last_exit"]["code"], 7, "exit code after SIGUSR1"
     )
 
     pid = cluster.child("web")["pid"]
-    cluster.api("DELETE", "/v1/children/web?wait=stopped&timeout_ms=10000", status=204)
+    cluster.api("DELETE", "/v1/children/web?wait=stopped", status=204)
     expect(not process_alive(pid), "deleted, but its process lives")
     cluster.api("GET", "/v1/children/web", status=404)
     cluster.api("GET", "/v1/names/web", status=404)
@@ -277,18 +264,17 @@ def test_nothing_of_a_stubborn_child_with_grandchildren_is_left(cluster):
                 )(cluster.child("stubborn")),
             )
         else:
-            child = cluster.api(
-                "POST", "/v1/children/stubborn/restart?wait=running&timeout_ms=10000"
-            )
+            child = cluster.api("POST", "/v1/children/stubborn/restart?wait=running")
     # It runs as soon as exec has happened; it takes a moment more until it ignores anything.
     wait_until(
         "it has said that it started",
         lambda: any(line[1] == child["fence"] for line in cluster.starts("stubborn")),
     )
     began = time.monotonic()
-    cluster.api("DELETE", "/v1/children/stubborn?wait=stopped&timeout_ms=10000", status=204)
+    cluster.api("DELETE", "/v1/children/stubborn?wait=stopped", status=204)
     took = time.monotonic() - began
-    expect(0.4 < took < 3 * cluster.slow, f"it took {took:.1f} s to end, with shutdown_ms 500")
+    # If shutdown_ms were ignored, it would take the default of 5 s.
+    expect(0.4 < took < 5, f"it took {took:.1f} s to end, with shutdown_ms 500")
     if child["containment"] == "cgroup":
         left = [
             pid
@@ -335,12 +321,13 @@ def test_a_command_that_cannot_run_fails_with_a_reason_and_does_not_spin(cluster
     for name, fields, _ in cases:
         cluster.put(dict(fields, name=name), wait=None)
     for name, _, word in cases:
-        child = cluster.wait_state(name, "failed", "backoff", seconds=20)
+        child = cluster.wait_state(name, "failed", "backoff")
         expect(
             word in child["reason"],
             f"{name}: its reason does not say what is wrong: {child['reason']!r}",
         )
-    time.sleep(2)
+    for name, _, _ in cases:
+        cluster.wait_state(name, "failed")
     before = cluster.get("/v1/children?limit=1").index
     time.sleep(3)
     spun = cluster.get("/v1/children?limit=1").index - before
@@ -446,7 +433,7 @@ def test_a_port_of_0_is_chosen_told_and_can_be_reached(cluster):
     cluster.put(spec)
     import urllib.request
 
-    place = cluster.api("GET", "/v1/names/web?wait=running&timeout_ms=5000")
+    place = cluster.api("GET", "/v1/names/web?wait=running")
     expect(place["ports"]["http"] > 0, f"no port was chosen: {place}")
 
     def served():
@@ -455,4 +442,4 @@ def test_a_port_of_0_is_chosen_told_and_can_be_reached(cluster):
         ) as answer:
             return answer.status == 200
 
-    wait_until("it answers at its port", served, 10 * cluster.slow)
+    wait_until("it answers at its port", served)

@@ -13,6 +13,7 @@ import sys
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, process_alive, remark, wait_until
 
 SLEEP = ["/bin/sleep", "1000"]
@@ -73,9 +74,7 @@ class Child:
         return (self.home / "diary").read_text().splitlines()
 
     def notes(self, line):
-        wait_until(
-            f"{self.name} notes '{line}'", lambda: line in self.diary(), 10 * self.cluster.slow
-        )
+        wait_until(f"{self.name} notes '{line}'", lambda: line in self.diary())
 
     def allow(self, name):
         (self.home / name).touch()
@@ -83,11 +82,7 @@ class Child:
 
 def replace_agent(cluster):
     before = cluster.kill("agent-n1")
-    wait_until(
-        "another agent runs",
-        lambda: cluster.pid("agent-n1") not in (None, before),
-        20 * cluster.slow,
-    )
+    wait_until("another agent runs", lambda: cluster.pid("agent-n1") not in (None, before))
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -255,9 +250,7 @@ def test_a_reload_keeps_the_process_and_tells_when_it_fails(cluster):
     changed = {**plain.spec, "reload": {"signal": "SIGHUP", "config_version": "2"}}
     step = cluster.apply([changed])["plan"][0]
     expect_equal((step["reloads"], step["restarts"]), (True, False), "the plan")
-    wait_until(
-        "the second reload", lambda: plain.diary() == ["main", "HUP", "HUP"], 10 * cluster.slow
-    )
+    wait_until("the second reload", lambda: plain.diary() == ["main", "HUP", "HUP"])
     expect_equal(plain["pid"], pid, "its pid")
     expect(
         f"PPid:\t{cluster.pid('warden-n1')}\n" in pathlib.Path(f"/proc/{pid}/status").read_text(),
@@ -315,11 +308,7 @@ def test_a_rollout_reloads_one_replica_at_a_time_and_ends_at_a_reload_that_fails
         }
         spec = {"name": "web", "count": 2, "cwd": str(web.home), "command": SLEEP, "reload": reload}
         path = "/v1/deployments/" + cluster.apply([spec], update={"stable_ms": 0})["deployment"]
-        wait_until(
-            "the rollout ends",
-            lambda: cluster.api("GET", path)["state"] != "running",
-            20 * cluster.slow,
-        )
+        wait_until("the rollout ends", lambda: cluster.api("GET", path)["state"] != "running")
         return cluster.api("GET", path)
 
     roll("1")
@@ -371,15 +360,12 @@ def test_a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
     pid = named.becomes("running")["pid"]
     expect_equal(pid, int((named.home / "pid").read_text()), "its pid")
     os.kill(pid, signal.SIGKILL)
-    wait_until(
-        "it runs again", lambda: named["restarts"] == 1 and named["ready"], 10 * cluster.slow
-    )
+    wait_until("it runs again", lambda: named["restarts"] == 1 and named["ready"])
     twice.becomes("running")
     twice.allow("fork")
     wait_until(
         "the second fork is followed",
         lambda: f"{twice['pid']}\n" == (twice.home / "pid").read_text(),
-        10 * cluster.slow,
     )
     expect_equal(twice["restarts"], 0, "its restarts")
     forged.becomes("failed", "pid_file does not name a process")
@@ -403,7 +389,7 @@ def test_equal_workers_of_a_forking_command_live_until_the_last_one_ends(cluster
     done = cluster.run("reload", "pool")
     expect_equal(done.returncode, 0, done.stderr)
     for pid in (int((pool.home / f"{n}.pid").read_text()) for n in (1, 2)):
-        wait_until(f"{pid} is shown", lambda pid=pid: pool["pid"] == pid, 10 * cluster.slow)
+        wait_until(f"{pid} is shown", lambda pid=pid: pool["pid"] == pid)
         os.kill(pid, signal.SIGKILL)
     pool.becomes("failed", "SIGKILL")
 
@@ -429,7 +415,7 @@ def test_a_launcher_hands_over_with_mainpid_but_not_to_a_foreign_process(cluster
         restart="temporary",
     )
     server = int((box.home / "pid").read_text())
-    wait_until("its status is shown", lambda: box["status_text"] == "up", 10 * cluster.slow)
+    wait_until("its status is shown", lambda: box["status_text"] == "up")
     expect_equal((box["state"], box["pid"]), ("running", server), "its state and pid")
     cluster.run("signal", "box", "USR1")
     box.becomes("failed", "SIGUSR1")
@@ -449,7 +435,7 @@ def test_a_launcher_hands_over_with_mainpid_while_the_agent_does_not_respond(clu
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
         box.allow("go")
-        wait_until("the launcher has ended", lambda: not process_alive(launcher), 10 * cluster.slow)
+        wait_until("the launcher has ended", lambda: not process_alive(launcher))
     finally:
         os.kill(agent, signal.SIGCONT)
     box.becomes("running")
@@ -477,7 +463,7 @@ def test_a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_ki
     for shutdown_ms in (5000, 0):
         child.put(shutdown_ms=shutdown_ms)
         child.ask("start")
-        wait_until("it has written", lambda: len(found("/tmp/mark")) == 2, 10 * cluster.slow)
+        wait_until("it has written", lambda: len(found("/tmp/mark")) == 2)
         expect_equal([path.stat().st_mode & 0o777 for path in found()], [0o700] * 2, "the modes")
         child.ask("stop")
         child.becomes("stopped")
@@ -493,7 +479,7 @@ def test_a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_ki
     try:
         moved.chmod(0o777)
         child.ask("start")
-        wait_until("it has written", lambda: len(found("/tmp/mark")) == 2, 10 * cluster.slow)
+        wait_until("it has written", lambda: len(found("/tmp/mark")) == 2)
         child.ask("stop")
         child.becomes("stopped")
         expect_equal(sorted(found()), [link, moved], "what is left of others")
@@ -504,7 +490,7 @@ def test_a_private_tmp_is_on_the_disk_of_the_node_and_is_removed_even_after_a_ki
             moved.rmdir()
 
 
-@pytest.mark.cluster(servers=1, agents=1, lease_ms=4000)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_the_fence_kills_hooks_of_every_kind(cluster):
     def witness(name):
         # An after_stop hook that the fence has killed is run again, and has nothing to do then.
@@ -523,18 +509,13 @@ def test_the_fence_kills_hooks_of_every_kind(cluster):
     for name, action in (("stop", "stop"), ("after_stop", "stop"), ("reload", "reload")):
         children[name].becomes("running")
         children[name].ask(action)
-    pids = [
-        wait_until(f"{name} runs", lambda n=name: cluster.starts(n), 10 * cluster.slow)[0][2]
-        for name in children
-    ]
+    pids = [wait_until(f"{name} runs", lambda n=name: cluster.starts(n))[0][2] for name in children]
     expect(all(map(process_alive, pids)), "the hooks live while there is a lease")
     for child in children.values():
         cluster.api("DELETE", f"/v1/children/{child.name}", status=(202,))
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
-        wait_until(
-            "the node is lost", lambda: cluster.node("n1")["state"] == "lost", 20 * cluster.slow
-        )
+        wait_until("the node is lost", lambda: cluster.node("n1")["state"] == "lost")
         expect_equal(
             [pid for pid in pids if process_alive(pid)],
             [],
@@ -581,9 +562,7 @@ def node_in(cluster, wrapper):
     agent.wrapper = wrapper
     agent.start()
     try:
-        wait_until(
-            "the node is ready", lambda: cluster.node("own")["state"] == "ready", 20 * cluster.slow
-        )
+        wait_until("the node is ready", lambda: cluster.node("own")["state"] == "ready")
         yield agent.process.pid, directory / "data" / "web"
     finally:
         agent.stop()
@@ -665,7 +644,7 @@ def test_a_runner_gives_files_directories_attributes_and_a_sandbox_to_program_ho
             {"command": tell(level), "privileges": level} for level in ("root", "full")
         ]
         main_pid = cluster.put(spec)["pid"]
-        wait_until("the program has told", (data / "main").exists, 10 * cluster.slow)
+        wait_until("the program has told", (data / "main").exists)
         main, check, root, full = (
             json.loads((data / name).read_text()) for name in ("main", "check", "root", "full")
         )
@@ -827,7 +806,7 @@ def test_artifacts_secrets_and_the_channel_pass_through_a_runner_whose_death_is_
 
     pid = web["pid"]
     os.kill(int(pathlib.Path(f"/proc/{pid}/stat").read_text().split()[3]), signal.SIGKILL)
-    wait_until("it runs again", lambda: web["restarts"] == 1 and web["ready"], 20 * cluster.slow)
+    wait_until("it runs again", lambda: web["restarts"] == 1 and web["ready"])
     expect(
         not process_alive(pid) and not process_alive(int(worker)),
         "a process has outlived its runner",

@@ -21,7 +21,7 @@ def test_a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
     brood(cluster, "run", "tick", "--every", "1s", "--", "/bin/sh", "-c", script)
 
     def await_runs(count):
-        wait_until("it runs", lambda: len(record.read_text().split()) >= count, 30 * cluster.slow)
+        wait_until("it runs", lambda: len(record.read_text().split()) >= count)
 
     def is_idle():
         child = cluster.child("tick")
@@ -32,7 +32,7 @@ def test_a_schedule_repeats_no_due_time_when_the_leader_dies(cluster):
     await_runs(len(record.read_text().split()) + 2)
     cluster.wait_ready()
     brood(cluster, "pause", "tick")
-    schedule = wait_until("a due time is skipped", is_idle, 10 * cluster.slow)["schedule"]
+    schedule = wait_until("a due time is skipped", is_idle)["schedule"]
     due_times = record.read_text().split()
     expect_equal(due_times, sorted(set(due_times)), "the due times that ran")
     expect_equal(schedule["started"], len(due_times), "runs that were started")

@@ -28,11 +28,7 @@ def worker(cluster, name, seconds):
 
 def put_working(cluster, name, script, **fields):
     cluster.put({"name": name, "command": ["/bin/bash", "-c", script], **fields})
-    wait_until(
-        f"{name} works",
-        lambda: "working" in cluster.get(f"/v1/children/{name}/logs").text,
-        20 * cluster.slow,
-    )
+    wait_until(f"{name} works", lambda: "working" in cluster.get(f"/v1/children/{name}/logs").text)
 
 
 @pytest.mark.timeout(90)
@@ -123,16 +119,14 @@ def test_a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
     cluster.put(
         {"name": "daemon", "command": ["/bin/sh", "-c", script], "restart": "transient"}, wait=None
     )
-    child = cluster.wait_state("daemon", "completed", seconds=20 * cluster.slow)
+    child = cluster.wait_state("daemon", "completed")
     expect(
         "must stay in the foreground" in child["reason"] and "sleep (pid " in child["reason"],
         child["reason"],
     )
     pid = int(
         wait_until(
-            "its output is read",
-            lambda: cluster.get("/v1/children/daemon/logs").text.split(),
-            10 * cluster.slow,
+            "its output is read", lambda: cluster.get("/v1/children/daemon/logs").text.split()
         )[-1]
     )
     expect(not process_alive(pid), "it lives on")
@@ -144,6 +138,8 @@ def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluste
     """Longer than the 30 s that commands and ?wait have of their own; and not for ever."""
     script, note = worker(cluster, "old", 33)
     put_working(cluster, "old", script, shutdown_ms=100000)
+    script, stopped_note = worker(cluster, "stopped", 33)
+    put_working(cluster, "stopped", script, shutdown_ms=100000)
     late = ["/bin/sh", "-c", 'test $(($(date +%s) - $(stat -c %Y "$BROOD_DATA_DIR"/begun))) -ge 33']
     slow = {
         "command": ["/bin/sh", "-c", 'touch "$BROOD_DATA_DIR"/begun; exec sleep 100000'],
@@ -166,6 +162,7 @@ def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluste
             "100000",
             timeout=90,
         )
+        stopped = threads.submit(cluster.run, "stop", "stopped", timeout=90)
         restarted = threads.submit(cluster.run, "restart", "slow-1", timeout=90)
         in_vain = threads.submit(
             cluster.request,
@@ -177,8 +174,13 @@ def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluste
         answer = cluster.request(
             "PUT", "/v1/children/slow-2?wait=running", {"name": "slow-2", **slow}, timeout=90
         )
-    for command, done in (("run", replaced.result()), ("restart", restarted.result())):
+    for command, done in (
+        ("run", replaced.result()),
+        ("restart", restarted.result()),
+        ("stop", stopped.result()),
+    ):
         expect_equal(done.returncode, 0, f"exit code of {command}: {done.stdout}{done.stderr}")
+    expect(os.path.exists(stopped_note), "the stopped child was killed")
     expect(os.path.exists(note), "the old one was killed")
     expect_equal((answer.status, answer.json["state"]), (201, "running"), "the answer to PUT ?wait")
     expect_equal(in_vain.result().status, 504, "the answer about one that is never ready")
@@ -187,23 +189,17 @@ def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluste
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
-    """35 s by `brood stop`, whose own patience is 30 s; 13 s when the agent is asked to end, and a
-    stop delay that is longer than the warden's patience of 15 s."""
-    stopped, stopped_note = worker(cluster, "stopped", 35)
+    """A stop of 13 s, and a stop delay that exceeds the 15 s that the warden allows an agent."""
     left, left_note = worker(cluster, "left", 13)
-    put_working(cluster, "stopped", stopped, shutdown_ms=100000)
     put_working(cluster, "left", left, shutdown_ms=100000)
     delayed, delayed_note = worker(cluster, "delayed", 0)
     put_working(cluster, "delayed", delayed, stop_delay_ms=16000)
-    done = cluster.run("stop", "stopped", timeout=90)
-    expect_equal(done.returncode, 0, f"exit code: {done.stderr}")
-    expect(os.path.exists(stopped_note), "it was killed")
     pid = cluster.child("left")["pid"]
     began = time.monotonic()
     cluster.kill("warden-n1", 15)
-    wait_until("the child has ended", lambda: not process_alive(pid), 60)
+    wait_until("the child has ended", lambda: not process_alive(pid))
     expect(os.path.exists(left_note), f"it was killed after {time.monotonic() - began:.0f} s")
-    wait_until("the delayed child is signalled", lambda: os.path.exists(delayed_note), 60)
+    wait_until("the delayed child is signalled", lambda: os.path.exists(delayed_note))
     expect(time.monotonic() - began >= 16, "its delay was cut short")
 
 
@@ -217,9 +213,9 @@ def test_a_stop_delay_comes_before_hooks_and_signal_and_outlives_the_agent(clust
     cluster.api("POST", "/v1/children/web/stop", {}, status=(200, 202))
     expect_equal(cluster.child("web")["state"], "stopping", "its state")
     log = pathlib.Path(cluster.data, "agent-n1.log")
-    wait_until("its agent knows", lambda: "stop delayed" in log.read_text(), 20)
+    wait_until("its agent knows", lambda: "stop delayed" in log.read_text())
     cluster.kill("agent-n1")
-    wait_until("the next does", lambda: log.read_text().count("stop delayed") > 1, 20)
+    wait_until("the next does", lambda: log.read_text().count("stop delayed") > 1)
     assert_stays(
         "it is left alone", lambda: process_alive(pid) and not os.path.exists(f"{note}.hook"), 0.5
     )

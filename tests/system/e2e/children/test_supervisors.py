@@ -95,8 +95,7 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
     wait_until(
         "web is being stopped",
         lambda: cluster.child("web", server=other)["state"] == "stopping",
-        10 * cluster.slow,
-        0.005,
+        every=0.005,
     )
     shown = cluster.api("GET", "/v1/supervisors/shop", server=other)["plan"]
     expect(
@@ -107,7 +106,6 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
     wait_until(
         "there is another leader",
         lambda: cluster.get("/v1/children/db", server=other).status == 200,
-        20 * cluster.slow,
     )
     children = all_run_again(cluster, names, fences)
     ends, starts = restart_of(cluster, names, since)
@@ -124,8 +122,7 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
             if event["name"] == "shop"
         ][-3:]
         == ["restarting", "starting", "started"],
-        10 * cluster.slow,
-        0.1,
+        every=0.1,
     )
 
 
@@ -144,14 +141,14 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
 
     # What is asked of one child leaves its siblings alone.
     before = fences_of(cluster, names)
-    cluster.api("POST", "/v1/children/db/restart?wait=running&timeout_ms=15000")
-    cluster.api("POST", "/v1/children/cache/stop?wait=stopped&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/db/restart?wait=running")
+    cluster.api("POST", "/v1/children/cache/stop?wait=stopped")
     expect_equal(
         cluster.child("web")["fence"],
         before["web"],
         "the fence of 'web' after its siblings were asked to restart and stop",
     )
-    cluster.api("POST", "/v1/children/cache/start?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/cache/start?wait=running")
     before["db"] = cluster.child("db")["fence"]
     # A supervisor may change its mind.
     cluster.api("PUT", "/v1/supervisors/shop", {"strategy": "one_for_one"})
@@ -161,7 +158,6 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
         "db runs again",
         lambda: cluster.child("db")["state"] == "running"
         and cluster.child("db")["fence"] > before["db"],
-        20 * cluster.slow,
     )
     expect_equal(
         cluster.child("web")["fence"], before["web"], "the fence of 'web' under one_for_one"
@@ -169,7 +165,7 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=3)
+@pytest.mark.cluster(servers=1, agents=3)
 def test_a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
     quick = {
         "backoff": {"initial_ms": 10, "max_ms": 10},
@@ -193,7 +189,7 @@ def test_a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluste
             },
             wait=None,
         )
-        return cluster.wait_state(f"{name}-bad", "failed", seconds=20 * cluster.slow)
+        return cluster.wait_state(f"{name}-bad", "failed")
 
     bad = supervisor("one", "stop_child")
     expect(
@@ -225,27 +221,23 @@ def test_a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluste
         "the sibling's state", lambda: cluster.child("all-good")["state"], 1, equal_to="failed"
     )
     # By hand all of it begins anew, with another count.
-    cluster.api("POST", "/v1/children/all-good/start?wait=running&timeout_ms=15000")
+    cluster.api("POST", "/v1/children/all-good/start?wait=running")
     expect_equal(
         cluster.api("GET", "/v1/supervisors/all")["reason"], "", "its reason after a start by hand"
     )
     before = cluster.child("one-bad")["restarts"]
     cluster.api("POST", "/v1/children/one-bad/start")
-    wait_until(
-        "it was tried again",
-        lambda: cluster.child("one-bad")["restarts"] >= before + 3,
-        20 * cluster.slow,
-    )
-    cluster.wait_state("one-bad", "failed", seconds=20 * cluster.slow)
+    wait_until("it was tried again", lambda: cluster.child("one-bad")["restarts"] >= before + 3)
+    cluster.wait_state("one-bad", "failed")
 
 
 @pytest.mark.timeout(60 + 2 * LOOPER_SECONDS)
-@pytest.mark.cluster(agents=3)
+@pytest.mark.cluster(servers=1, agents=3)
 def test_one_that_crashes_among_99_disturbs_none_of_them(cluster):
     """BROOD_LOOPER_SECONDS: how long it is watched."""
     cluster.api("PUT", "/v1/supervisors/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201)
     cluster.apply([cluster.witness_spec("good", "beat=0", count=99)], supervisor="crowd")
-    cluster.wait_all_running(99, seconds=60)
+    cluster.wait_all_running(99)
     pids = {child["spec"]["name"]: child["pid"] for child in cluster.children("supervisor=crowd")}
     crash = {
         "backoff": {"initial_ms": 200, "factor": 2.0, "max_ms": 1600, "jitter": 0},
@@ -264,7 +256,8 @@ def test_one_that_crashes_among_99_disturbs_none_of_them(cluster):
                 child["pid"], pids[child["spec"]["name"]], f"pid of {child['spec']['name']}"
             )
         time.sleep(0.5)
-    limited = cluster.wait_state("limited", "failed", seconds=10 * cluster.slow)
+    wait_until("it has been started five times", lambda: len(cluster.starts("endless")) > 4)
+    limited = cluster.wait_state("limited", "failed")
     expect(
         "max_restarts allows (6 within 600 s)" in limited["reason"]
         and "exited with code 3" in limited["reason"],
@@ -291,7 +284,6 @@ def test_one_that_crashes_among_99_disturbs_none_of_them(cluster):
     expect(
         len(cluster.starts("limited")) <= 8, "it was started more often than its supervisor allows"
     )
-    expect(len(waits) >= 4, f"it was started only {len(starts)} times")
     counts = cluster.api("GET", "/v1/supervisors/crowd")["counts"]
     expect_equal(
         (counts["by_state"], sum(counts["by_node"].values())),
@@ -317,15 +309,15 @@ def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(c
         return {child["pid"] for child in cluster.wait_all_running(2)}
 
     state = release("sleep", "1000", stable_ms=0)
-    wait_until("the first release succeeds", lambda: state() == "succeeded", 20 * cluster.slow)
+    wait_until("the first release succeeds", lambda: state() == "succeeded")
     before = pids()
     state = release("false", start_first=True)
-    wait_until("the broken one is rolled back", lambda: state() == "rolled_back", 20 * cluster.slow)
+    wait_until("the broken one is rolled back", lambda: state() == "rolled_back")
     expect_equal(pids(), before, "the processes")
 
     state = release("sleep", "2000")
-    wait_until("a good one runs", lambda: pids() != before, 20 * cluster.slow)
+    wait_until("a good one runs", lambda: pids() != before)
     before = pids()
     cluster.kill("warden-n1")
-    wait_until("both run again", lambda: not pids() & before, 20 * cluster.slow)
+    wait_until("both run again", lambda: not pids() & before)
     expect_equal(state(), "running", "its deployment")

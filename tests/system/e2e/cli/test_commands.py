@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, wait_until
 
 DONE, FAILED, USAGE, NOT_FOUND, CONFLICT, NO_PLACE, TIMEOUT, UNREACHABLE = 0, 1, 2, 3, 4, 5, 7, 8
 
@@ -124,7 +124,7 @@ def test_every_command_does_what_it_says(cluster):
         [cluster.brood, "--server", f"http://127.0.0.1:1,{cluster.url(2)}", "ps"],
         capture_output=True,
         text=True,
-        timeout=20,
+        timeout=DEADLINE_S,
         check=False,
     )
     expect_equal(done.returncode, DONE, f"ps with one dead server in the list: {done.stderr}")
@@ -133,7 +133,7 @@ def test_every_command_does_what_it_says(cluster):
         env=dict(os.environ, BROOD_ADDR=cluster.url(3)),
         capture_output=True,
         text=True,
-        timeout=20,
+        timeout=DEADLINE_S,
         check=False,
     )
     expect(done.returncode == DONE and "shop-0" in done.stdout, f"BROOD_ADDR: {done.stderr}")
@@ -328,7 +328,7 @@ def test_following_commands_tell_what_happens(cluster):
     try:
         lines = [logs.stdout.readline() for _ in range(4)]
         expect(all(line.startswith("line ") for line in lines), f"logs -f: {lines}")
-        time.sleep(0.5)
+        expect(events.stdout.readline(), "events -f does not print the earlier events")
         cluster.put({"name": "fresh", "command": ["/bin/sleep", "100000"]}, wait=None)
         for _ in range(200):
             if "fresh" in events.stdout.readline():
@@ -337,7 +337,7 @@ def test_following_commands_tell_what_happens(cluster):
             raise AssertionError("events -f does not tell of it")
         for process in (logs, events):
             process.send_signal(signal.SIGINT)
-            process.wait(5)
+            process.wait(DEADLINE_S)
     finally:
         for process in (logs, events):
             process.kill()
@@ -362,7 +362,7 @@ def test_run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(clust
         os.kill(pid, signal.SIGKILL)
         expect_equal(refused.returncode, code, refused.stderr)
         expect(words in refused.stderr, refused.stderr)
-        expect(1 <= took < 15, f"it gave up after {took:.1f} s")
+        expect(1 <= took < 30, f"it gave up after {took:.1f} s; the default is 30 s")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

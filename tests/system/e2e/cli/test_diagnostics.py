@@ -195,11 +195,7 @@ def test_what_was_printed_can_be_applied_again(cluster):
     whole = cluster.run("export").stdout
     settings = cluster.api("GET", "/v1/supervisors/shop")
     cluster.api("DELETE", "/v1/supervisors/shop", status=(202, 204))
-    wait_until(
-        "the supervisor is gone",
-        lambda: cluster.get("/v1/supervisors/shop").status == 404,
-        30 * cluster.slow,
-    )
+    wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     apply(whole, ".yaml")
     made = cluster.api("GET", "/v1/supervisors/shop")
     expect_equal(
@@ -218,15 +214,11 @@ def test_logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
             "command": ["/bin/sh", "-c", "echo hello from $BROOD_NODE; exec sleep 100000"],
         }
     )
-    wait_until(
-        "it has written",
-        lambda: "hello" in cluster.get("/v1/children/web/logs").text,
-        10 * cluster.slow,
-    )
+    wait_until("it has written", lambda: "hello" in cluster.get("/v1/children/web/logs").text)
     expect_equal(
         cluster.run("logs", "web").stderr, "", "what is said of one that has always been here"
     )
-    cluster.api("POST", "/v1/children/web/move?wait=running&timeout_ms=20000")
+    cluster.api("POST", "/v1/children/web/move?wait=running")
     said = cluster.run("logs", "web").stderr
     hint = f"brood logs web --epoch {before['epoch']}"
     expect(f"is on node {before['node']}; run '{hint}'\n" in said, f"'{hint}' is not in: {said}")
@@ -247,7 +239,7 @@ def trace_on(cluster, unit, number, log):
         with open(os.path.join(cluster.data, log + ".log"), encoding="utf-8") as file:
             return re.search(title + "(.*?)end of trace", file.read(), re.DOTALL)
 
-    return wait_until(title, written, 10 * cluster.slow).group(1)
+    return wait_until(title, written).group(1)
 
 
 @pytest.mark.cluster(agents=1, restart=False, lease_ms=30000)
@@ -284,7 +276,6 @@ def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     wait_until(
         "there is no leader",
         lambda: cluster.get("/v1/cluster?stale", server=leader).json["leader"] is None,
-        10 * cluster.slow,
     )
     text = cluster.get("/v1/cluster/trace", server=leader).text
     expect_trace(text, " server leader term=")
@@ -295,8 +286,4 @@ def test_each_process_shows_its_trace_when_asked_and_when_it_crashes(cluster):
     expect_equal({unit: cluster.pid(unit) for unit in pids}, pids, "the processes after SIGUSR2")
     for unit, log, lease in units:
         expect_trace(trace_on(cluster, unit, signal.SIGABRT, log), lease)
-        wait_until(
-            f"{unit} has ended",
-            lambda unit=unit: cluster.pid(unit) != pids[unit],
-            10 * cluster.slow,
-        )
+        wait_until(f"{unit} has ended", lambda unit=unit: cluster.pid(unit) != pids[unit])

@@ -13,6 +13,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import call, expect, expect_equal, wait_until
 from tests.lib.programs import Program
 
@@ -50,7 +51,7 @@ class Resolver:
         self.program = reader(
             cluster, f"dns-{port}", "dns", "--listen", f"127.0.0.1:{port}", *options, scope=scope
         )
-        wait_until("it listens", lambda: "serving" in self.program.log_text(), 10 * cluster.slow)
+        wait_until("it listens", lambda: "serving" in self.program.log_text())
 
     def dig(self, question):
         said = call(
@@ -184,16 +185,11 @@ def test_dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     left = services("web-0")
     resolver.expect("web.brood SRV", "ANSWER: 2")
     cluster.server(1).end()  # the only one that it was told of
-    wait_until(
-        "web-1 is stopped",
-        lambda: cluster.api("POST", "/v1/children/web-1/stop", server=2),
-        15 * cluster.slow,
-    )
+    wait_until("web-1 is stopped", lambda: cluster.api("POST", "/v1/children/web-1/stop", server=2))
     wait_until(
         "DNS follows through another server",
         lambda: resolver.records("web.brood SRV") == left,
-        15 * cluster.slow,
-        0.1,
+        every=0.1,
     )
     cluster.server(2).end()
     cluster.server(3).end()
@@ -201,12 +197,7 @@ def test_dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
     expect_equal(resolver.records("web.brood SRV"), left, "without servers")
     cluster.start()
     cluster.api("POST", "/v1/children/web-1/start")
-    wait_until(
-        "DNS follows again",
-        lambda: len(resolver.records("web.brood SRV")) == 2,
-        15 * cluster.slow,
-        0.1,
-    )
+    wait_until("DNS follows again", lambda: len(resolver.records("web.brood SRV")) == 2, every=0.1)
     expect_equal(resolver.program.stop(), 0, "its exit code")
 
 
@@ -228,17 +219,13 @@ def test_dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
                 udp.recv(512)
     cluster.server(1).end()
     flooded.expect("web.brood", "ANSWER: 1")
-    wait_until(
-        "the stale answer goes", lambda: "SERVFAIL" in strict.dig("web.brood"), 20 * cluster.slow
-    )
+    wait_until("the stale answer goes", lambda: "SERVFAIL" in strict.dig("web.brood"))
     cluster.start()
-    wait_until(
-        "it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"], 20 * cluster.slow
-    )
+    wait_until("it answers again", lambda: strict.records("web.brood") == ["127.0.0.1"])
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=4000)
+@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
     cluster.apply([replicas("web", 2)])
     cluster.wait_all_running(2)
@@ -246,7 +233,7 @@ def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
     source.write_text("{{#group web}}{{name}} {{/group}}")
     resolver = Resolver(cluster, cluster.port + 53)
     reader(cluster, "template", "template", source, file)
-    wait_until("it is written", lambda: file.read_text() == "web-0 web-1 ", 20 * cluster.slow)
+    wait_until("it is written", lambda: file.read_text() == "web-0 web-1 ")
     services, written = resolver.records("web.brood SRV"), file.stat().st_mtime_ns
     expect_equal(len(services), 2, "services")
 
@@ -263,7 +250,7 @@ def test_dns_and_templates_keep_their_view_through_an_outage(cluster):
     cluster.wait_settled()
     unchanged()
     cluster.api("POST", "/v1/children/web-1/stop")
-    wait_until("it follows again", lambda: file.read_text() == "web-0 ", 20 * cluster.slow)
+    wait_until("it follows again", lambda: file.read_text() == "web-0 ")
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
@@ -281,10 +268,10 @@ def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start
         gaps.extend(name for name in ("plain", "web") if not resolver.records(f"{name}.brood"))
         return True
 
-    wait_until("the first release has succeeded", release("1"), 30 * cluster.slow)
+    wait_until("the first release has succeeded", release("1"))
     resolver, gaps = Resolver(cluster, cluster.port + 53), []
     succeeded = release("2")
-    wait_until("the second one has too", lambda: resolve_both() and succeeded(), 30 * cluster.slow)
+    wait_until("the second one has too", lambda: resolve_both() and succeeded())
     expect_equal(gaps, [], "names that had no address for a moment")
 
 
@@ -308,12 +295,12 @@ def test_a_child_that_announces_its_stop_leaves_dns_and_its_srv_target_stays(clu
     resolver = Resolver(cluster, cluster.port + 53)
     expect_equal(resolver.records("web.brood"), ["127.0.0.1"], "while it runs")
     os.kill(pid, signal.SIGUSR1)
-    wait_until("it has left", lambda: not resolver.records("web.brood"), 20 * cluster.slow)
+    wait_until("it has left", lambda: not resolver.records("web.brood"))
     expect("STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason")
     expect_equal(resolver.records("web-0.brood"), [], "its own name")
     expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "the target")
     os.kill(pid, signal.SIGUSR1)
-    wait_until("its successor is there", lambda: resolver.records("web.brood"), 20 * cluster.slow)
+    wait_until("its successor is there", lambda: resolver.records("web.brood"))
 
 
 TEMPLATE = """{{{{
@@ -353,11 +340,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
         return "\n".join(["{{", *lines, "[2001:db8::1]:5432", ""])
 
     def told(*lines):
-        wait_until(
-            f"the command has seen {lines}",
-            lambda: copy.read_text() == text_with(*lines),
-            20 * cluster.slow,
-        )
+        wait_until(f"the command has seen {lines}", lambda: copy.read_text() == text_with(*lines))
 
     expect_equal(cluster.run("template", str(source)).stdout, text_with("nobody"), "printed once")
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as proxy:
@@ -387,7 +370,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
         "-c",
         f"test -e {gate} && cp {file} {copy}",
     )
-    wait_until("the command fails", lambda: "; retrying" in writer.log_text(), 10 * cluster.slow)
+    wait_until("the command fails", lambda: "; retrying" in writer.log_text())
     gate.touch()
     told("nobody")
     with file.open() as opened:
@@ -401,11 +384,7 @@ def test_a_template_is_rewritten_when_members_change_and_its_reader_is_told(clus
         expect_equal(
             opened.read(), text_with("nobody"), "who had the old file open reads all of it"
         )
-    wait_until(
-        "the odd member is named",
-        lambda: "'odd-0' is omitted" in writer.log_text(),
-        10 * cluster.slow,
-    )
+    wait_until("the odd member is named", lambda: "'odd-0' is omitted" in writer.log_text())
     expect_equal(file.stat().st_mode & 0o777, 0o640, "the mode")
 
     writes = writer.log_text().count("wrote")
@@ -445,12 +424,12 @@ def test_a_template_is_checked_written_through_a_link_and_read_again_on_sighup(c
     expect_equal(cluster.run("template", str(file), str(link)).returncode, 2, "its own template")
 
     def written(text):
-        wait_until(f"it writes {text}", lambda: file.read_text() == text, 20 * cluster.slow)
+        wait_until(f"it writes {text}", lambda: file.read_text() == text)
 
     def hang_up(text, logged):
         source.write_text(text)
         writer.process.send_signal(signal.SIGHUP)
-        wait_until(f"it logs {logged}", lambda: logged in writer.log_text(), 20 * cluster.slow)
+        wait_until(f"it logs {logged}", lambda: logged in writer.log_text())
 
     source.write_text("{{#services}}{{#members}}{{name}}{{/members}}{{separator}},{{/services}}.")
     writer = reader(cluster, "template", "template", source, link, "--interval", "50ms", *check)

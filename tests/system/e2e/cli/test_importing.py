@@ -76,9 +76,7 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     done = cluster.run("apply", "-f", "-", stdin=cluster.run("import", "--strict", good).stdout)
     expect_equal(done.returncode, 0, done.stderr)
     wait_until(
-        "its shell has replaced the variable",
-        lambda: marks.read_text().endswith("\ngood a b\n"),
-        20 * cluster.slow,
+        "its shell has replaced the variable", lambda: marks.read_text().endswith("\ngood a b\n")
     )
     expect(
         "not checked: good: a child with this name"

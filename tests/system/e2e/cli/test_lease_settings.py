@@ -10,6 +10,7 @@ import stat
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import call, expect, expect_equal, process_alive, wait_until
 
 DONE, USAGE, TIMED_OUT = 0, 2, 7
@@ -35,7 +36,7 @@ def local_status(cluster, node):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_the_lease_settings_change_on_a_running_cluster(cluster):
     pid = cluster.put(cluster.witness_spec("web"))["pid"]
     before = settings(cluster)
@@ -61,7 +62,7 @@ def test_the_lease_settings_change_on_a_running_cluster(cluster):
     expect(local_status(cluster, "n2")["lease"]["remaining_ms"] > 100000, "n2 has the short lease")
     expect("--lease-ms" in run(cluster, "status"), "status does not report the ignored option")
     log = pathlib.Path(cluster.data, "server-1.log")
-    wait_until("the server logs it", lambda: "--lease-ms" in log.read_text(), 10 * cluster.slow)
+    wait_until("the server logs it", lambda: "--lease-ms" in log.read_text())
 
     run(cluster, "cluster", "set", "--lease", f"{cluster.lease_ms}ms", "--max-outage", "0")
     left_ms = local_status(cluster, "n2")["lease"]["remaining_ms"]
@@ -77,7 +78,7 @@ def test_the_lease_settings_change_on_a_running_cluster(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=2, restart=False)
+@pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_maintenance_suspends_fence_and_failover_and_names_nodes_that_lack_it(cluster):
     child = cluster.put(cluster.witness_spec("web"))
     node = child["node"]
@@ -88,7 +89,7 @@ def test_maintenance_suspends_fence_and_failover_and_names_nodes_that_lack_it(cl
     agent = cluster.pid(f"agent-{node}")
     os.kill(agent, signal.SIGSTOP)
     try:
-        cluster.wait_state("web", "unknown", seconds=30)
+        cluster.wait_state("web", "unknown")
         said = run(
             cluster, "maintenance", "off", "--timeout", f"{cluster.lease_ms}ms", code=TIMED_OUT
         )
@@ -106,20 +107,17 @@ def test_maintenance_suspends_fence_and_failover_and_names_nodes_that_lack_it(cl
     wait_until(
         "the window ends by itself",
         lambda: run(cluster, "maintenance") == "maintenance is off\n",
-        20 * cluster.slow,
-        0.1,
+        every=0.1,
     )
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=2, agents=1, lease_ms=3000, restart=False)
+@pytest.mark.cluster(servers=2, agents=1, lease_ms=SHORT_LEASE_MS, restart=False)
 def test_the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(cluster):
     cluster.wait_settled()
     expect("two_servers" in codes(cluster, "warnings"), "two servers get no warning")
     cluster.kill_node("n1")
-    wait_until(
-        "the alarm", lambda: "lease_unconfirmed" in codes(cluster, "alarms"), 30 * cluster.slow, 0.1
-    )
+    wait_until("the alarm", lambda: "lease_unconfirmed" in codes(cluster, "alarms"), every=0.1)
     said = run(cluster, "status", code=1)
     expect("brood nodes confirm-dead n1" in said, f"status does not name the command: {said}")
     refusal = cluster.api("PUT", "/v1/agents/n1", {"id": "new", "boot_id": "new"}, status=(409,))
@@ -136,7 +134,7 @@ def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     server, copy = cluster.server(1), os.path.join(cluster.directory, "copy")
     shutil.copytree(server.directory, copy)
     cluster.programs["agent-n4"] = cluster.new_agent("n4").start()
-    wait_until("n4 is a witness", lambda: "n4" in settings(cluster)["witnesses"], 30 * cluster.slow)
+    wait_until("n4 is a witness", lambda: "n4" in settings(cluster)["witnesses"])
     cluster.wait_settled()
     server.end()
     for node in ("n2", "n3", "n4"):
@@ -151,10 +149,10 @@ def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
         alarms = settings(cluster)["alarms"]
         return next((one["detail"] for one in alarms if one["code"] == "era_unsettled"), None)
 
-    detail = wait_until("the alarm", alarm, 30 * cluster.slow, 0.1)
+    detail = wait_until("the alarm", alarm, every=0.1)
     expect("n2, n3, n4" in detail and "confirm-dead" in detail, detail)
     expect_equal(run(cluster, "nodes", "confirm-dead", "n4"), "n4: confirmed dead\n", "output")
-    wait_until("it settles", lambda: not settings(cluster)["settling"], 30 * cluster.slow, 0.1)
+    wait_until("it settles", lambda: not settings(cluster)["settling"], every=0.1)
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
@@ -164,13 +162,13 @@ def test_a_cluster_that_is_recovered_from_a_maintenance_window_says_why_it_waits
     server.end()
     call(cluster.brood, "server", "recover", "--data-dir", server.directory, "--yes")
     server.start()
-    wait_until("the era begins", lambda: settings(cluster)["settling"], 30 * cluster.slow, 0.1)
+    wait_until("the era begins", lambda: settings(cluster)["settling"], every=0.1)
     said = [one["detail"] for one in settings(cluster)["warnings"] if one["code"] == "long_lease"]
     expect(said and "nothing is started for 600 s" in said[0], f"the warnings: {said}")
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=4000)
+@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_a_node_shows_its_lease_and_children_without_a_server(cluster):
     child = cluster.put(cluster.witness_spec("web"))
     node = child["node"]
@@ -183,7 +181,7 @@ def test_a_node_shows_its_lease_and_children_without_a_server(cluster):
             status = local_status(cluster, node)
             return status if status["lease"]["state"] == state else None
 
-        return wait_until(f"the lease is {state}", found, 20 * cluster.slow, 0.1)
+        return wait_until(f"the lease is {state}", found, every=0.1)
 
     in_state("granted")
     cluster.server(1).end()

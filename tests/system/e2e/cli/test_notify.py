@@ -99,7 +99,7 @@ def move(cluster, name, node=None):
         child = cluster.child(name)
         return child["state"] == "running" and child["node"] != before
 
-    wait_until(f"{name} has moved", has_moved, 30 * cluster.slow)
+    wait_until(f"{name} has moved", has_moved)
 
 
 @pytest.mark.timeout(90)
@@ -113,17 +113,20 @@ def test_a_crash_loop_is_reported_once_although_the_notifier_moves(cluster):
     options = "--report-after 200ms --resolve-after 1s"
     cluster.put(crash_loop("web"), wait=None)
     # After only one crash, a slow restart would be the end of the problem.
-    wait_until("web is in a loop", lambda: cluster.child("web")["restarts"] > 2, 20 * cluster.slow)
+    wait_until("web is in a loop", lambda: cluster.child("web")["restarts"] > 2)
     start_example(cluster, "chat", options, WEBHOOK_URL=receiver.url)
     start_example(cluster, "mail", options)
     receiver.wait("child/web", "problem")
     texts = {each["id"]: each["text"] for each in receiver.messages}
     expect(receiver.refused[0]["id"] in texts, f"the refused message is not among {texts}")
     expect(any("child web (child_down)" in text for text in texts.values()), texts)
+    wait_until(
+        "the refusal is logged", lambda: "status 500" in cluster.run("logs", "notify-chat").stdout
+    )
     log = cluster.run("logs", "notify-chat").stdout
-    expect("status 500" in log and SECRET not in log, log)
+    expect(SECRET not in log, log)
     subject = "Subject: [brood] Problem: child web"
-    wait_until("a mail has arrived", lambda: subject in mail.read_text(), 20 * cluster.slow)
+    wait_until("a mail has arrived", lambda: subject in mail.read_text())
 
     move(cluster, "notify-chat")
     cluster.put(crash_loop("other"), wait=None)
@@ -160,10 +163,10 @@ def test_an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
 
     cluster.server(1).stop()
     notifier.start()
-    wait_until("the outage is reported", received, 20 * cluster.slow)
+    wait_until("the outage is reported", received)
     expect("timed out and was killed" in notifier.log_text(), notifier.log_text())
     cluster.server(1).start()
-    wait_until("its end is reported", lambda: len(received()) > 1, 20 * cluster.slow)
+    wait_until("its end is reported", lambda: len(received()) > 1)
     expect_equal(
         [(each["code"], each["status"]) for each in received()[:2]],
         [("cluster_unavailable", "problem"), ("cluster_unavailable", "resolved")],

@@ -226,7 +226,6 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     wait_until(
         "it waits",
         lambda: origin.asked("held") and cluster.child("new")["reason"] == "fetching artifacts",
-        10 * cluster.slow,
     )
     # The same file from elsewhere does not wait for that download.
     cluster.put(spec_of(origin.offer(program(3)), name="new"))
@@ -254,7 +253,6 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     wait_until(
         "it succeeds",
         lambda: cluster.api("GET", f"/v1/deployments/{paused['id']}")["state"] == "succeeded",
-        10 * cluster.slow,
     )
 
     for artifacts, field in (
@@ -306,9 +304,9 @@ def test_artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credent
     first = cluster.put(specs[0])
     folders = [folder_of(first)]
     cluster.put(specs[1], wait=None)
-    wait_until("the download begins", lambda: origin.asked("held"), 10 * cluster.slow)
+    wait_until("the download begins", lambda: origin.asked("held"))
     cluster.kill("agent-n1")
-    wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2, 10 * cluster.slow)
+    wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2)
     waiting = cluster.child("web")
     expect_equal(
         (waiting["pid"], waiting["generation"], waiting["running_generation"]),
@@ -319,22 +317,18 @@ def test_artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credent
     again = wait_until(
         "it is restarted",
         lambda: (child := cluster.child("web"))["pid"] not in (None, first["pid"]) and child,
-        10 * cluster.slow,
     )
     expect_equal(folder_of(again), folders[0], "what a crash restarts meanwhile")
     environ = wait_until(
         "its environment is there, after an exec",
         pathlib.Path(f"/proc/{again['pid']}/environ").read_bytes,
-        10 * cluster.slow,
     )
     expect(b"KEY=secret-0" in environ, "with the secrets of its own generation")
     origin.released.set()
 
     def expect_folders(kept):
         wait_until(
-            f"{len(kept)} folders are left",
-            lambda: set(kept[0].parent.iterdir()) == set(kept),
-            10 * cluster.slow,
+            f"{len(kept)} folders are left", lambda: set(kept[0].parent.iterdir()) == set(kept)
         )
 
     folders += [folder_of(cluster.put(spec)) for spec in specs[1:7]]
@@ -352,11 +346,7 @@ def test_artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credent
         "after a return to files that are gone",
     )
     origin.files = files
-    wait_until(
-        "the fetch is tried again",
-        lambda: folder_of(cluster.child("web")) == folders[0],
-        20 * cluster.slow,
-    )
+    wait_until("the fetch is tried again", lambda: folder_of(cluster.child("web")) == folders[0])
 
     push(cluster, program(8))
     # With its token, then without.
@@ -407,7 +397,6 @@ def test_replicas_of_another_user_read_an_inline_text_whatever_the_umask_of_thei
                 f"replica {index} prints {version}",
                 lambda: f"web {index} {version}\n"
                 in cluster.get(f"/v1/children/web-{index}/logs").text,
-                20 * cluster.slow,
             )
 
 
@@ -430,8 +419,7 @@ def wait_copy(cluster, number, content):
     wait_until(
         f"server {number} has the blob",
         lambda: blob_file(cluster, number, sum_of(content)).read_bytes() == content,
-        20 * cluster.slow,
-        0.1,
+        every=0.1,
     )
 
 
@@ -475,7 +463,6 @@ def test_blobs_reach_every_server_and_node_of_a_closed_cluster(cluster):
     wait_until(
         "an interrupted push leaves nothing",
         lambda: not list(blob_file(cluster, follower).iterdir()),
-        10 * cluster.slow,
     )
     cluster.api(
         "PUT", path, one, status=403, server=follower, headers=holder(cluster, "reader", "read all")
@@ -621,9 +608,7 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
             content[: MIB // 2],
             {**connection.usual_headers, **slow, "Content-Length": str(len(content))},
         )
-    wait_until(
-        "all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16, 10 * cluster.slow
-    )
+    wait_until("all have begun", lambda: len(list(file.parent.glob("*.part"))) == 16)
     cluster.api("PUT", path, b"more", status=429, headers=slow)
     push(cluster, content)
     for connection in connections:
@@ -634,16 +619,14 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
         cluster.put(
             spec_of(origin.offer(program(number), "held"), name=f"held-{number}"), wait=None
         )
-    wait_until("eight downloads hang", lambda: len(origin.asked("held")) >= 8, 10 * cluster.slow)
+    wait_until("eight downloads hang", lambda: len(origin.asked("held")) >= 8)
     cluster.put(spec_of({"blob": sum_of(content), "to": "run"}))
     origin.released.set()
 
     loop = file.with_name("loop")
     loop.symlink_to(file.name)
     loop.rename(file)  # stat and open fail, also for root
-    wait_until(
-        "an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow
-    )
+    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
     expect(file.is_symlink(), "what cannot be read is not deleted")
     expect(
         "pushed" in push(cluster, content) and cluster.get(path + "/content").body == content,
@@ -651,7 +634,6 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
     )
 
 
-@pytest.mark.timed
 @pytest.mark.cluster(servers=1, agents=0)
 def test_blobs_give_way_to_a_busy_log(cluster):
     content = program(1, 16 * MIB)
@@ -659,7 +641,7 @@ def test_blobs_give_way_to_a_busy_log(cluster):
     writers = Load(
         cluster.build, cluster.addresses(), "--clients", 64, "--rate", 500, "--seconds", 600
     )
-    wait_until("the log is busy", lambda: cluster.get("/v1/cluster").index > 100, 10 * cluster.slow)
+    wait_until("the log is busy", lambda: cluster.get("/v1/cluster").index > 100)
     began = time.monotonic()
     cluster.api("PUT", path, content, status=201)
     pushed = time.monotonic()
@@ -695,7 +677,6 @@ def test_blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
         wait_until(
             f"{len(kept)} files are left",
             lambda: sorted(os.listdir(blob_file(cluster, 1))) == sorted(kept),
-            10 * cluster.slow,
         )
         expect_equal(cluster.run("blobs", "-o", "name").stdout.split(), sorted(kept), "brood blobs")
 
@@ -705,9 +686,7 @@ def test_blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
     expect_blobs(old, new)
 
     blob_file(cluster, 1, new).unlink()
-    wait_until(
-        "an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text, 10 * cluster.slow
-    )
+    wait_until("an alarm", lambda: "blobs_missing" in cluster.get("/v1/cluster").text)
     expect("pushed" in push(cluster, contents[1]), "a blob whose files are lost is sent again")
     for number in range(21):
         cluster.put(spec_of({"blob": new, "to": "run"}, description=str(number)), wait=None)

@@ -94,7 +94,7 @@ def test_applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_diffe
     says(cluster, DONE, "50 created", "apply", "-f", written(), "--wait")
     before = pids(cluster, "state=running")
     expect_equal(len(before), 50, "children that run when the command returns")
-    wait_until("all have recorded their first start", lambda: all(starts()), 10 * cluster.slow)
+    wait_until("all have recorded their first start", lambda: all(starts()))
     says(cluster, DONE, "50 unchanged", "diff", "-f", written())
     says(cluster, DONE, "50 unchanged", "apply", "-f", written(), "--wait")
     expect_equal(pids(cluster), before, "processes after the same manifest")
@@ -110,9 +110,7 @@ def test_applying_a_manifest_again_or_from_20_pipelines_restarts_only_what_diffe
     children += [cluster.witness_spec(f"new{number}", "beat=0") for number in range(10)]
     apply_20_times(written())
     wanted = [1] * 17 + [2] * 3 + [1] * 40
-    wait_until(
-        "all have recorded their start", lambda: sum(starts()) >= sum(wanted), 10 * cluster.slow
-    )
+    wait_until("all have recorded their start", lambda: sum(starts()) >= sum(wanted))
     expect_equal(
         (starts(), len(pids(cluster, "state=running"))),
         (wanted, 60),
@@ -170,7 +168,7 @@ def under_wrk(cluster, ports):
         )
         result = {"versions": balancer.versions}
         try:
-            wait_until("wrk gets answers", lambda: balancer.versions, 10 * cluster.slow)
+            wait_until("wrk gets answers", lambda: balancer.versions)
             yield result
         finally:
             wrk.send_signal(signal.SIGINT)
@@ -250,7 +248,7 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
         said = release(3, ROLLOUT_FAILED, "no such column", "--on-failure", "pause")
         fault.unlink()
         # Or a crash that is under way would count after the resume.
-        cluster.wait_state("web-1", "running", seconds=30)
+        cluster.wait_state("web-1", "running")
         says(
             cluster,
             DONE,
@@ -269,9 +267,7 @@ def test_under_wrk_no_request_is_lost_to_a_good_release_or_to_one_that_crashes(c
     )
     with under_wrk(cluster, ports) as outage:
         check(cluster, DONE, "stop", *good)
-        wait_until(
-            "a request finds no replica", lambda: "" in outage["versions"], 10 * cluster.slow
-        )
+        wait_until("a request finds no replica", lambda: "" in outage["versions"])
         check(cluster, DONE, "start", *good)
     expect(outage["lost"] > 0, "the measurement does not notice when all replicas are stopped")
     remark(f"0 of {load['requests']} requests lost")

@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, wait_until
 
 REPLICAS = int(os.environ.get("BROOD_ROLLOUT_REPLICAS", "3"))
@@ -18,7 +19,7 @@ SCRIPT = """case $BROOD_NAME in
 $BAD) [ -e "$CURE" ] || { echo loading $RELEASE; echo no database >&2; exit 3; };;
 esac
 exec "$0" "$1" """
-BROKEN_STABLE_MS = 800  # such a replica must get to its end within this time
+BROKEN_STABLE_MS = 2000  # such a replica must get to its end within this time
 
 
 def web(cluster, release, bad="none", count=3, **fields):
@@ -68,7 +69,6 @@ def wait_starts(cluster, starts, count=3):
     wait_until(
         f"start {starts} is recorded",
         lambda: all(len(cluster.starts(f"web-{i}")) >= starts for i in range(count)),
-        10 * cluster.slow,
     )
 
 
@@ -161,7 +161,6 @@ def test_a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluste
         lambda: len(cluster.starts("web-0")) == 5
         and cluster.child("web-0")["pid"] == cluster.starts("web-0")[-1][2]
         and cluster.child("web-0")["ready"],
-        20 * cluster.slow,
     )
     expect_equal(releases(cluster), ["4", "2", "2"], "while it is paused")
     cluster.api("POST", f"/v1/deployments/{paused}/resume")
@@ -177,7 +176,7 @@ def test_a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluste
     )
 
 
-@pytest.mark.cluster(servers=1, agents=3, restart=False)
+@pytest.mark.cluster(servers=1, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_a_rollout_starts_first_keeps_its_order_and_outlives_a_node(cluster):
     def release(number, test):
         jobs = {"restart": "temporary", "env": {"RELEASE": number}}
@@ -275,20 +274,14 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     try:
         for step in range(count):
             wait_until(
-                f"step {step} has begun",
-                lambda: cluster.child(f"web-{step}")["generation"] == 2,
-                30 * cluster.slow,
+                f"step {step} has begun", lambda: cluster.child(f"web-{step}")["generation"] == 2
             )
             cluster.wait_ready()
             expect(pipeline.poll() is None, "--wait has ended before the rollout")
             leader = f"server-{cluster.wait_leader()}"
             killed = cluster.kill(leader)
             open(os.path.join(cluster.directory, f"web-{step}"), "wb").close()
-            wait_until(
-                "the server is back",
-                lambda: cluster.pid(leader) not in (None, killed),
-                30 * cluster.slow,
-            )
+            wait_until("the server is back", lambda: cluster.pid(leader) not in (None, killed))
         output = pipeline.communicate(timeout=30 * cluster.slow)[0]
     finally:
         pipeline.kill()

@@ -74,7 +74,6 @@ def wait_logged(cluster, text, count):
             set(re.findall(rf"^(web-\d) \| {text}$", check(cluster, DONE, "logs", "web"), re.M))
         )
         == count,
-        10 * cluster.slow,
     )
 
 
@@ -238,7 +237,6 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster):
     wait_until(
         "all deployments have ended",
         lambda: not cluster.api("GET", "/v1/deployments?state=running")["items"],
-        20 * cluster.slow,
     )
     before = pids(cluster), cluster.api("GET", "/v1/services")["items"]
     for command in (

@@ -171,7 +171,7 @@ def test_a_token_for_one_supervisor_can_check_the_removal_of_its_child(cluster):
 def check_leaderless_journal(cluster):
     for number in (2, 3):
         cluster.server(number).end()
-    wait_until("it has no leader", lambda: cluster.get("/readyz").status == 503, 30 * cluster.slow)
+    wait_until("it has no leader", lambda: cluster.get("/readyz").status == 503)
     expect_equal(
         send_request(certified(cluster, "agent", "n1"), "PUT", "/v1/agents/n1", BARE).status,
         503,
@@ -196,11 +196,7 @@ def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
         ]
         server.start()
     for number in (1, 2, 3):
-        wait_until(
-            "it has a leader",
-            lambda: cluster.get("/readyz", server=number).status == 200,
-            30 * cluster.slow,
-        )
+        wait_until("it has a leader", lambda: cluster.get("/readyz", server=number).status == 200)
     posing = {
         "X-Brood-Forwarded": "1",
         "X-Brood-From": "127.0.0.1",
@@ -249,7 +245,7 @@ def test_no_local_user_comes_before_the_admin_token_file(cluster):
     for number in (1, 2, 3):
         cluster.programs[f"server-{number}"] = cluster.new_server(number).start()
     expect_equal(
-        wait_until("it is decided", bootstrap, 30 * cluster.slow),
+        wait_until("it is decided", bootstrap),
         409,
         "a request that has waited for the first leader",
     )

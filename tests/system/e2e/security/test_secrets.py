@@ -167,14 +167,10 @@ def test_a_secret_reaches_its_process_and_is_in_no_file_answer_or_log(cluster):
         ("notifies", "using ***"),
     ):
         wait_until(
-            f"{name} shows '{text}'",
-            lambda: text in cluster.get(f"/v1/children/{name}").text,
-            20 * cluster.slow,
+            f"{name} shows '{text}'", lambda: text in cluster.get(f"/v1/children/{name}").text
         )
     wait_until(
-        "a backup has the specs",
-        lambda: any("/" not in path for path in holders(cluster, visible)),
-        10 * cluster.slow,
+        "a backup has the specs", lambda: any("/" not in path for path in holders(cluster, visible))
     )
 
     changed = dict(children[0], secrets={"PASSWORD": value + "2"})
@@ -245,16 +241,12 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
         f"the node that it leaves is not told the new value: {told}",
     )
     expect_equal(variables_of(cluster, "db")["PASSWORD"], second, "the new value")
-    wait_until(
-        "the old node has forgotten it", lambda: not holders(cluster, first), 10 * cluster.slow
-    )
+    wait_until("the old node has forgotten it", lambda: not holders(cluster, first))
 
     def crash():
         starts = cluster.starts("db")
         os.kill(starts[-1][2], signal.SIGKILL)
-        pid = wait_until(
-            "it is restarted", lambda: cluster.starts("db")[len(starts) :], 15 * cluster.slow
-        )[0][2]
+        pid = wait_until("it is restarted", lambda: cluster.starts("db")[len(starts) :])[0][2]
         expect(
             f"PASSWORD={second}\0" in pathlib.Path(f"/proc/{pid}/environ").read_text("utf-8"),
             "it has its secret again",
@@ -280,7 +272,6 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
     wait_until(
         "the reason names the key",
         lambda: f"put the key {key} back" in cluster.child("db")["reason"],
-        15 * cluster.slow,
     )
     server.stop()
     keys.write_text(new + old, "ascii")
@@ -296,7 +287,7 @@ def test_a_secret_outlives_the_agent_leaves_with_its_child_and_needs_its_key(clu
     wait_until("it has begun", lambda: cluster.starts("db")[-1][2] == cluster.child("db")["pid"])
     os.replace(cluster.key("another"), cluster.key("n1"))
     cluster.kill("agent-n1")
-    wait_until("it is sealed again", lambda: sealed.read_bytes() != before, 15 * cluster.slow)
+    wait_until("it is sealed again", lambda: sealed.read_bytes() != before)
     crash()
 
 

@@ -70,7 +70,7 @@ def wait_key_alarms(server, expected):
         expect_equal(found, expected, "the alarms about keys")
         return all(member["version"] for member in view["servers"])
 
-    wait_until(f"the alarms about keys are {expected}", reached, 20 * server.cluster.slow)
+    wait_until(f"the alarms about keys are {expected}", reached)
 
 
 def reseal(cluster, code, *options):
@@ -143,7 +143,6 @@ def test_the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster
     wait_until(
         "an earlier generation starts without the old key",
         lambda: variables_of(cluster, "db")["A"] == "first-value",
-        15 * cluster.slow,
     )
     expect_equal(holders(cluster, "first-value"), [], "files with the plain value")
 
@@ -165,7 +164,6 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
     wait_until(
         "as a follower it passes the node's request on",
         lambda: "sealed-value" in cluster.get("/v1/agents/n1/assignments", server=odd).text,
-        10 * cluster.slow,
     )
 
     def leads():
@@ -181,7 +179,7 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
         finally:
             other.start()
 
-    wait_until("the server without the key leads", leads, 40 * cluster.slow)
+    wait_until("the server without the key leads", leads)
     cluster.wait_ready()
     plain = {"secrets": {"A": "plain-value"}}
     for server in (odd, odd % 3 + 1):  # the second forwards them
@@ -229,9 +227,7 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
             server.api("PUT", "/v1/children/db", again)[1]["generation"], 1, "with the same value"
         )
         agent.start()
-        pid = wait_until(
-            "the child runs", lambda: server.get("/v1/children/db").json["pid"], 30 * cluster.slow
-        )
+        pid = wait_until("the child runs", lambda: server.get("/v1/children/db").json["pid"])
         environment = pathlib.Path(f"/proc/{pid}/environ")
         wait_until("it has its secret", lambda: b"A=sealed-value\0" in environment.read_bytes())
     finally:

@@ -336,8 +336,7 @@ def check_other_node(cluster):
         "the server refuses a port that lacks the registered key",
         lambda: send_request(other, "POST", "/v1/agents/n2/lease", {"session": session})
         and "pinned" in cluster.get("/v1/children/lure/logs").text,
-        10 * cluster.slow,
-        0.1,
+        every=0.1,
     )
 
 
@@ -368,7 +367,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     kept = https(
         cluster.address(),
         cluster.authority.context(
-            *issue_shifted(cluster, int(1 + 2 * cluster.slow) - 86400, "brief")
+            *issue_shifted(cluster, int(3 + 2 * cluster.slow) - 86400, "brief")
         ),
     )
     expect_answer(kept, "/livez", 200)
@@ -378,8 +377,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     wait_until(
         "a certificate expires on an open connection",
         lambda: send_request(kept, "GET", "/livez").status == 401,
-        10 * cluster.slow,
-        0.2,
+        every=0.2,
     )
     expect(
         cpu_s(cluster.server(1)) - used < 0.25 * (time.monotonic() - begun),
@@ -388,8 +386,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     wait_until(
         "both ends are alarms",
         lambda: set(alarms(cluster)) == {"certificate_expires", "agent_certificate_expires"},
-        10 * cluster.slow,
-        0.1,
+        every=0.1,
     )
     expiries = cluster.server(1).metrics(
         "brood_certificate_expiry_timestamp_seconds",
@@ -406,8 +403,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         and re.search(
             "previous credentials.*contains no usable certificate", cluster.server(1).log_text()
         ),
-        10 * cluster.slow,
-        0.1,
+        every=0.1,
     )
     expect_equal(cluster.server(1).get("/livez").status, 200, "status on a new connection")
     waiting += [
@@ -425,11 +421,10 @@ def test_an_agents_unusable_files_are_an_alarm_until_they_are_corrected(cluster)
         "the leader raises the alarm",
         lambda: "contains no usable certificate"
         in alarms(cluster).get("agent_credentials_refused", ""),
-        10 * cluster.slow,
-        0.1,
+        every=0.1,
     )
     cluster.authority.issue("agent", "n1")
-    wait_until("the alarm ends", lambda: not alarms(cluster), 10 * cluster.slow, 0.1)
+    wait_until("the alarm ends", lambda: not alarms(cluster), every=0.1)
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
@@ -450,15 +445,12 @@ def test_a_certificate_expires_with_its_longest_path_to_a_trusted_authority(clus
         file.with_suffix(".new").rename(file)
         server.process.send_signal(signal.SIGHUP)
         wait_until(
-            "the file is in use",
-            lambda: server.log_text().count("new credentials are") > loads,
-            10 * cluster.slow,
+            "the file is in use", lambda: server.log_text().count("new credentials are") > loads
         )
         metric = "brood_certificate_expiry_timestamp_seconds"
         wait_until(
             f"the certificate has {days} days left",
             lambda: round((server.metrics(metric)[0] - time.time()) / 86400) == days,
-            10 * cluster.slow,
         )
 
     older = sign_root("-key", f"{authority.directory}/ca.key")
@@ -481,7 +473,6 @@ def test_a_node_on_loopback_is_a_warning_only_if_the_servers_are_not(cluster):
         wait_until(
             "the node registers",
             lambda: send_request(connect(address), "PUT", "/v1/agents/n4", body).status == 200,
-            10 * cluster.slow,
         )
         found = send_request(connect(address), "GET", "/v1/cluster").json["warnings"]
         return [one["detail"] for one in found if one["code"] == "loopback_nodes"]
@@ -565,9 +556,7 @@ def test_every_route_refuses_a_foreign_host_or_origin(cluster):
     proxied.flags = ["--insecure", "--allow-host", "other.example"]
     cluster.programs[proxied.name] = proxied.start()
     wait_until(
-        "--insecure is an alarm",
-        lambda: '"insecure"' in proxied.get("/v1/cluster?stale").text,
-        10 * cluster.slow,
+        "--insecure is an alarm", lambda: '"insecure"' in proxied.get("/v1/cluster?stale").text
     )
     for host, status in (("Other.example:443", 200), ("another.example", 403)):
         expect_answer(connect(proxied.http), "/livez", status, Host=host)
@@ -586,14 +575,11 @@ def nothing_in_the_clear(cluster, words):
         cluster, "tcpdump", ["tcpdump", "-i", "lo", "-Z", "root", "-B", "65536", "-U", "-w", file]
     ).start()
     try:
-        wait_until("tcpdump listens", lambda: "listening" in dump.log_text(), 10 * cluster.slow)
+        wait_until("tcpdump listens", lambda: "listening" in dump.log_text())
         yield
         send_request(http.client.HTTPConnection(cluster.address()), "GET", "/last-of-all")
         wait_until(
-            "the last packet is recorded",
-            lambda: b"last-of-all" in file.read_bytes(),
-            10 * cluster.slow,
-            0.2,
+            "the last packet is recorded", lambda: b"last-of-all" in file.read_bytes(), every=0.2
         )
     finally:
         dump.end(signal.SIGINT)
@@ -669,9 +655,7 @@ def many_writes(cluster):
     ) as wrk:
         try:
             wait_until(
-                "wrk writes",
-                lambda: cluster.get("/v1/children/private-many-0").status == 200,
-                10 * cluster.slow,
+                "wrk writes", lambda: cluster.get("/v1/children/private-many-0").status == 200
             )
             yield
         finally:
@@ -694,8 +678,7 @@ def replace_all_certificates(cluster, new):
         wait_until(
             "the new files are in force",
             lambda: all(map(int.__lt__, before, changes())),
-            10 * cluster.slow,
-            0.05,
+            every=0.05,
         )
 
     def trust(*authorities):
@@ -782,14 +765,9 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
                 "the message is in the output",
                 lambda: f"private-message-{number}"
                 in cluster.run("logs", "talker", server=number).stdout,
-                10 * cluster.slow,
             )
     expect_equal([len(cluster.starts(name)) for name in names], [1, 1, 1], "starts of each child")
-    wait_until(
-        "brood status finds all well with the servers",
-        lambda: not alarms(cluster),
-        10 * cluster.slow,
-    )
+    wait_until("brood status finds all well with the servers", lambda: not alarms(cluster))
     expect(
         "did not report" not in cluster.run("status").stdout,
         "brood status does not reach every server",
@@ -832,5 +810,5 @@ def test_a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(c
             cluster, "does not match its address", *server.arguments[1:], *server.flags, *more
         )
     server.start()
-    wait_until("it takes a plain write", lambda: server.put("web"), 10 * cluster.slow)
+    wait_until("it takes a plain write", lambda: server.put("web"))
     expect("protects only Raft traffic" in server.log_text(), "it gives no warning")

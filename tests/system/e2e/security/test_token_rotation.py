@@ -40,7 +40,7 @@ def check_token_ends_during_a_rollout(cluster):
         f'"user": "{USER}", "command": ["/bin/sleep", "600"]}}]}}'
     )
     waiter = start(cluster, "apply", "apply", "-f", manifest, "--wait", "--token-file", file)
-    wait_until("it watches", lambda: "[0/1]" in waiter.log_text(), 20 * cluster.slow)
+    wait_until("it watches", lambda: "[0/1]" in waiter.log_text())
     output(cluster, "token", "revoke", "ci")
     expect_equal(waiter.process.wait(20 * cluster.slow), 7, waiter.log_text())
     expect(re.search(r"accepted as d-\d+", waiter.log_text()), waiter.log_text())

@@ -14,6 +14,7 @@ import time
 import pytest
 
 from tests.lib import programs
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.programs import Agent, Server, connect, send_request
 from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, new_token
@@ -387,12 +388,10 @@ def check_stolen(cluster, stolen):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(closed=True, agents=1)
+@pytest.mark.cluster(closed=True, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
     def wait_node(node, state):
-        wait_until(
-            f"{node} is {state}", lambda: cluster.node(node)["state"] == state, 20 * cluster.slow
-        )
+        wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state)
 
     cluster.put(cluster.witness_spec("on-n1"))
     token = output(cluster, "token", "join", "n2")
@@ -465,8 +464,7 @@ def test_servers_join_return_and_leave_where_tokens_are_required(cluster):
                 for server in cluster.api("GET", "/v1/cluster")["servers"]
             ]
             == [(n, "voter", True) for n in numbers],
-            40 * cluster.slow,
-            0.1,
+            every=0.1,
         )
 
     wait_voters(1, 2, 3)
@@ -475,23 +473,18 @@ def test_servers_join_return_and_leave_where_tokens_are_required(cluster):
     lose_vote(damaged)
     damaged.start()
     wait_until(
-        "it asks for a certificate of its new id",
-        lambda: "server-4.brood" in damaged.log_text(),
-        30 * cluster.slow,
+        "it asks for a certificate of its new id", lambda: "server-4.brood" in damaged.log_text()
     )
     for new, old in zip(cluster.authority.issue("server", 4), cluster.authority.files("server", 3)):
         os.rename(new, old)
     wait_voters(1, 2, 4)
     joining = cluster.programs["server-5"] = cluster.new_server(5).start()
     wait_until(
-        "it serves",
-        lambda: programs.fetch(joining.http, "GET", "/v1/tokens/self").status == 200,
-        30 * cluster.slow,
+        "it serves", lambda: programs.fetch(joining.http, "GET", "/v1/tokens/self").status == 200
     )
     wait_until(
         "it is removed",
         lambda: cluster.request("DELETE", "/v1/cluster/servers/5").status < 300,
-        30 * cluster.slow,
-        0.2,
+        every=0.2,
     )
     expect_equal(joining.process.wait(30 * cluster.slow), 78, "the exit code of a removed server")

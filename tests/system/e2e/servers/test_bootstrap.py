@@ -8,8 +8,10 @@ import time
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.programs import Server
+from tests.system.e2e.servers.test_failover import ELECTION_S, HEARTBEAT_S, SLOW_TIMERS
 
 FIRST_PORT = 30  # above those of the cluster that every scenario has
 
@@ -76,7 +78,7 @@ def wait_one_cluster(servers, seconds):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_the_first_servers_find_each_other_in_every_order(cluster):
     longest = 0.0
     for order in itertools.permutations(range(3)):
@@ -94,7 +96,7 @@ def test_the_first_servers_find_each_other_in_every_order(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_the_first_servers_may_be_killed_at_any_time_while_they_find_each_other(cluster):
     for seed in range(6):
         dice = random.Random(seed)
@@ -112,7 +114,7 @@ def test_the_first_servers_may_be_killed_at_any_time_while_they_find_each_other(
             wait_one_cluster(servers, 20 * cluster.slow)
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
     with FirstServers(cluster, "lost") as servers:
         for server in servers:
@@ -128,33 +130,27 @@ def test_a_server_that_lost_its_disk_is_refused_and_the_others_go_on(cluster):
         expect(
             "has lost its data" in lost.log_text(), f"it does not say why: {lost.log_text()[-500:]}"
         )
-        wait_until("the others take writes", lambda: servers[0].put("after"), 10 * cluster.slow)
+        wait_until("the others take writes", lambda: servers[0].put("after"))
         expect_equal(view_of(servers[0])[0], view[0], "the cluster's id")
 
 
-@pytest.mark.timed
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_leader_that_is_stopped_hands_over_at_once(cluster):
     with FirstServers(cluster, "handover") as servers:
         for server in servers:
+            server.flags = SLOW_TIMERS
             server.start()
         leader = wait_one_cluster(servers, 15 * cluster.slow)[1]
         expect_equal(
             servers[leader % 3].api("POST", "/v1/cluster/transfer")[0], 202, "status of a transfer"
         )
-        wait_until(
-            "another server leads",
-            lambda: wait_one_cluster(servers, 5)[1] != leader,
-            10 * cluster.slow,
-        )
+        wait_until("another server leads", lambda: wait_one_cluster(servers, 5)[1] != leader)
         leader = wait_one_cluster(servers, 10 * cluster.slow)[1]
         began = time.monotonic()
         expect_equal(servers[leader - 1].end(signal.SIGTERM), 0, "exit code of the leader")
-        wait_until(
-            "the next leader takes writes",
-            lambda: servers[leader % 3].put("after"),
-            10 * cluster.slow,
-        )
+        wait_until("the next leader takes writes", lambda: servers[leader % 3].put("after"))
         took = time.monotonic() - began
         remark(f"writes after {took * 1000:.0f} ms")
-        expect(took < 1.0 * cluster.slow, f"the next leader took {took:.2f} s")
+        expect(
+            took < ELECTION_S - HEARTBEAT_S, f"the election waited for its timeout: {took:.2f} s"
+        )

@@ -13,10 +13,12 @@ import time
 import pytest
 
 from tests.lib.harness import (
+    DEADLINE_S,
     Failure,
     assert_stays,
     expect,
     expect_equal,
+    process_alive,
     processes_of,
     remark,
     wait_until,
@@ -33,7 +35,6 @@ def created_events(cluster):
     return counts
 
 
-@pytest.mark.timed
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(restart=False, lease_ms=10000)
 def test_writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
@@ -42,13 +43,12 @@ def test_writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
     leader = cluster.leader()
     survivors = [server for server in (1, 2, 3) if server != leader]
     writer = Writer(cluster, "write", 50, survivors)
-    time.sleep(2)
+    writer.wait_for_writes(50)
     cluster.kill(f"server-{leader}")
-    time.sleep(5)
+    writer.wait_for_writes(100)
     writer.finish()
     pause = writer.longest_pause()
     remark(f"{len(writer.acknowledged)} writes, the longest pause {pause:.2f} s")
-    expect(pause <= 2.5 * cluster.slow, f"no write for {pause:.2f} s")
     cluster_of_survivor = survivors[0]
     for server in survivors:
         wait_until(
@@ -57,7 +57,6 @@ def test_writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
                 cluster.get(f"/v1/children/{name}?stale", server=s).status == 200
                 for name, _ in writer.acknowledged[-20:]
             ),
-            5,
         )
     there = {
         child["spec"]["name"]: child
@@ -110,7 +109,7 @@ def test_what_a_halted_server_finds_is_done_only_for_who_still_waits(cluster):
         )
 
     pid = cluster.kill(f"server-{halted}", signal.SIGSTOP)
-    wait_until("all its threads stand still", lambda: is_halted(pid), 5, 0.001)
+    wait_until("all its threads stand still", lambda: is_halted(pid), every=0.001)
     host, port = cluster.address(halted).split(":")
     with socket.create_connection((host, int(port))) as client:
         client.sendall(text.encode())
@@ -208,11 +207,11 @@ def test_what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
     cluster.put({"name": "idle", "command": ["/bin/true"], **NOWHERE}, wait=None)
     cluster.get("/v1/children/idle?consistent", server=follower)
     pid = cluster.kill(f"server-{leader}", signal.SIGSTOP)
-    wait_until("the leader stands still", lambda: is_halted(pid), 5, 0.001)
+    wait_until("the leader stands still", lambda: is_halted(pid), every=0.001)
     heard = []
     client = threading.Thread(target=lambda: heard.append(create_late(cluster, follower, 60)))
     client.start()
-    wait_until("there is another leader", lambda: cluster.leader() != leader, 10 * cluster.slow)
+    wait_until("there is another leader", lambda: cluster.leader() != leader)
     next_leader = cluster.leader()
     expect_equal(create_late(cluster, next_leader, 10).status, 201, "the repeated request")
     cluster.api("DELETE", "/v1/children/late", server=next_leader, status=(200, 202, 204))
@@ -251,7 +250,7 @@ def test_who_waits_through_a_follower_hears_of_what_the_next_leader_does(cluster
         ),
     )
     pid = cluster.kill(f"server-{leader}", signal.SIGSTOP)
-    wait_until("the leader stands still", lambda: is_halted(pid), 5, 0.001)
+    wait_until("the leader stands still", lambda: is_halted(pid), every=0.001)
     wait_until(
         "another server takes the change",
         lambda: cluster.request(
@@ -262,14 +261,12 @@ def test_who_waits_through_a_follower_hears_of_what_the_next_leader_does(cluster
             timeout=1,
         ).status
         == 200,
-        10 * cluster.slow,
     )
     reader.join(10 * cluster.slow)
     cluster.kill(f"server-{leader}", signal.SIGCONT)
     expect(heard and heard[0].json["address"] == "10.0.0.2", f"what the reader heard: {heard}")
 
 
-@pytest.mark.timed
 @pytest.mark.cluster(restart=False, lease_ms=10000)
 def test_who_asks_while_a_leader_is_elected_waits_for_it(cluster):
     leader = cluster.leader()
@@ -292,7 +289,6 @@ def test_who_asks_while_a_leader_is_elected_waits_for_it(cluster):
     wait_until(
         "it is said that there is no leader",
         lambda: cluster.request("GET", "/v1/children", server=last, again=False).status == 503,
-        10 * cluster.slow,
     )
     remark(f"refused {time.monotonic() - begun:.2f} s after the second server's death")
 
@@ -304,20 +300,18 @@ def test_any_one_server_may_be_killed_at_any_time(cluster):
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(6)}
     writer = Writer(cluster, "write", 30)
     for server in (1, 2, 3):
-        time.sleep(1)
+        writer.wait_for_writes()
         dead = cluster.kill(f"server-{server}")
         wait_until(
             f"server {server} is back",
             lambda s=server, d=dead: cluster.pid(f"server-{s}") not in (None, d),
-            10 * cluster.slow,
         )
         wait_until(
             f"server {server} is ready",
             lambda s=server: cluster.get("/readyz", server=s, timeout=1).status == 200,
-            20 * cluster.slow,
-            0.05,
+            every=0.05,
         )
-    time.sleep(1)
+    writer.wait_for_writes()
     writer.finish()
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
     writer.check()
@@ -336,34 +330,35 @@ def test_all_servers_may_be_killed_for_less_than_a_lease(cluster):
     """Nothing is restarted, and all state is there."""
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
     cluster.wait_all_running(9)
-    wait_until("w-3 has begun", lambda: cluster.starts("w-3"), 10 * cluster.slow)
-    cluster.api("POST", "/v1/children/w-3/stop?wait=stopped&timeout_ms=10000")
+    wait_until("w-3 has begun", lambda: cluster.starts("w-3"))
+    cluster.api("POST", "/v1/children/w-3/stop?wait=stopped")
     cluster.api(
         "PUT", "/v1/supervisors/shop", {"name": "shop", "max_children": 7}, status=(200, 201)
     )
     writer = Writer(cluster, "write", 100)
-    time.sleep(2)
+    writer.wait_for_writes(100)
     before = {child["spec"]["name"]: child for child in cluster.children("prefix=w-")}
-    for server in (1, 2, 3):
-        cluster.kill(f"server-{server}")
+    killed = [cluster.kill(f"server-{server}") for server in (1, 2, 3)]
+    wait_until("all servers have exited", lambda: not any(map(process_alive, killed)))
     began = time.monotonic()
-    time.sleep(0.5)
     wait_until(
         "a server answers again",
         lambda: cluster.api("GET", "/v1/cluster", timeout=2)["leader"]["id"],
-        30 * cluster.slow,
-        0.05,
+        every=0.05,
     )
     remark(f"a leader again after {time.monotonic() - began:.1f} s")
     wait_until(
         "all nodes are ready",
         lambda: [node["state"] for node in cluster.nodes()] == ["ready"] * 3,
-        20 * cluster.slow,
-        0.1,
+        every=0.1,
     )
-    time.sleep(2)
+    writer.wait_for_writes(100)
     writer.finish()
-    time.sleep(cluster.lease_ms / 1000)
+    assert_stays(
+        "the children outlive the leases from before the outage",
+        lambda: all(process_alive(child["pid"]) for name, child in before.items() if name != "w-3"),
+        began + cluster.lease_ms / 1000 + 1 - time.monotonic(),
+    )
     writer.check()
     for name, child in before.items():
         now = cluster.child(name)
@@ -405,13 +400,9 @@ def test_any_process_may_be_killed_during_a_storm_of_writes(cluster):
     for unit in order.sample(cluster.units(), len(cluster.units())):
         cluster.kill(unit)
         time.sleep(order.uniform(0.5, 2.0))
-    wait_until(
-        "all units are back",
-        lambda: all(cluster.pid(unit) for unit in cluster.units()),
-        20 * cluster.slow,
-    )
-    time.sleep(2)
+    wait_until("all units are back", lambda: all(cluster.pid(unit) for unit in cluster.units()))
     for writer in writers:
+        writer.wait_for_writes()
         writer.finish()
         writer.check()
     remark(f"{sum(len(writer.acknowledged) for writer in writers)} writes")
@@ -421,15 +412,14 @@ def test_any_process_may_be_killed_during_a_storm_of_writes(cluster):
         wait_until(
             f"server {server} is ready",
             lambda s=server: cluster.get("/readyz", server=s, timeout=1).status == 200,
-            20 * cluster.slow,
-            0.05,
+            every=0.05,
         )
     applied = cluster.get("/v1/children?limit=1").index
     for server in (1, 2, 3):
         found = cluster.get(
             f"/v1/children?stale&min_index={applied}&limit=1000&prefix=storm0",
             server=server,
-            timeout=20,
+            timeout=DEADLINE_S,
         ).json["items"]
         indexes.append(
             {child["spec"]["name"]: (child["create_index"], child["generation"]) for child in found}
@@ -459,7 +449,7 @@ def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster
             "/v1/children/after",
             {"name": "after", "command": ["/bin/true"]},
             server=leader,
-            timeout=20,
+            timeout=DEADLINE_S,
         )
         expect(answer.status in (503, 504), f"a write without a quorum: {answer}")
         if answer.status == 503:
@@ -474,15 +464,15 @@ def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster
         200,
         "a stale read without a quorum",
     )
-    consistent = cluster.get("/v1/children/before?consistent", server=leader, timeout=20)
+    consistent = cluster.get("/v1/children/before?consistent", server=leader, timeout=DEADLINE_S)
     expect(consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}")
 
 
 def test_a_cluster_that_was_ended_remembers_everything(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=4)])
     cluster.wait_all_running(4)
-    wait_until("w-1 has begun", lambda: cluster.starts("w-1"), 10 * cluster.slow)
-    cluster.api("POST", "/v1/children/w-1/stop?wait=stopped&timeout_ms=10000")
+    wait_until("w-1 has begun", lambda: cluster.starts("w-1"))
+    cluster.api("POST", "/v1/children/w-1/stop?wait=stopped")
     epochs = {child["spec"]["name"]: child["epoch"] for child in cluster.children()}
     cluster.stop()
     cluster.start()

@@ -12,7 +12,9 @@ import urllib.request
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import (
+    DEADLINE_S,
     assert_stays,
     expect,
     expect_equal,
@@ -82,7 +84,7 @@ def listing(server):
 
 def ready_text(server):
     try:
-        with urllib.request.urlopen(f"http://{server.http}/readyz", timeout=3) as answer:
+        with urllib.request.urlopen(f"http://{server.http}/readyz", timeout=DEADLINE_S) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -91,7 +93,7 @@ def ready_text(server):
 
 
 @pytest.mark.timeout(150)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_damaged_servers_come_back_under_new_ids_while_others_write(cluster):
     """A damaged batch, a segment that was cut, a lost vote: of a first server, and of one that
     joined."""
@@ -103,17 +105,11 @@ def test_damaged_servers_come_back_under_new_ids_while_others_write(cluster):
             number = max(present)  # the second time it is the one that has just come back
             if wait_leader(first) == number:
                 first.api("POST", "/v1/cluster/transfer")
-                wait_until(
-                    "another one leads", lambda n=number: wait_leader(first) != n, 20 * cluster.slow
-                )
+                wait_until("another one leads", lambda n=number: wait_leader(first) != n)
             server = grown.servers[2]
             # More than one batch: a damaged last one cannot be told from a write that was not
             # finished.
-            wait_until(
-                "it has stored some writes",
-                lambda s=server: len(names_at(s)) > 20,
-                20 * cluster.slow,
-            )
+            wait_until("it has stored some writes", lambda s=server: len(names_at(s)) > 20)
             server.end()
             damage(server)
             server.start()
@@ -128,26 +124,22 @@ def test_damaged_servers_come_back_under_new_ids_while_others_write(cluster):
         expect_equal(len(aside), 4, "directories with damaged files")
         server.end(signal.SIGTERM)
         server.start()
-        wait_until(
-            "it starts again as itself", lambda: ready_text(server)[0] == 200, 20 * cluster.slow
-        )
+        wait_until("it starts again as itself", lambda: ready_text(server)[0] == 200)
         wait_voters(first, present)
         writers.finish(grown.servers)
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_damaged_servers_without_a_quorum_stay_as_they_are(cluster):
     """Two of three are damaged: neither comes back by itself, no file is touched, and they say
     why."""
     with Grown(cluster, "grown") as grown:
         first, second, third = grown.servers
         for number in range(5):
-            wait_until("a write", lambda n=number: first.put(f"before-{n}"), 10 * cluster.slow)
+            wait_until("a write", lambda n=number: first.put(f"before-{n}"))
         wait_until(
-            "all have them",
-            lambda: all(len(names_at(server)) == 5 for server in (second, third)),
-            10,
+            "all have them", lambda: all(len(names_at(server)) == 5 for server in (second, third))
         )
         for server in (second, third):
             server.end()
@@ -160,7 +152,6 @@ def test_damaged_servers_without_a_quorum_stay_as_they_are(cluster):
             wait_until(
                 f"server {server.number} says why",
                 lambda s=server: ready_text(s)[0] == 503 and "damaged" in ready_text(s)[1],
-                20 * cluster.slow,
             )
         assert_stays("the damaged servers run", lambda: second.alive() and third.alive(), 3)
         for server, files in zip((second, third), before):
@@ -181,12 +172,12 @@ def test_damaged_servers_without_a_quorum_stay_as_they_are(cluster):
             )
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_damaged_server_without_others_says_what_to_do(cluster):
     with Grown(cluster, "grown", count=1) as grown:
         server = grown.servers[0]
         for number in range(5):
-            wait_until("a write", lambda n=number: server.put(f"one-{n}"), 10 * cluster.slow)
+            wait_until("a write", lambda n=number: server.put(f"one-{n}"))
         server.end()
         damage_segment(server)
         before = listing(server)
@@ -213,14 +204,14 @@ def recover(cluster, server, *flags):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_lost_quorum_is_recovered_from_the_longest_log(cluster):
     """Two of three are gone for good. The third has all acknowledged writes, and the others join
     anew."""
     with Grown(cluster, "grown") as grown:
         first = grown.servers[0]
         writers = Writers(grown.servers)
-        time.sleep(2)
+        writers.wait_for_writes()
         refused = recover(cluster, first, "--show")
         expect_equal(refused.returncode, 1, "exit code while the server runs")
         expect("stop the server first" in refused.stderr, f"it does not say so: {refused.stderr}")
@@ -266,30 +257,21 @@ def test_a_lost_quorum_is_recovered_from_the_longest_log(cluster):
             wait_until(
                 f"server {number} votes",
                 lambda n=number: roles(survivor).get(n) == "voter",
-                30 * cluster.slow,
-                0.05,
+                every=0.05,
             )
         wait_voters(survivor, {survivor.number, 4, 5})
         joined.end(signal.SIGTERM)
         joined.start()
-        wait_until(
-            "it has them all",
-            lambda: not (acknowledged | {"after"}) - names_at(joined),
-            20 * cluster.slow,
-        )
+        wait_until("it has them all", lambda: not (acknowledged | {"after"}) - names_at(joined))
         remark(f"{len(acknowledged)} writes")
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_server_that_waits_for_the_others_stops_cleanly(cluster):
     with FirstServers(cluster, "waits") as servers:
         server = servers[0]
         server.start()
-        wait_until(
-            "it waits",
-            lambda: "waiting for the initial servers" in server.log_text(),
-            10 * cluster.slow,
-        )
+        wait_until("it waits", lambda: "waiting for the initial servers" in server.log_text())
         expect_equal(server.end(signal.SIGTERM), 0, "exit code")
         expect(
             not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left"
@@ -358,7 +340,7 @@ class OnSmallDisks(Grown):
 
 
 @pytest.mark.timeout(150)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
     """Reads and leases go on, the reason is said, and writes resume by themselves once there is
     room."""
@@ -366,7 +348,7 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         return
     with OnSmallDisks(cluster, "small", 96) as grown:
         writers = Writers(grown.servers, count=2)
-        time.sleep(1)
+        writers.wait_for_writes()
         for writer in writers.writers:
             writer.finish()
         number = wait_leader(grown.servers[0])
@@ -383,9 +365,7 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         expect_equal(status, 200, "a registration")
         grown.disks[leader].fill(leave=13 * 1024 * 1024)  # of 96 MiB a quarter is kept: 24
         wait_until(
-            "writes are refused",
-            lambda: leader.api("PUT", "/v1/children/x", spec("x"))[0] == 503,
-            5,
+            "writes are refused", lambda: leader.api("PUT", "/v1/children/x", spec("x"))[0] == 503
         )
         status, reason = problem_of(leader, "PUT", "/v1/children/x", spec("x"))
         expect_equal(
@@ -405,14 +385,13 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
         expect("disk_low" in alarms, f"no alarm: {alarms}")
         expect_equal(wait_leader(leader), number, "the leader")
         grown.disks[leader].empty()
-        wait_until("writes are taken again", lambda: leader.put("x"), 5 * cluster.slow)
+        wait_until("writes are taken again", lambda: leader.put("x"))
         follower = grown.at(number % 3 + 1)
         grown.disks[follower].fill(leave=13 * 1024 * 1024)
         wait_until(
             "the leader lists the follower's alarm as a problem",
             lambda: f"server/{follower.number}/disk_low"
             in [problem["id"] for problem in leader.api("GET", "/v1/problems")[1]["items"]],
-            20 * cluster.slow,
         )
         wait_until(
             "brood status tells of the disk of a follower",
@@ -423,14 +402,13 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
                 text=True,
                 check=False,
             ).stdout,
-            20 * cluster.slow,
         )
         grown.disks[follower].empty()
         writers.finish(grown.servers)
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died(cluster):
     if not SmallDisk.possible():
         return
@@ -446,7 +424,7 @@ def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died
                 status, name = server.api("GET", "/v1/names/web")
                 return status == 200 and condition(name) and name
 
-            return wait_until(what, reached, 30 * cluster.slow, 0.05)
+            return wait_until(what, reached, every=0.05)
 
         web = {"name": "web", "command": ["/bin/sleep", "1000"]}
         wait_until(
@@ -457,7 +435,6 @@ def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died
         wait_until(
             "the server knows that its disk is full",
             lambda: ": 0.0 MiB free" in str(cluster_of(server)),
-            10 * cluster.slow,
         )
         os.kill(pid, signal.SIGKILL)
         wait_name("its next process is shown", lambda name: name["ready"] and name["pid"] != pid)
@@ -469,7 +446,7 @@ def test_a_leader_without_any_disk_space_shows_that_a_child_and_a_node_have_died
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
     """The others go on; it stops acknowledging, says why, and catches up once there is room. Then
     the leader's."""
@@ -482,21 +459,14 @@ def test_a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
             disk = grown.disks[victim]
             disk.fill()
             # What it has ready in its segments is written first; then it must say so.
-            deadline = time.monotonic() + 60 * cluster.slow
-            while ready_text(victim)[0] == 200 and "[!] room" not in ready_text(victim)[1]:
-                expect(time.monotonic() < deadline, "it says nothing of its full disk")
-                time.sleep(0.1)
+            wait_until(
+                "it reports its full disk",
+                lambda: (found := ready_text(victim))[0] != 200 or "[!] room" in found[1],
+                every=0.1,
+            )
             others = [server for server in grown.servers if server is not victim]
             if victim.number != leader:
-                counts = [len(writer.acknowledged) for writer in writers.writers]
-                wait_until(
-                    "the others take writes",
-                    lambda: all(
-                        len(writer.acknowledged) > count
-                        for writer, count in zip(writers.writers, counts)
-                    ),
-                    30 * cluster.slow,
-                )
+                writers.wait_for_writes()
             assert_stays(
                 "the other servers run", lambda: all(server.alive() for server in others), 2
             )
@@ -515,7 +485,7 @@ def test_a_full_disk_of_a_follower_stops_nobody_and_loses_nothing(cluster):
                 grown.restart_ended()
                 return ready_text(server)[0] == 200 and "[!]" not in ready_text(server)[1]
 
-            wait_until("it is back", ready, 30 * cluster.slow, 0.2)
+            wait_until("it is back", ready, every=0.2)
             leader = wait_leader(victim)
         writers.finish(grown.servers)
 
@@ -530,7 +500,7 @@ def problem_of(server, method, path, body):
     )
     request.add_header("Content-Type", "application/json")
     try:
-        with urllib.request.urlopen(request, timeout=3) as answer:
+        with urllib.request.urlopen(request, timeout=DEADLINE_S) as answer:
             return answer.status, json.loads(answer.read())
     except urllib.error.HTTPError as error:
         return error.code, json.loads(error.read())

@@ -14,7 +14,7 @@ import pytest
 from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, free_port, remark, wait_until
 
-ELECTION_S, HEARTBEAT_S = 3, 1
+ELECTION_S, HEARTBEAT_S = 5, 1
 SLOW_TIMERS = ["--election-ms", str(ELECTION_S * 1000), "--heartbeat-ms", str(HEARTBEAT_S * 1000)]
 
 
@@ -37,8 +37,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
             wait_until(
                 "the follower has it",
                 lambda: follower.get(f"/v1/children/c{i}?stale").status == 200,
-                10,
-                0.002,
+                every=0.002,
             )
             delays.append(time.monotonic() - began)
         expect(
@@ -47,7 +46,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
 
         began = time.monotonic()
         leader.end()
-        wait_until("a write is acknowledged", lambda: follower.put("after"), 20, 0.002)
+        wait_until("a write is acknowledged", lambda: follower.put("after"), every=0.002)
         took = time.monotonic() - began
         remark(
             f"a follower knows after {sorted(delays)[10] * 1000:.0f} ms, "

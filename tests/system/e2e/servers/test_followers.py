@@ -42,7 +42,7 @@ def test_a_follower_answers_consistent_reads_itself_with_the_rights_of_now(clust
         )
         return reads_served(cluster, leader) == before and reads_served(cluster, follower) > 0
 
-    wait_until("a read is not forwarded", not_forwarded, 10 * cluster.slow)
+    wait_until("a read is not forwarded", not_forwarded)
     view = cluster.api("GET", "/v1/cluster?consistent", server=follower)
     expect_equal(view["answered_by"], view["leader"]["id"], "who tells what only the leader knows")
 
@@ -59,19 +59,7 @@ def connections_to(address):
 def test_followers_connect_to_each_other_before_an_election_needs_it(cluster):
     name = f"server-{1 + cluster.leader() % 3}"
     addresses = [server["raft"] for server in cluster.api("GET", "/v1/cluster")["servers"]]
-    wait_until(
-        "all are connected",
-        lambda: list(map(connections_to, addresses)) == [2, 2, 2],
-        10 * cluster.slow,
-    )
+    wait_until("all are connected", lambda: list(map(connections_to, addresses)) == [2, 2, 2])
     pid = cluster.kill(name)
-    wait_until(
-        "the follower runs again",
-        lambda: cluster.pid(name) not in (None, 0, pid),
-        10 * cluster.slow,
-    )
-    wait_until(
-        "all are connected again",
-        lambda: list(map(connections_to, addresses)) == [2, 2, 2],
-        10 * cluster.slow,
-    )
+    wait_until("the follower runs again", lambda: cluster.pid(name) not in (None, 0, pid))
+    wait_until("all are connected again", lambda: list(map(connections_to, addresses)) == [2, 2, 2])

@@ -39,8 +39,7 @@ def test_a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     wait_until(
         "all nodes are ready",
         lambda: cluster.get("/v1/nodes?limit=1000").text.count('"ready"') == nodes,
-        60,
-        0.5,
+        every=0.5,
     )
     leader = cluster.leader()
     term = cluster.api("GET", "/v1/cluster")["term"]
@@ -62,13 +61,12 @@ def test_a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
     )
     turn_ms = loop_turn_ms(cluster, leader)
     cluster.kill(f"server-{leader}")
-    wait_until("another leads", lambda: cluster.leader() != leader, 10)
+    wait_until("another leads", lambda: cluster.leader() != leader)
     before = min(agent.granted for agent in fleet.agents)
     wait_until(
         "the new leader has renewed each lease",
         lambda: min(agent.granted for agent in fleet.agents) > before + 5,
-        30,
-        0.2,
+        every=0.2,
     )
     fleet.end()
     expect(not fleet.ran_out, f"{len(fleet.ran_out)} leases ran out")

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.writer import Writer
 from tests.system.e2e.servers.test_bootstrap import FirstServers, extra_server, wait_one_cluster
@@ -16,14 +17,18 @@ from tests.system.e2e.servers.test_bootstrap import FirstServers, extra_server, 
 REMOVED = 78  # the exit code of a server that is no member any more
 
 
-def unpaced_writer(servers, prefix):
-    """Writes as fast as it can. A server that was removed, or whose disk is full, may refuse."""
-    return Writer(servers[0].cluster, prefix, None, servers, timeout=3, may_be_refused=True)
+def tolerant_writer(servers, prefix):
+    """A server that was removed, or whose disk is full, may refuse."""
+    return Writer(servers[0].cluster, prefix, 25, servers, timeout=3, may_be_refused=True)
 
 
 class Writers:
     def __init__(self, servers, count=4):
-        self.writers = [unpaced_writer(servers, f"w{number}") for number in range(count)]
+        self.writers = [tolerant_writer(servers, f"w{number}") for number in range(count)]
+
+    def wait_for_writes(self):
+        for writer in self.writers:
+            writer.wait_for_writes()
 
     def finish(self, servers):
         """Each server still has each acknowledged name."""
@@ -34,8 +39,7 @@ class Writers:
             wait_until(
                 f"server {server.number} has all {len(names)} writes",
                 lambda: not names - names_at(server),
-                20 * server.cluster.slow,
-                0.2,
+                every=0.2,
             )
         longest = max(writer.longest_pause() for writer in self.writers)
         remark(f"{len(names)} writes, longest gap {longest:.2f} s")
@@ -77,8 +81,7 @@ def wait_leader(server):
     return wait_until(
         "there is a leader",
         lambda: (cluster_of(server) or {"leader": {"id": 0}})["leader"]["id"],
-        20 * server.cluster.slow,
-        0.05,
+        every=0.05,
     )
 
 
@@ -106,7 +109,7 @@ def remove(server, number):
     def taken():
         return server.api("DELETE", f"/v1/cluster/servers/{number}")[0] == 202
 
-    wait_until(f"the removal of server {number} is begun", taken, 20 * server.cluster.slow, 0.1)
+    wait_until(f"the removal of server {number} is begun", taken, every=0.1)
 
 
 class Grown(FirstServers):
@@ -132,7 +135,7 @@ class Grown(FirstServers):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_servers_join_and_leave_while_others_write(cluster):
     """3, 4, 5 servers, a follower leaves, then the leader."""
     with Grown(cluster, "grown") as grown:
@@ -158,7 +161,7 @@ def test_servers_join_and_leave_while_others_write(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_no_live_server_is_removed_just_after_another_has_died(cluster):
     """The leader still counts the dead one as reachable."""
     with Grown(cluster, "grown") as grown:
@@ -171,16 +174,16 @@ def test_no_live_server_is_removed_just_after_another_has_died(cluster):
             status = leader.api("DELETE", f"/v1/cluster/servers/{live.number}", timeout=15)[0]
             return status if status in (202, 409) else None
 
-        status = wait_until("a decision", request_removal, 30 * cluster.slow)
+        status = wait_until("a decision", request_removal)
         expect_equal(status, 409, "the removal")
-        wait_until("writes go on", lambda: leader.put("x"), 20 * cluster.slow)
+        wait_until("writes go on", lambda: leader.put("x"))
         dead.start()
         remove(leader, live.number)
         wait_voters(leader, (leader.number, dead.number))
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_dead_server_is_replaced_in_one_command(cluster):
     """Its id and its place are refused before, and its directory ends by itself after."""
     with Grown(cluster, "grown") as grown:
@@ -197,12 +200,7 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
                 if alarm["code"] == "server_unreachable"
             ]
 
-        wait_until(
-            "the dead server alone raises an alarm",
-            lambda: missed() == ["3"],
-            20 * cluster.slow,
-            0.05,
-        )
+        wait_until("the dead server alone raises an alarm", lambda: missed() == ["3"], every=0.05)
         expect_equal(
             living[0].api("DELETE", "/v1/cluster/servers/2")[0],
             409,
@@ -245,7 +243,7 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_used_id_is_refused(cluster):
     """A removed server's, and that of a server whose directory is gone."""
     with Grown(cluster, "grown") as grown:
@@ -273,7 +271,7 @@ def test_a_used_id_is_refused(cluster):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_server_alone_grows_to_three(cluster):
     """And a server that joins survives a kill at any moment of it."""
     with Grown(cluster, "grown", count=1) as grown:

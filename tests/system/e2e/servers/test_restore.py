@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import (
     call,
     expect,
@@ -20,7 +21,7 @@ from tests.lib.harness import (
 )
 from tests.lib.programs import Agent, Server
 from tests.system.e2e.servers.test_bootstrap import FirstServers, extra_server, wait_one_cluster
-from tests.system.e2e.servers.test_membership import names_at, unpaced_writer, wait_voters
+from tests.system.e2e.servers.test_membership import names_at, tolerant_writer, wait_voters
 
 LEASE_MS = 5000  # witnesses extend it until the restored server is up; the era is settled after it
 CHILDREN = int(os.environ.get("BROOD_CHILDREN", 24))
@@ -145,18 +146,14 @@ def keep_moving(server, names, seconds):
             ("POST", f"/v1/children/{name}/move", None),
             ("PUT", "/v1/names/moves", {"address": f"host-{moves}"}),
         ):
-            wait_until(
-                f"{method} {path}",
-                lambda: server.api(method, path, body)[0] in (200, 201),
-                20 * cluster.slow,
-            )
+            wait_until(f"{method} {path}", lambda: server.api(method, path, body)[0] in (200, 201))
         wait_until(
             f"{name} runs again", lambda: len(cluster.starts(name)) > starts, 60 * cluster.slow, 0.1
         )
 
 
 @pytest.mark.timeout(240 + AGE_S)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster):
     """Uses the commands of docs/guides/recovery.md. A running child that is in the snapshot keeps
     its process. Children moved, created or removed since then are reconciled, and no name runs
@@ -172,20 +169,14 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
         wait_until(
             "nodes are there",
             lambda: len((server.api("GET", "/v1/nodes")[1] or {"items": []})["items"]) == 3,
-            30 * cluster.slow,
         )
         wait_until(
             "they are witnesses",
             lambda: (server.api("GET", "/v1/cluster")[1] or {}).get("lease_settled"),
-            30 * cluster.slow,
         )
         expect_equal(server.api("POST", "/v1/apply", {"children": witnesses})[0], 200, "apply")
         before = wait_until("all run", lambda: running(server, CHILDREN), 60 * cluster.slow, 0.1)
-        wait_until(
-            "they have recorded their start",
-            lambda: all(map(cluster.starts, changed)),
-            10 * cluster.slow,
-        )
+        wait_until("they have recorded their start", lambda: all(map(cluster.starts, changed)))
         saved = subprocess.run(
             [cluster.brood, "-s", f"http://{server.http}", "snapshot", "save", file],
             capture_output=True,
@@ -198,7 +189,7 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
         expect_equal(server.api("POST", f"/v1/children/{restarted}/restart")[0], 200, "a restart")
         expect_equal(server.api("DELETE", f"/v1/children/{removed}")[0], 202, "a removal")
         moves = keep_moving(server, moved, AGE_S)
-        writer = unpaced_writer(lost.first.servers, "since")
+        writer = tolerant_writer(lost.first.servers, "since")
         since = dict(cluster.witness_spec("later", "beat=50"), count=3)
         expect_equal(
             server.api("POST", "/v1/apply", {"children": [since]})[0],
@@ -235,11 +226,7 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
         for joined in lost.joining:
             joined.start()
             wait_voters(lost.next, range(7, joined.number + 1), 40)
-            wait_until(
-                "it has them all",
-                lambda: names_at(joined) == names_at(lost.next),
-                20 * cluster.slow,
-            )
+            wait_until("it has them all", lambda: names_at(joined) == names_at(lost.next))
         after = wait_until(
             "all that the snapshot has runs",
             lambda: running(lost.next, CHILDREN),

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import assert_stays, call, expect, expect_equal, process_alive, wait_until
 from tests.lib.programs import fetch
 from tests.system.e2e.security.test_tls import shifted
@@ -31,9 +32,7 @@ def start_on(cluster, node, name, **fields):
 def wait_start(cluster, name, count):
     """Returns the pid of the child's start with this number."""
     return wait_until(
-        f"{name} has started {count} times",
-        lambda: cluster.starts(name)[count - 1 :],
-        15 * cluster.slow,
+        f"{name} has started {count} times", lambda: cluster.starts(name)[count - 1 :]
     )[0][2]
 
 
@@ -51,8 +50,7 @@ def expect_running(cluster, pids):
         f"the servers show {pids}",
         lambda: {child["name"]: child["pid"] for child in cluster.children("state=running")}
         == pids,
-        15 * cluster.slow,
-        0.05,
+        every=0.05,
     )
 
 
@@ -66,11 +64,10 @@ def wait_renewer(cluster, wanted, *nodes):
     wait_until(
         f"{nodes} log '{wanted}'",
         lambda: all(last_renewer(cluster, node) == wanted for node in nodes),
-        15 * cluster.slow,
     )
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=3)
+@pytest.mark.cluster(closed=True, servers=1, agents=3, lease_ms=SHORT_LEASE_MS)
 def test_children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     """With three nodes every witness is needed, so neither of the restarts may cost its vote."""
     unhealthy = os.path.join(cluster.directory, "unhealthy-")  # followed by a fencing token
@@ -103,17 +100,17 @@ def test_children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     wait_renewer(cluster, RENEWED, "n1", "n2", "n3")
     expect_alive(pids, 0.5)
     warden = cluster.kill("warden-n3", signal.SIGTERM)  # not the process that the cluster started
-    wait_until("n3 has left", lambda: not process_alive(warden), 15 * cluster.slow)
+    wait_until("n3 has left", lambda: not process_alive(warden))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=4)
+@pytest.mark.cluster(closed=True, servers=1, agents=4, lease_ms=SHORT_LEASE_MS)
 def test_a_node_that_loses_power_in_an_outage_starts_nothing_until_it_has_a_leader(cluster):
     """The three other witnesses are enough for their own children."""
     pids, lost = {"stays": start_on(cluster, "n1", "stays")}, start_on(cluster, "n4", "waits")
     cluster.server(1).end()
     wait_renewer(cluster, EXTENDED, "n1", "n4")
     cluster.kill_node("n4")
-    wait_until("its child is gone", lambda: not process_alive(lost), 10 * cluster.slow)
+    wait_until("its child is gone", lambda: not process_alive(lost))
     cluster.programs["agent-n4"].end()
     cluster.programs["agent-n4"].start()
     expect_alive(pids, 1.2 * lease_s(cluster))
@@ -122,13 +119,13 @@ def test_a_node_that_loses_power_in_an_outage_starts_nothing_until_it_has_a_lead
     expect_running(cluster, dict(pids, waits=wait_start(cluster, "waits", 2)))
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=2)
+@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
 def test_children_outlive_the_certificate_of_their_server(cluster):
     """The server leads all the time, and must not declare the nodes lost."""
     pids = {node: start_on(cluster, node, node) for node in ("n1", "n2")}
     server = cluster.server(1)
     call(
-        *shifted(cluster, int(2 * cluster.slow) - 86400),
+        *shifted(cluster, int(2 + 2 * cluster.slow) - 86400),
         *(cluster.brood, "tls", "cert", "--dir", cluster.authority.directory),
         *("--server", "1", "--days", "1"),
     )
@@ -141,7 +138,7 @@ def test_children_outlive_the_certificate_of_their_server(cluster):
             return "expired" in error.verify_message
         return False
 
-    wait_until("the certificate has expired", has_expired, 15 * cluster.slow, 0.2)
+    wait_until("the certificate has expired", has_expired, every=0.2)
     # An agent checks the certificate only when it connects, as it does after a timeout.
     server.freeze()
     wait_renewer(cluster, EXTENDED, *pids)
@@ -158,7 +155,7 @@ def test_children_outlive_the_certificate_of_their_server(cluster):
     expect_equal(lost, [], "nodes that were declared lost")
 
 
-@pytest.mark.cluster(closed=True, servers=1, agents=1)
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_the_only_node_vouches_for_itself_until_the_longest_outage_is_over(cluster):
     bound_s = 2 * lease_s(cluster)
     pid = start_on(cluster, "n1", "db")
@@ -166,7 +163,7 @@ def test_the_only_node_vouches_for_itself_until_the_longest_outage_is_over(clust
     cluster.wait_settled()
     cluster.server(1).end()
     began = time.monotonic()
-    wait_until("it is fenced", lambda: not process_alive(pid), bound_s + cluster.slow)
+    wait_until("it is fenced", lambda: not process_alive(pid), bound_s + lease_s(cluster))
     took = time.monotonic() - began
     expect(took > 1.3 * lease_s(cluster), f"it was fenced after {took:.2f} s of {bound_s:.2f} s")
     cluster.server(1).start()

@@ -9,6 +9,7 @@ import threading
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.system.e2e.servers.test_bootstrap import FirstServers, wait_one_cluster
 from tests.system.e2e.servers.test_disk_failures import SmallDisk
@@ -160,7 +161,7 @@ def held_in(cluster, folder, name):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
     folder = path_of(cluster, "copies")
     os.mkdir(folder)
@@ -172,13 +173,12 @@ def test_copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
         for turn in range(2):
             leader = wait_leader(next(server for server in servers if server.alive()))
             teller = next(server for server in servers if server.number == leader)
-            wait_until("a write", lambda name=f"c-{turn}": teller.put(name), 10 * cluster.slow)
+            wait_until("a write", lambda name=f"c-{turn}": teller.put(name))
             count = turn + 1
             wait_until(
                 "a copy has it, and there are three",
                 lambda wanted=count: len(copies_in(folder)) == 3
                 and held_in(cluster, folder, copies_in(folder)[-1])["children"] == wanted,
-                20 * cluster.slow,
             )
             expect_equal(
                 held_in(cluster, folder, copies_in(folder)[-1])["server_id"], leader, "who made it"
@@ -193,7 +193,7 @@ def test_copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
 def test_copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
     """The disk is not mounted, and then it is full: the copies that are there stay, and writes go
     on."""
@@ -207,7 +207,6 @@ def test_copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
         wait_until(
             "it says that the folder is missing",
             lambda: folder in alarms_of(server).get("snapshot_failed", ""),
-            20 * cluster.slow,
         )
         expect(server.put("before"), "a write")
         expect(not os.path.exists(folder), "the folder was made")
@@ -216,13 +215,11 @@ def test_copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
             wait_until(
                 "copies are kept",
                 lambda: len(copies_in(folder)) == 2 and "snapshot_failed" not in alarms_of(server),
-                20 * cluster.slow,
             )
             disk.fill()
             wait_until(
                 "it says that there is no room",
                 lambda: "MiB reserved" in alarms_of(server).get("snapshot_failed", ""),
-                20 * cluster.slow,
             )
             expect_equal(len(copies_in(folder)), 2, "copies that are left")
             expect(server.put("meanwhile"), "a write")
@@ -231,12 +228,10 @@ def test_copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
                 "copies are kept again",
                 lambda: held_in(cluster, folder, copies_in(folder)[-1])["children"] == 2
                 and "snapshot_failed" not in alarms_of(server),
-                20 * cluster.slow,
             )
             wait_until(
                 "nothing is left of those that failed",
                 lambda: not [name for name in os.listdir(folder) if "part" in name],
-                10,
             )
         finally:
             disk.unmount()

@@ -8,7 +8,8 @@ import subprocess
 
 import pytest
 
-from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.harness import DEADLINE_S, expect, expect_equal, process_alive, wait_until
 
 
 def flags_of(pid):
@@ -18,11 +19,7 @@ def flags_of(pid):
 
 def lose_all_servers(cluster):
     pids = [cluster.kill(f"server-{number}") for number in range(1, cluster.server_count + 1)]
-    wait_until(
-        "all servers are gone",
-        lambda: not any(process_alive(pid) for pid in pids),
-        10 * cluster.slow,
-    )
+    wait_until("all servers are gone", lambda: not any(process_alive(pid) for pid in pids))
 
 
 def recover(cluster, copy, flags):
@@ -45,7 +42,7 @@ def recover(cluster, copy, flags):
 
 # If the recovery takes longer than the lease, the two nodes vouch for each other.
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(servers=3, agents=2, restart=False)
+@pytest.mark.cluster(servers=3, agents=2, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     """`stays` is not touched after the copy; `moves`, `goes` and `comes` are. The witnesses see
     each process."""
@@ -73,14 +70,14 @@ def test_a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
                 and [node["state"] for node in found.json["items"]] == ["ready"] * 2
             )
 
-        wait_until("both agents have registered", agents_are_back, 30 * cluster.slow, 0.1)
+        wait_until("both agents have registered", agents_are_back, every=0.1)
         expect_equal(cluster.get("/v1/cluster").json["era"], 2, "era")
         expect(cluster.get("/v1/children").index > before, "the index has gone back")
-        lost = cluster.get(f"/v1/children?index={before}&wait_ms=20000", timeout=10)
+        lost = cluster.get(f"/v1/children?index={before}&wait_ms=20000", timeout=DEADLINE_S)
         expect_equal(
             (lost.status, lost.json["code"]), (409, "conflict"), "answer to an index of before"
         )
-        cluster.put(cluster.witness_spec("comes"), seconds=30)  # its process of before dies first
+        cluster.put(cluster.witness_spec("comes"))  # its process of before dies first
         cluster.wait_all_running(4)
         expect_equal(cluster.child("stays")["pid"], kept, "pid of the one that nothing had changed")
         expect_equal(len(cluster.starts("stays")), 1, "starts of it")

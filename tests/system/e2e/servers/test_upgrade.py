@@ -13,7 +13,7 @@ from tests.lib.cluster import Cluster
 from tests.lib.harness import call, expect, expect_equal, remark, wait_until
 from tests.lib.writer import Load
 
-CHILDREN, RATE = 12, 500
+CHILDREN, RATE = 12, 100
 MISSED = 3000  # writes
 
 
@@ -25,12 +25,10 @@ def restart_servers(cluster):
         wait_until(
             f"server {server} is another process",
             lambda s=server, b=before: cluster.pid(f"server-{s}") not in (None, b),
-            20 * cluster.slow,
         )
         wait_until(
             f"server {server} is ready",
             lambda s=server: cluster.get("/readyz", server=s).status == 200,
-            20 * cluster.slow,
         )
 
 
@@ -41,10 +39,25 @@ def restart_agents(cluster):
         call(cluster.brood, "agent", "reload", "--data-dir", f"{cluster.data}/agent-n{number}")
         expect(cluster.pid(f"agent-n{number}") not in (None, before), "the agent was not replaced")
         wait_until(
-            f"n{number} is ready",
-            lambda n=number: cluster.node(f"n{n}")["state"] == "ready",
-            20 * cluster.slow,
+            f"n{number} is ready", lambda n=number: cluster.node(f"n{n}")["state"] == "ready"
         )
+
+
+def wait_for_renewals(cluster):
+    """Waits until the leader has renewed the lease of each node, as the node itself sees it."""
+    for number in range(1, cluster.agent_count + 1):
+
+        def lease(directory=f"{cluster.data}/agent-n{number}"):
+            status = call(cluster.brood, "-o", "json", "agent", "status", "--data-dir", directory)
+            return json.loads(status)["lease"]
+
+        before = lease()["remaining_ms"] / 1000 + time.monotonic()  # never earlier than its end
+
+        def renewed():
+            asked, now = time.monotonic(), lease()
+            return now["state"] == "granted" and asked + now["remaining_ms"] / 1000 > before + 0.1
+
+        wait_until(f"the lease of n{number} is renewed", renewed, every=0.2)
 
 
 def wardens_said(cluster, word):
@@ -113,18 +126,18 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
 
     wait_until("it has missed much", lambda: index() > MISSED, 60 * cluster.slow, 0.1)
     load.finish(end=True)
-    missed = wait_until("the two answer", index, 10 * cluster.slow)
+    missed = wait_until("the two answer", index)
     back.start()
 
     def has_leader():
         answer = back.get("/readyz")
         return answer if "[+] leader" in answer.text else None
 
-    first = wait_until("it knows its leader", has_leader, 20 * cluster.slow, 0.001)
+    first = wait_until("it knows its leader", has_leader, every=0.001)
     alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["alarms"]]
     if "[-] log" in back.get("/readyz").text:
         expect("catching_up" in alarms, f"the alarms of a server that is not ready: {alarms}")
-    wait_until("it is ready", lambda: back.get("/readyz").status == 200, 30 * cluster.slow, 0.001)
+    wait_until("it is ready", lambda: back.get("/readyz").status == 200, every=0.001)
     found = back.get("/v1/children?stale&limit=1").index
     expect(found >= missed, f"it is ready at index {found} of {missed}")
     remark(
@@ -132,11 +145,10 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
     )
 
 
-# Timed: a warden refuses a reload if the machine is too slow to start an agent within the lease.
+# A warden refuses a reload if the machine is too slow to start an agent within the lease.
 @pytest.mark.extended
-@pytest.mark.timed
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(installed=True, lease_ms=9000)
+@pytest.mark.cluster(installed=True, lease_ms=30000)
 def test_a_cluster_goes_from_one_release_to_another_and_back(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
     for number in range(CHILDREN):
@@ -161,8 +173,7 @@ def test_a_cluster_goes_from_one_release_to_another_and_back(cluster):
         cluster.install(build)
         for restart in steps:
             restart(cluster)
-            # Each lease must have been renewed between the two releases.
-            time.sleep(1.2 * cluster.lease_ms / 1000)
+            wait_for_renewals(cluster)
         expect_one_state(cluster)
     for number in range(CHILDREN):
         expect_equal(
