@@ -86,7 +86,7 @@ def fill_disk(cluster, unit, left_bytes):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(lease_ms=10000, private_disks=True)
-def test_a_build_is_pushed_upgraded_broken_and_taken_back_on_machines_that_share_no_files(cluster):
+def test_releases_and_rollbacks_work_without_a_shared_file_system(cluster):
     pathlib.Path(cluster.workspace, "web.c").write_text(SERVER, encoding="ascii")
     pathlib.Path(cluster.workspace, "web.yaml").write_text(MANIFEST, encoding="ascii")
     release(cluster, 1, exit_code=0, serving=1)

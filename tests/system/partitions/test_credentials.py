@@ -50,9 +50,7 @@ def watch(cluster, before):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(sealed=True, server_flags=["--election-ms", str(ELECTION_MS)])
-def test_certificates_authority_and_secret_are_replaced_under_writes_while_connections_break(
-    cluster,
-):
+def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster):
     leader, credentials = cluster.leader(), cluster.credentials
     cluster.front = leader
     before = (leader, cluster.get("/v1/cluster").json["term"])
@@ -105,7 +103,7 @@ def test_certificates_authority_and_secret_are_replaced_under_writes_while_conne
 
 
 @pytest.mark.cluster(sealed=True)
-def test_new_files_that_are_not_good_change_nothing_and_an_alarm_says_why(cluster):
+def test_invalid_new_certificates_are_ignored_and_raise_an_alarm(cluster):
     leader, credentials = cluster.leader(), cluster.credentials
     server = f"s{leader}"
     cluster.front = leader

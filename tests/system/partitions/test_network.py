@@ -43,7 +43,7 @@ def lose_and_await(cluster, machine, sever, heard_s=0.0):
     return len(names), slowest
 
 
-def test_the_names_of_a_node_that_is_cut_off_run_elsewhere_in_time(cluster):
+def test_children_of_a_partitioned_node_fail_over_in_time(cluster):
     cluster.witnesses(9)
     others = {
         name: pid for name, pid in pids(cluster).items() if name not in on(cluster.places(), "n1")
@@ -55,9 +55,7 @@ def test_the_names_of_a_node_that_is_cut_off_run_elsewhere_in_time(cluster):
         expect_equal(now[name], pid, f"{name} on another node")
 
 
-def test_a_node_that_hears_but_is_not_heard_and_one_that_is_heard_but_hears_nothing_are_fenced(
-    cluster,
-):
+def test_a_node_is_fenced_after_a_one_way_partition_in_either_direction(cluster):
     cluster.witnesses(9)
     count, slowest = lose_and_await(cluster, "n2", lambda: cluster.wires.sever([("n2", None)]))
     # On an established connection the next renewal still arrives and is granted; only its answer is
@@ -107,7 +105,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_pr
 
 
 @pytest.mark.cluster(agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "250"])
-def test_a_lost_machine_is_given_up_sooner_than_a_leader_that_stalls(cluster):
+def test_an_unreachable_leader_is_replaced_sooner_than_a_stalled_one(cluster):
     def named_by(number):
         return (cluster.server(number).get("/v1/cluster?stale").json["leader"] or {}).get("id")
 
@@ -150,7 +148,7 @@ def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
 
 
 @pytest.mark.manual
-def test_a_leader_that_is_not_heard_or_does_not_hear_is_replaced_and_no_child_notices(cluster):
+def test_a_one_way_partition_replaces_the_leader_and_restarts_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
     pauses = []
@@ -175,7 +173,7 @@ def test_a_leader_that_is_not_heard_or_does_not_hear_is_replaced_and_no_child_no
     remark(f"longest pause of writes {pauses[0]:.2f} s when not heard, {pauses[1]:.2f} s when deaf")
 
 
-def test_a_blip_that_is_as_long_as_is_promised_restarts_nothing(cluster):
+def test_a_partition_within_the_guaranteed_length_restarts_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
     for _ in range(3):
@@ -191,7 +189,7 @@ def test_a_blip_that_is_as_long_as_is_promised_restarts_nothing(cluster):
 
 
 @pytest.mark.manual
-def test_a_wire_that_loses_every_tenth_packet_moves_nothing(cluster):
+def test_ten_percent_packet_loss_restarts_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
     writer = Writer(cluster, "write", 30)
@@ -205,7 +203,7 @@ def test_a_wire_that_loses_every_tenth_packet_moves_nothing(cluster):
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
-def test_late_doubled_and_disordered_packets_move_nothing(cluster):
+def test_delayed_duplicated_and_reordered_packets_restart_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
     writer = Writer(cluster, "write", 20)
@@ -221,7 +219,7 @@ def test_late_doubled_and_disordered_packets_move_nothing(cluster):
 
 
 @pytest.mark.manual
-def test_all_cut_from_all_for_longer_than_a_lease_ends_everything_and_then_all_runs_again(cluster):
+def test_a_total_partition_fences_all_children_until_it_heals(cluster):
     """No node reaches a leader or a witness, so each fences its own; nothing is lost."""
     cluster.witnesses(6)
     cluster.wires.cut("s1", "s2", "s3", "n1", "n2", "n3")
@@ -252,9 +250,7 @@ def groups_of(cluster, server):
     }
 
 
-def test_ten_workers_in_groups_run_once_each_while_the_agents_are_cut_apart_and_all_remain(
-    cluster,
-):
+def test_group_members_run_once_and_keep_their_groups_across_partitions(cluster):
     """Every agent from the others, then one with a server from the rest: what Swarm merges
     afterwards, here never runs twice."""
     cluster.witnesses(10, groups=["workers"])

@@ -56,7 +56,7 @@ def test_a_leader_that_is_halted_for_longer_than_a_lease_changes_nothing_when_it
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
-def test_a_halted_agent_loses_its_names_in_time_and_returns_without_them(cluster):
+def test_children_of_a_suspended_agent_fail_over_in_time(cluster):
     """The lease is not renewed, and the warden enforces its expiry."""
     cluster.witnesses(9, "stubborn", "fork")
     names = on(cluster.places(), "n1")
@@ -69,7 +69,7 @@ def test_a_halted_agent_loses_its_names_in_time_and_returns_without_them(cluster
     remark(f"{len(names)} names after {slowest:.2f} s of at most {cluster.bound():.2f} s")
 
 
-def test_the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_it_wakes(cluster):
+def test_children_restart_in_place_after_their_warden_resumes(cluster):
     """The agent keeps renewing the lease, so nothing moves: children are stopped and restarted on
     the same node."""
     cluster.witnesses(6)
@@ -88,7 +88,7 @@ def test_the_names_of_a_warden_that_is_halted_for_longer_than_a_lease_run_when_i
             expect_equal(child["pid"], before[name]["pid"], f"the pid of {name} on another node")
 
 
-def test_a_halted_warden_on_a_node_that_is_cut_off_is_outlived_by_its_fence(cluster):
+def test_the_guardian_fences_a_partitioned_node_whose_warden_is_suspended(cluster):
     """Two faults at once: the lease is not renewed and the warden cannot fence, so its guardian
     does."""
     cluster.witnesses(9)
@@ -131,7 +131,7 @@ def test_kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_na
 
 
 @pytest.mark.timeout(90)
-def test_the_names_of_a_machine_that_is_switched_off_with_the_leader_run_elsewhere_in_time(cluster):
+def test_children_fail_over_in_time_when_their_node_and_the_leader_lose_power(cluster):
     cluster.witnesses(9)
     leader = cluster.leader()
     cluster.front = leader % 3 + 1
@@ -151,7 +151,7 @@ def test_the_names_of_a_machine_that_is_switched_off_with_the_leader_run_elsewhe
 
 @pytest.mark.cluster(lease_ms=12000)
 @pytest.mark.timeout(90)
-def test_a_follower_that_goes_with_a_node_makes_its_names_wait_no_longer(cluster):
+def test_losing_a_follower_together_with_a_node_does_not_delay_failover(cluster):
     """An agent that polls the lost server must switch to another before the new assignments are
     made. The timeout of a poll grows with the lease, so a long lease tells it from a stall."""
     cluster.witnesses(9)
@@ -169,7 +169,7 @@ def test_a_follower_that_goes_with_a_node_makes_its_names_wait_no_longer(cluster
 
 
 @pytest.mark.cluster(offsets={"s1": HOUR, "s3": 3 * HOUR, "n1": 2 * HOUR, "n2": HOUR})
-def test_machines_that_were_booted_hours_apart_agree_on_durations(cluster):
+def test_failover_works_between_machines_with_different_boot_times(cluster):
     """Time namespaces: the clocks since boot, by which leases are counted, differ by hours."""
     cluster.witnesses(9)
     took = move_away(cluster, "n1", lambda: cluster.wires.cut("n1"), cluster.bound())
@@ -186,7 +186,7 @@ def step_files(directory):
 
 
 @pytest.mark.cluster(preload=step_files)
-def test_a_time_of_day_that_steps_by_an_hour_moves_nothing(cluster):
+def test_wall_clock_steps_restart_no_child_and_block_no_write(cluster):
     cluster.witnesses(6)
     before = state_of(cluster)
     writer = Writer(cluster, "write", 30)
@@ -209,9 +209,7 @@ def rates(rate):
 
 @pytest.mark.manual
 @pytest.mark.cluster(preload=rates(1.02))
-def test_servers_whose_clocks_run_2_percent_faster_than_the_nodes_do_not_give_names_away_too_early(
-    cluster,
-):
+def test_clock_drift_of_2_percent_causes_no_overlap(cluster):
     """1 % too fast there and 1 % too slow here: as far apart as is promised."""
     cluster.witnesses(9, "stubborn")
     for node in ("n1", "n2", "n3"):
@@ -223,9 +221,7 @@ def test_servers_whose_clocks_run_2_percent_faster_than_the_nodes_do_not_give_na
 
 @pytest.mark.manual
 @pytest.mark.cluster(preload=rates(3))
-def test_servers_whose_clocks_run_three_times_too_fast_break_the_promise_and_the_witness_sees_it(
-    cluster,
-):
+def test_excessive_clock_drift_causes_an_overlap_that_the_tests_detect(cluster):
     """Far outside of what is promised: this shows that the census and the witness logs would see
     two at once."""
     cluster.witnesses(9, "stubborn")
@@ -273,7 +269,7 @@ def make_leader(cluster, server):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(small_disk="s1")
-def test_a_leader_whose_disk_is_full_hands_over_and_nothing_is_lost_nor_stands_still(cluster):
+def test_a_leader_with_a_full_disk_steps_down_and_loses_no_write(cluster):
     cluster.witnesses(9)
     make_leader(cluster, 1)
     before = state_of(cluster)

@@ -154,7 +154,7 @@ def test_the_page_renders_and_goes_live(trial):
     expect(trial.browser.run("return typeof window.attacked;") == "undefined", "markup was run")
 
 
-def test_a_node_that_somebody_took_away_is_not_missing(trial):
+def test_the_header_counts_drained_and_departed_nodes_separately(trial):
     trial.browser.run(
         "import('/problems.js').then((module) => { window.nodesFact = module.nodesFact; });"
     )
@@ -166,7 +166,7 @@ def test_a_node_that_somebody_took_away_is_not_missing(trial):
     )
 
 
-def test_it_shows_every_node_and_server_and_marks_the_leader(trial):
+def test_the_page_lists_nodes_and_servers_and_marks_the_leader(trial):
     nodes = sorted(node["name"] for node in trial.api.ask("GET", "/v1/nodes")["items"])
     trial.browser.wait(
         "const shown = [...document.querySelectorAll('#node-list .card-name')].map((name) => "
@@ -187,7 +187,7 @@ def test_it_shows_every_node_and_server_and_marks_the_leader(trial):
     )
 
 
-def test_it_says_what_the_cluster_survives_and_warns_of_maintenance(trial):
+def test_the_page_shows_fault_tolerance_and_a_maintenance_warning(trial):
     trial.wait_text("#tolerance", "would survive an outage")
     trial.wait_text("#node-list", "witness")
     trial.api.ask("PATCH", "/v1/cluster", {"maintenance_ms": 60000})
@@ -256,7 +256,7 @@ def test_a_crash_shows_up_live(trial):
     )
 
 
-def test_what_fails_is_named_first_with_its_reason(trial):
+def test_a_failed_child_is_listed_as_a_problem_with_its_reason(trial):
     trial.api.put("dash-broken", ["/no/such/<b>program</b>"], wait=None, description=MARKUP)
     reason = trial.api.wait_state("dash-broken", "failed")["reason"]
     trial.wait_text('#problem-list [data-key="child/dash-broken"]', reason)
@@ -522,7 +522,7 @@ def test_hooks_are_shown_and_a_reload_tells_its_outcome(trial):
     trial.wait_text("#drawer-panel", "/nowhere: No such file")
 
 
-def test_a_refused_action_shows_the_servers_words(trial):
+def test_a_refused_action_shows_the_error_from_the_server(trial):
     browser = trial.browser
     trial.go("#/child/dash-sleeper")
     trial.wait_text("#drawer .drawer-state", "running")
@@ -536,7 +536,7 @@ def test_a_refused_action_shows_the_servers_words(trial):
     trial.wait_text("#toasts .toast[data-level=bad]", "no-such-node")
 
 
-def test_the_keyboard_walks_the_table(trial):
+def test_the_table_can_be_navigated_by_keyboard(trial):
     browser = trial.browser
     trial.go("#/children?q=dash-")
     browser.wait("return document.getElementById('drawer').hidden;")
@@ -736,7 +736,7 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
     wait_service(trial, "ready", "2/2")
 
 
-def test_it_fits_a_phone_and_both_schemes(trial):
+def test_the_layout_fits_a_phone_in_light_and_dark_mode(trial):
     browser = trial.browser
     for scheme in ("light", "dark"):
         browser.scheme(scheme)
@@ -787,7 +787,7 @@ def test_nothing_was_written_to_the_console(trial):
     expect(not messages, "; ".join(messages[:5]))
 
 
-def test_a_lost_connection_is_said_and_comes_back(trial):
+def test_the_page_reports_a_lost_connection_and_reconnects(trial):
     browser = trial.browser
     trial.go("#/children?q=dash-")
     browser.devtools("Network.enable")
@@ -803,7 +803,7 @@ def test_a_lost_connection_is_said_and_comes_back(trial):
     browser.console()  # the failed requests of this check
 
 
-def test_many_rows_cost_a_window_of_them(trial):
+def test_a_long_table_renders_only_the_visible_rows(trial):
     browser = trial.browser
     trial.go("#/children")
     names = [f"dash-bulk-{number:03}" for number in range(200)]

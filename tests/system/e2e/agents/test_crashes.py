@@ -32,7 +32,7 @@ def by_name(children, field):
 
 
 @pytest.mark.cluster(lease_ms=6000)
-def test_killing_an_agent_changes_no_child(cluster):
+def test_killing_an_agent_restarts_no_child(cluster):
     before = by_name(witnesses(cluster, 12, "beat=100"), "pid")
     nodes = by_name(cluster.children(), "node")
     for round_number in range(3):
@@ -70,7 +70,7 @@ def test_killing_an_agent_changes_no_child(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=30000)
-def test_a_burst_of_starts_lets_a_stop_pass_and_survives_its_agent(cluster):
+def test_queued_starts_can_be_cancelled_and_survive_an_agent_crash(cluster):
     warden = cluster.kill("warden-n1", signal.SIGSTOP)
     try:
         cluster.apply([cluster.witness_spec("w", "beat=0", count=150)])
@@ -122,7 +122,7 @@ def test_killing_a_warden_ends_its_children_at_once_and_they_run_again(cluster):
 
 
 @pytest.mark.cluster(servers=1, restart=False, lease_ms=SHORT_LEASE_MS)
-def test_the_names_of_a_dead_node_run_elsewhere_within_the_lease_and_3_s(cluster):
+def test_children_of_a_dead_node_fail_over_to_other_nodes(cluster):
     """Warden and agent of a node are killed together and not started again."""
     children = witnesses(cluster, 30, "beat=100", "fork")
     mine = {child["spec"]["name"]: child for child in children if child["node"] == "n3"}
@@ -172,7 +172,7 @@ def test_a_silent_node_fences_its_children_before_they_run_elsewhere(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
-def test_an_agent_that_was_halted_ends_nothing_of_the_warden_that_came_after_its_own(cluster):
+def test_a_resumed_old_agent_does_not_kill_the_children_of_a_new_warden(cluster):
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
     command = command_beside(cluster, "warden-n1")
     halted = cluster.kill("agent-n1", signal.SIGSTOP)
@@ -203,7 +203,7 @@ def command_beside(cluster, unit):
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
-def test_an_agent_that_was_halted_writes_nothing_over_its_successors_records(cluster):
+def test_a_resumed_old_agent_does_not_overwrite_the_records_of_its_successor(cluster):
     cluster.put(cluster.witness_spec("web", "beat=0"))
     log = pathlib.Path(cluster.data, "agent-n1.log")
     records = pathlib.Path(cluster.data, "agent-n1", "children.records")
@@ -281,7 +281,7 @@ def test_a_held_child_keeps_running_when_its_node_is_silent(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2, lease_ms=10000)
-def test_output_is_kept_while_the_agent_is_away(cluster):
+def test_child_output_is_kept_across_agent_restarts(cluster):
     cluster.put(
         {
             "name": "counter",
@@ -325,7 +325,7 @@ def test_output_is_kept_while_the_agent_is_away(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False)
-def test_an_agent_that_is_asked_to_end_leaves_nothing_and_its_children_move(cluster):
+def test_node_shutdown_stops_all_processes_and_moves_the_children(cluster):
     """SIGTERM to the node's `brood agent` is a clean leave: nobody waits for its lease."""
     children = witnesses(cluster, 8, "beat=50", "fork")
     mine = [child for child in children if child["node"] == "n1"]
@@ -384,7 +384,7 @@ def test_a_warden_that_dies_while_the_leave_is_reported_leaves_no_lease_behind(c
 
 
 @pytest.mark.cluster(servers=1, agents=2)
-def test_a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
+def test_sigterm_to_the_agent_alone_does_not_shut_down_the_node(cluster):
     """Of two ids in two files an operator takes the wrong one: his node must not be emptied. Both
     at once, as a service manager signals a whole control group, are a leave that is told."""
     children = witnesses(cluster, 6, "beat=50")
@@ -417,7 +417,7 @@ def test_a_signal_to_the_agent_s_network_half_ends_that_half_alone(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_an_end_that_cannot_be_written_down_is_not_told(cluster):
+def test_an_exit_is_not_reported_until_it_is_recorded_on_disk(cluster):
     """The agent's disk takes nothing more, not even in place (as one that is merely full would),
     and a child ends. A successor that read the old record would start it here, whoever else was
     told to run it by then: so nobody is told before that.
@@ -472,7 +472,7 @@ def test_a_warden_that_is_killed_while_the_disk_is_full_has_a_successor(cluster)
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False)
-def test_after_a_leave_that_cannot_be_written_down_the_next_agent_starts_nothing(cluster):
+def test_an_agent_starts_nothing_after_a_shutdown_that_could_not_be_recorded(cluster):
     """Its records still name children that run elsewhere by then, but it inherits no lease."""
     cluster.apply(
         [

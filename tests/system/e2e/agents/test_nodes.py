@@ -115,7 +115,7 @@ def test_a_move_is_not_reported_as_done_while_it_waits_for_a_peer(cluster):
 
 
 @pytest.mark.cluster(servers=1)
-def test_what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster):
+def test_an_unplaceable_child_is_pending_with_a_reason_until_a_node_fits(cluster):
     cluster.put(
         cluster.witness_spec("picky", "beat=250", placement={"require": ["disk == ssd"]}), wait=None
     )
@@ -153,7 +153,7 @@ def test_what_fits_nowhere_is_pending_with_its_reason_until_a_node_fits(cluster)
 
 
 @pytest.mark.timeout(120)
-def test_a_thousand_children_in_one_apply(cluster):
+def test_one_apply_starts_and_spreads_a_thousand_children(cluster):
     began = time.monotonic()
     plan = cluster.apply([{"name": "many", "count": 1000, "command": ["/bin/sleep", "100000"]}])
     applied = time.monotonic() - began
@@ -257,7 +257,7 @@ def test_an_apply_is_all_or_nothing(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
-def test_a_node_that_is_lost_repeatedly_is_chosen_last_until_it_is_taken_back(cluster):
+def test_a_flapping_node_is_chosen_last_until_it_is_uncordoned(cluster):
     def wait_node(condition):
         wait_until("the state of n1", lambda: condition(cluster.node("n1")))
 

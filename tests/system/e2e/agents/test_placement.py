@@ -80,7 +80,7 @@ def wait_rebalanced(cluster):
 
 
 @pytest.mark.timeout(120)
-def test_a_rebalance_moves_what_it_said_and_nothing_else(cluster):
+def test_a_rebalance_makes_exactly_the_moves_of_its_dry_run(cluster):
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     cluster.apply(
         [
@@ -167,7 +167,7 @@ def test_a_rebalance_names_its_moves_although_they_begin_before_it_answers(clust
 
 
 @pytest.mark.timeout(120)
-def test_a_rebalance_goes_on_under_another_leader_and_comes_by_itself_when_a_node_joins(cluster):
+def test_an_automatic_rebalance_survives_a_leader_change(cluster):
     cluster.run("rebalance", "--policy", "on_join")
     expect_equal(cluster.get("/v1/cluster").json["rebalance"], "on_join", "the setting")
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=700", count=12)])
@@ -190,7 +190,7 @@ def test_a_rebalance_goes_on_under_another_leader_and_comes_by_itself_when_a_nod
 
 @pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
-def test_a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
+def test_a_node_is_set_aside_if_several_children_fail_only_there(cluster):
     cluster.apply(
         [
             {
@@ -238,7 +238,7 @@ def test_a_node_where_several_fail_that_run_elsewhere_is_set_aside(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=2)
-def test_a_changed_placement_moves_what_may_not_stay(cluster):
+def test_a_changed_constraint_moves_a_child_but_a_changed_label_does_not(cluster):
     """The plan says so first. A node that gets other labels stops nobody: what runs there names the
     command that moves it."""
     for node, zone in (("n1", "a"), ("n2", "b")):
@@ -287,7 +287,7 @@ def test_a_changed_placement_moves_what_may_not_stay(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_name_that_is_removed_is_waited_for(cluster):
+def test_a_child_can_be_recreated_while_its_predecessor_is_stopping(cluster):
     """What is removed may take its time to stop; who makes it again at once does not have to
     know."""
     slow = cluster.witness_spec("web", "stop-ms=5000", shutdown_ms=30000)
@@ -311,7 +311,7 @@ def whereis(cluster, name, server=1):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=1)
-def test_a_name_of_something_outside_lives_while_it_is_refreshed(cluster):
+def test_an_external_name_expires_unless_it_is_refreshed(cluster):
     body = {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 3000}
     cluster.api("PUT", "/v1/names/db", body, status=201, server=2)
     for server in (1, 2, 3):
@@ -374,7 +374,7 @@ def test_a_name_of_something_outside_lives_while_it_is_refreshed(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_name_is_registered_and_given_up_by_the_command_line(cluster):
+def test_the_cli_registers_and_unregisters_an_external_name(cluster):
     done = cluster.run(
         "register", "mail", "10.0.0.8", "--port", "smtp=25", "--meta", "team=b", "--ttl", "1m"
     )
@@ -402,7 +402,7 @@ def test_a_name_is_registered_and_given_up_by_the_command_line(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False)
-def test_a_follower_moves_with_its_target_and_memory_limits_must_fit(cluster):
+def test_placement_obeys_same_node_as_and_memory_limits(cluster):
     def run(name, *flags):
         return cluster.run("run", name, "--no-wait", *flags, "--", "/bin/sleep", "100000")
 

@@ -85,7 +85,7 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
 
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
-def test_an_end_that_cannot_be_recorded_does_not_leave_the_child_running(cluster):
+def test_a_child_whose_exit_cannot_be_recorded_is_shown_as_stopping(cluster):
     job = cluster.put({"name": "job", "restart": "temporary", "command": ["/bin/sleep", "1000"]})
     agent = cluster.pid("agent-n1")
     _, hard = resource.prlimit(agent, resource.RLIMIT_FSIZE)

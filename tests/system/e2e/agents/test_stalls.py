@@ -111,7 +111,7 @@ def frozen(disk):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_an_agent_whose_disk_stands_still_goes_on_with_what_needs_none(cluster):
+def test_an_agent_with_a_frozen_disk_still_stops_and_signals_children(cluster):
     disk = with_disk_of_its_own(cluster, "n1")
     if disk is None:
         remark("a disk of its own cannot be had here")
@@ -223,7 +223,7 @@ def has_sanitizer(pid):
 @pytest.mark.heavy
 @pytest.mark.timeout(240)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_thousand_writers_on_a_frozen_disk_keep_their_lease_and_fill_no_memory(cluster):
+def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster):
     """Their short lines would take over 400 MB with the prefix that each gets."""
     disk = with_disk_of_its_own(cluster, "n1")
     if disk is None:
@@ -310,7 +310,7 @@ def test_an_agent_replaces_its_dead_warden_although_a_reader_of_logs_hangs(clust
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
-def test_a_program_that_cannot_be_opened_holds_up_its_own_start_and_check_alone(cluster):
+def test_a_blocked_exec_delays_only_its_own_start_or_check(cluster):
     """A file lease blocks exec as a dead file server does, for up to 45 s."""
     program = shutil.copy("/bin/sh", os.path.join(cluster.directory, "remote"))
     env = {"PATH": f"{cluster.directory}:/usr/bin:/bin"}
@@ -402,7 +402,7 @@ def with_silent_directory_server(cluster, seconds):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
-def test_a_silent_directory_server_holds_up_the_starts_that_need_it_alone(cluster):
+def test_a_slow_user_lookup_delays_only_the_starts_that_need_it(cluster):
     seconds = max(STILL_SECONDS, int(8 * cluster.slow))
     if not with_silent_directory_server(cluster, seconds):
         remark("a silent directory server cannot be had here")

@@ -49,7 +49,7 @@ class Service:
 
 
 @pytest.mark.cluster(servers=1, agents=0, lease_ms=20000)
-def test_systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_lost(cluster):
+def test_an_agent_notifies_systemd_and_reloads_without_restarting_children(cluster):
     data = os.path.join(cluster.directory, "service")
     agent = Service(
         cluster,
@@ -85,7 +85,7 @@ def test_systemd_hears_when_an_agent_serves_and_may_renew_it_without_a_child_los
 
 
 @pytest.mark.cluster(servers=1, agents=0)
-def test_systemd_hears_when_a_server_answers_also_while_it_waits_for_others(cluster):
+def test_a_server_notifies_systemd_before_it_has_a_quorum(cluster):
     port = free_port()
     server = Service(
         cluster,

@@ -650,7 +650,7 @@ def snapshot(cluster):
 
 
 @pytest.mark.timeout(90)
-def test_bad_input_is_a_problem_with_its_field_and_changes_nothing(cluster):
+def test_invalid_input_returns_an_error_with_the_field_and_changes_nothing(cluster):
     cluster.put({"name": "there", "command": ["/bin/sleep", "100000"]})
     before = snapshot(cluster)
     pids = [cluster.pid(f"server-{server}") for server in (1, 2, 3)]
@@ -724,7 +724,7 @@ def send_raw(port, data, wait):
 
 
 @pytest.mark.cluster(agents=1)
-def test_hostile_bytes_crash_nothing(cluster):
+def test_malformed_http_does_not_crash_a_server(cluster):
     pids = [cluster.pid(f"server-{server}") for server in (1, 2, 3)]
     body = json.dumps(GOOD).encode()
     head = b"PUT /v1/children/x HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
@@ -773,7 +773,7 @@ def test_hostile_bytes_crash_nothing(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_clients_that_wait_or_stall_hold_up_nobody(cluster):
+def test_stalled_clients_do_not_block_other_requests(cluster):
     """Slow senders, slow readers and many that wait: others are answered."""
     stalled = []
     for i in range(300):

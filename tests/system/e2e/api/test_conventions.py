@@ -19,7 +19,7 @@ def both(cluster):
 
 
 @pytest.mark.cluster(agents=1)
-def test_every_answer_carries_the_headers_and_conditions_hold_for_every_kind_of_object(cluster):
+def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     for server in both(cluster):
         for path in (
@@ -78,7 +78,7 @@ def test_every_answer_carries_the_headers_and_conditions_hold_for_every_kind_of_
 
 
 @pytest.mark.cluster(agents=1)
-def test_unknown_and_unfit_fields_are_named_by_routes_with_a_body_of_their_own(cluster):
+def test_action_routes_name_unknown_and_invalid_fields(cluster):
     fence = cluster.put({"name": "c", "command": SLEEP})["fence"]
     for server in both(cluster):
         expect_equal(
@@ -142,7 +142,7 @@ def test_unknown_and_unfit_fields_are_named_by_routes_with_a_body_of_their_own(c
 
 
 @pytest.mark.cluster(agents=1)
-def test_an_answer_to_head_is_its_headers_alone(cluster):
+def test_a_head_response_has_no_body(cluster):
     """So that the next answer on the connection is not taken for the body that was not to come."""
     cluster.put({"name": "c", "command": ["/bin/sh", "-c", "echo hello; exec sleep 100000"]})
     wait_until("it has output", lambda: "hello" in cluster.get("/v1/children/c/logs").text)
@@ -232,7 +232,7 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
 
 
 @pytest.mark.cluster(agents=1)
-def test_waiting_for_the_end_of_what_ends_by_itself(cluster):
+def test_wait_stopped_awaits_a_job_and_rejects_a_permanent_child(cluster):
     job = {"name": "job", "restart": "transient", "command": ["/bin/sh", "-c", "sleep 0.5"]}
     for server in both(cluster):
         ended = cluster.api("PUT", "/v1/children/job?wait=stopped", job, status=201, server=server)
@@ -242,7 +242,7 @@ def test_waiting_for_the_end_of_what_ends_by_itself(cluster):
     expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
 
 
-def test_a_child_is_moved_to_the_node_named_after_it(cluster):
+def test_the_move_command_moves_a_child_to_the_given_node(cluster):
     before = cluster.put({"name": "c", "command": SLEEP})
     target = next(node for node in ("n1", "n2", "n3") if node != before["node"])
     done = cluster.run("move", "c", target)
@@ -299,7 +299,7 @@ def test_a_child_that_is_moved_during_its_back_off_is_waited_for(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_what_runs_already_is_not_waited_for_one_after_the_other(cluster):
+def test_the_start_command_waits_for_children_in_parallel(cluster):
     names = [f"c-{i}" for i in range(20)]
     for name in names:
         cluster.put({"name": name, "command": SLEEP}, wait=None)
@@ -310,7 +310,7 @@ def test_what_runs_already_is_not_waited_for_one_after_the_other(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=1, restart=False)
-def test_without_a_leader_a_server_says_so_and_shows_what_it_knows(cluster):
+def test_a_server_without_a_leader_returns_503_but_serves_stale_reads(cluster):
     cluster.put({"name": "c", "command": SLEEP})
     leader = cluster.leader()
     left = 1 + leader % 3

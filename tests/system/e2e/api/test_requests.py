@@ -212,7 +212,7 @@ def test_events_are_the_same_on_every_server_and_resume(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_conditions_lists_and_dry_runs(cluster):
+def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
     spec = {"name": "c", "command": SLEEP}
     first = cluster.request(
         "PUT", "/v1/children/c?wait=running", spec, headers={"If-None-Match": "*"}
@@ -280,7 +280,7 @@ def test_conditions_lists_and_dry_runs(cluster):
     )
 
 
-def test_logs_are_told_and_followed_through_any_server(cluster):
+def test_logs_can_be_read_and_followed_through_any_server(cluster):
     cluster.put(
         {
             "name": "talker",
@@ -337,7 +337,7 @@ def test_logs_are_told_and_followed_through_any_server(cluster):
     )
 
 
-def test_whereis_tells_the_place_and_whether_a_fence_is_current(cluster):
+def test_a_name_lookup_returns_the_location_and_fencing_token(cluster):
     child = cluster.put(cluster.witness_spec("name", "beat=100", ports={"http": 0}))
     for server in (1, 2, 3):
         place = cluster.api("GET", "/v1/names/name", server=server)

@@ -131,7 +131,7 @@ def test_a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10000)
-def test_what_a_daemon_says_while_there_is_no_agent_is_heard_by_the_next_one(cluster):
+def test_a_readiness_notification_survives_an_agent_restart(cluster):
     """READY=1 waits in the socket, which the warden holds; and who was ready stays so."""
     health = {"type": "notify", "interval_ms": 2000, "failures": 5}
     cluster.put(
@@ -173,7 +173,7 @@ def test_what_a_daemon_says_while_there_is_no_agent_is_heard_by_the_next_one(clu
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_who_is_not_ready_in_time_is_stopped_with_that_reason_and_started_again(cluster):
+def test_a_readiness_timeout_restarts_the_child_with_a_reason(cluster):
     cluster.put(
         daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify", "timeout_ms": 700}),
         wait=None,
@@ -247,7 +247,7 @@ def test_http_and_tcp_readiness_that_come_late_are_awaited_without_a_restart(clu
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_who_fails_its_health_check_is_started_again_with_that_reason(cluster):
+def test_a_failed_health_check_restarts_the_child_with_a_reason(cluster):
     quick = {"interval_ms": 200, "timeout_ms": 1500, "failures": 3}
     page = dict(quick, type="http", port="http", path="/healthz")
     script = os.path.join(cluster.directory, "check")
@@ -364,7 +364,7 @@ while True:
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_port_counts_once_the_child_itself_listens_there(cluster):
+def test_tcp_readiness_requires_that_the_child_owns_the_port(cluster):
     """A server that somebody forgot to stop answers for no child; nor does what it has at one
     address keep a child from another."""
     forgotten = socket.create_server(("127.0.0.1", 0))
@@ -414,7 +414,7 @@ def test_a_port_counts_once_the_child_itself_listens_there(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_who_has_a_port_at_one_address_is_told_when_a_child_ends_without_it(cluster):
+def test_a_bind_failure_names_the_process_that_has_the_port(cluster):
     """Before its start nobody knows which address it wants."""
     code = (
         "import socket,sys; socket.create_server((sys.argv[1], int(sys.argv[2])), "
@@ -443,7 +443,7 @@ def test_who_has_a_port_at_one_address_is_told_when_a_child_ends_without_it(clus
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
+def test_command_checks_report_their_output_and_leave_no_processes(cluster):
     """What it prints is told, and what it starts ends with it."""
     helpers = os.path.join(cluster.directory, "helpers")
     open(helpers, "w", encoding="ascii").close()
@@ -515,7 +515,7 @@ def test_a_command_says_when_it_is_ready_and_why_it_is_not_well(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_one_that_is_no_process_of_the_child_is_not_believed(cluster):
+def test_notifications_from_a_foreign_process_are_ignored(cluster):
     cluster.put(
         daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify", "timeout_ms": 60000}),
         wait=None,
@@ -544,7 +544,7 @@ def test_one_that_is_no_process_of_the_child_is_not_believed(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_programs_that_know_systemd_need_no_change(cluster):
+def test_programs_that_use_sd_notify_work_unchanged(cluster):
     """Those that are there: dbus-daemon, and systemd-notify in a script, which waits until it was
     heard."""
     tried = []
@@ -586,7 +586,7 @@ def test_programs_that_know_systemd_need_no_change(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2)
-def test_a_hundred_checked_children_write_nothing_while_nothing_changes(cluster):
+def test_passing_health_checks_cause_no_raft_writes(cluster):
     """The revision stands still; and one whose checks hang delays no other."""
     children = []
     for number in range(100):
@@ -632,7 +632,7 @@ def test_a_hundred_checked_children_write_nothing_while_nothing_changes(cluster)
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
-def test_a_chatty_status_is_told_now_and_then(cluster):
+def test_status_text_updates_are_rate_limited(cluster):
     code = (
         "import os,socket,time\nend=socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\n"
         "end.connect(chr(0)+os.environ['NOTIFY_SOCKET'][1:])\nend.send(b'READY=1')\nn=0\n"

@@ -47,9 +47,7 @@ def told(path):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_child_and_its_health_check_find_their_users_home_and_none_of_the_agents_priorities(
-    cluster,
-):
+def test_children_and_checks_get_their_users_environment_and_default_priorities(cluster):
     folder, program = ready_to_tell(cluster)
     usual = {"policy": os.SCHED_OTHER, "processors": len(os.sched_getaffinity(0))}
     warden, agent = cluster.pid("warden-n1"), cluster.pid("agent-n1")
@@ -116,7 +114,7 @@ def test_a_child_of_any_user_can_open_its_standard_output_by_name(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_what_a_spec_says_of_its_environment_wins(cluster):
+def test_env_in_a_spec_overrides_the_default_variables(cluster):
     cluster.put(
         {
             "name": "web",

@@ -28,7 +28,7 @@ def lines_of(path):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2)
-def test_what_has_run_waits_for_its_program_and_its_directory(cluster):
+def test_a_child_that_ran_before_is_retried_while_its_program_or_cwd_is_missing(cluster):
     program = write_program(cluster, "program", "#!/bin/sh\nexec sleep 100000\n")
     place = os.path.join(cluster.directory, "place")
     os.mkdir(place)
@@ -66,7 +66,7 @@ def test_what_has_run_waits_for_its_program_and_its_directory(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_worker_that_ends_well_is_started_again_each_time(cluster):
+def test_successful_exits_do_not_count_against_the_restart_limit(cluster):
     runs = os.path.join(cluster.directory, "runs")
     cluster.put(
         {
@@ -85,7 +85,7 @@ def test_a_worker_that_ends_well_is_started_again_each_time(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_other_logs_and_another_way_to_write_a_spec_need_no_other_process(cluster):
+def test_changing_log_settings_or_stating_defaults_does_not_restart_a_child(cluster):
     spec = {
         "name": "talker",
         "command": ["/bin/sh", "-c", "while :; do echo $(seq 2000); sleep 0.05; done"],
@@ -118,7 +118,7 @@ def test_other_logs_and_another_way_to_write_a_spec_need_no_other_process(cluste
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_job_that_is_run_again_runs_again(cluster):
+def test_the_run_command_repeats_a_job_unless_it_is_still_running(cluster):
     runs = os.path.join(cluster.directory, "runs")
     job = (
         "run",
@@ -218,7 +218,7 @@ def test_a_job_that_is_waited_for_passes_its_exit_code_on(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_good_end_by_a_signal_is_a_success(cluster):
+def test_an_exit_by_a_success_signal_completes_the_child(cluster):
     """As of pdns, etcd or cron, which SIGTERM itself ends."""
     for name, fields, state in (
         ("good", {"success_signals": ["SIGTERM"]}, "completed"),
@@ -239,7 +239,7 @@ def test_a_good_end_by_a_signal_is_a_success(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_what_ends_at_once_was_not_started_well(cluster):
+def test_waiting_for_running_fails_if_the_child_crashes_immediately(cluster):
     crash = ["/bin/sh", "-c", "sleep 0.1; echo no such database >&2; exit 1"]
     done = cluster.run("run", "by-run", "--", *crash)
     expect_equal(done.returncode, 1, "exit code of run")
@@ -264,7 +264,7 @@ def test_what_ends_at_once_was_not_started_well(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_script_from_windows_says_so(cluster):
+def test_a_script_with_crlf_line_endings_fails_with_that_reason(cluster):
     script = write_program(cluster, "script", "#!/bin/sh\r\necho working\r\n")
     cluster.put({"name": "script", "command": [script]}, wait=None)
     child = cluster.wait_state("script", "failed")

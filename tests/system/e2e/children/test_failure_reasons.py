@@ -257,7 +257,7 @@ def processor_seconds(pid):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10000)
-def test_a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_free(cluster):
+def test_the_owner_of_a_taken_port_is_looked_up_once_for_many_children(cluster):
     """Who has it is looked for once for many of them: an agent that has no time for its lease loses
     all that runs."""
     taken, port = listen()
@@ -300,7 +300,7 @@ def test_a_thousand_children_whose_port_is_taken_say_so_and_keep_their_agent_fre
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_limits_are_in_force_and_the_child_says_by_what(cluster):
+def test_resource_limits_are_enforced_and_their_mechanism_is_reported(cluster):
     """Memory, processor time and processes; also after its agent was killed."""
     cluster.put({"name": "free", "command": ["/bin/sleep", "100000"]})
     expect_equal(cluster.child("free")["limits_in_force"], [], "limits of one that has none")
@@ -351,7 +351,7 @@ def test_limits_are_in_force_and_the_child_says_by_what(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_program_that_is_only_on_another_node_is_found_there(cluster):
+def test_a_failed_child_can_be_started_once_its_program_exists(cluster):
     """Not with one node: there it has failed; a node that joins is not asked by itself, a start
     is."""
     path = os.path.join(cluster.directory, "comes-later")
@@ -372,7 +372,7 @@ def test_a_program_that_is_only_on_another_node_is_found_there(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2)
-def test_who_waits_for_a_child_hears_nothing_of_the_node_that_lacks_its_program(cluster):
+def test_waiting_for_running_ignores_a_node_that_lacks_the_program(cluster):
     os.symlink("/bin/sleep", os.path.join(cluster.directory, "on-n2"))
     for number in range(5):
         child = cluster.put(
@@ -389,7 +389,7 @@ def test_who_waits_for_a_child_hears_nothing_of_the_node_that_lacks_its_program(
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
-def test_the_names_of_a_warden_that_stays_halted_run_again_without_it(cluster):
+def test_a_suspended_warden_is_replaced_and_its_children_restart(cluster):
     """Its agent renews all the time, so the leader moves nothing; its guardian fences them, then
     ends it, and the agent takes its place."""
     if not cluster.has_cgroups():

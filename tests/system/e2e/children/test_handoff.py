@@ -37,7 +37,7 @@ def other(node):
 
 @pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(90)
-def test_a_moved_child_has_its_state_again(cluster):
+def test_a_moved_child_receives_its_handoff_state(cluster):
     child = cluster.put(handoff_spec(cluster, "heir"))
     moved = move(cluster, "heir", other(child["node"]))
     expect_equal(moved["node"], other(child["node"]), "where it runs")
@@ -90,7 +90,7 @@ def test_a_drained_node_hands_the_state_of_its_children_over(cluster):
 
 @pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
-def test_a_child_may_have_no_state_or_rather_stay_or_not_answer(cluster):
+def test_a_child_can_skip_decline_ignore_or_delay_a_handoff(cluster):
     specs = {
         "restart": handoff_spec(cluster, "restart", "answer=restart"),
         "ignore": handoff_spec(cluster, "ignore", "answer=ignore"),
@@ -160,7 +160,7 @@ def wait_rebalanced(cluster):
 
 @pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
-def test_a_rebalance_takes_the_state_along_and_moves_another_for_one_that_would_stay(cluster):
+def test_a_rebalance_hands_off_state_and_skips_a_child_that_declines(cluster):
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
     # The first on its node, and so the first of it to be asked.
     cluster.put(handoff_spec(cluster, "aloof", "answer=ignore"))
@@ -345,7 +345,7 @@ def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
 
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(servers=1, lease_ms=10000)
-def test_agents_that_die_alone_ask_and_give_again(cluster):
+def test_a_handoff_survives_a_crash_of_either_agent(cluster):
     """Their wardens, and the children, live on."""
     child = cluster.put(handoff_spec(cluster, "asked", "answer-after=600"))
     move(cluster, "asked", other(child["node"]), wait=False)
@@ -403,7 +403,7 @@ def freeze(cluster, node):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
-def test_with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(cluster):
+def test_overlap_runs_two_instances_until_the_older_one_hands_off(cluster):
     cluster.may_overlap.add("twice")
     child = cluster.put(handoff_spec(cluster, "twice", partition="overlap"))
     expect(
@@ -449,7 +449,7 @@ def test_with_overlap_two_live_while_a_node_is_cut_off_and_the_older_hands_over(
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
-def test_with_overlap_an_older_one_without_an_answer_goes_all_the_same(cluster):
+def test_overlap_stops_the_older_instance_even_without_a_reply(cluster):
     cluster.may_overlap |= {"silent", "plain"}
     silent = cluster.put(
         handoff_spec(

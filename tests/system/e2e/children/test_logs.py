@@ -81,7 +81,7 @@ def check_whole(lines, fences, what):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=2)
-def test_followed_output_goes_with_its_child_until_that_is_removed(cluster):
+def test_following_logs_continues_across_moves_until_the_child_is_removed(cluster):
     first = cluster.put(talker("talker"))
     fences = [first["fence"]]
     followers = [
@@ -286,7 +286,7 @@ def test_the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
 
 
 @pytest.mark.cluster(agents=1)
-def test_output_has_times_and_none_of_a_removed_child(cluster):
+def test_logs_have_timestamps_and_exclude_a_removed_child_of_the_same_name(cluster):
     def run(text):
         cluster.put({"name": "job", "command": ["/bin/sh", "-c", f"echo {text}; exec sleep 1000"]})
         wait_until(f"{text} is told", lambda: text in cluster.get("/v1/children/job/logs").text)
@@ -313,7 +313,7 @@ def test_output_has_times_and_none_of_a_removed_child(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=1, restart=False)
-def test_no_child_waits_for_an_agent_or_a_disk_that_stands_still(cluster):
+def test_a_stalled_agent_or_disk_does_not_block_the_output_of_a_child(cluster):
     """The disk is a pipe that nobody reads. A line has ten thousand bytes; for each, another file
     grows by one."""
     disk = os.path.join(cluster.data, "agent-n1", "logs", "loud", "output.log")

@@ -125,7 +125,7 @@ def test_a_call_reaches_a_child_through_every_server_and_after_every_restart(clu
 
 
 @pytest.mark.cluster(agents=1, lease_ms=SHORT_LEASE_MS)
-def test_what_cannot_be_delivered_says_why_at_once(cluster):
+def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
     cluster.put(speaker("web"))
     cluster.put(speaker("off"))
     cluster.put({"name": "plain", "command": ["/bin/sleep", "100000"]})
@@ -183,7 +183,7 @@ def test_what_cannot_be_delivered_says_why_at_once(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=1)
-def test_a_child_that_does_not_read_costs_nobody_else(cluster):
+def test_a_child_that_ignores_its_channel_does_not_block_other_calls(cluster):
     cluster.put(speaker("deaf", "deaf"))
     cluster.put(speaker("web"))
     agent = cluster.pid("agent-n1")
@@ -220,7 +220,7 @@ def test_a_child_that_does_not_read_costs_nobody_else(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(lease_ms=10000)
-def test_each_member_of_a_group_answers_for_itself(cluster):
+def test_a_group_call_returns_a_status_for_each_member(cluster):
     cluster.apply(
         [
             speaker("w", count=6, groups=["team"]),
@@ -291,9 +291,7 @@ def test_each_member_of_a_group_answers_for_itself(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(lease_ms=10000)
-def test_a_message_is_heard_once_or_never_and_once_when_202_says_so_while_agents_are_killed(
-    cluster,
-):
+def test_messages_are_delivered_at_most_once_across_agent_crashes(cluster):
     child = cluster.put(speaker("web"))
     answers_again(cluster, "web")
     statuses = {}

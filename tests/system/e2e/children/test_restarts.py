@@ -127,7 +127,7 @@ def test_a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_restart_policies_do_what_otp_says(cluster):
+def test_restart_policies_follow_otp_semantics(cluster):
     for policy, code, state in (
         ("permanent", 0, "running"),
         ("transient", 0, "completed"),
@@ -167,7 +167,7 @@ def test_restart_policies_do_what_otp_says(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=3)
-def test_what_may_be_asked_of_a_child_does_what_it_says(cluster):
+def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(cluster):
     """stop, start, restart, update, move, signal and delete, with ?wait."""
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
     expect_equal(
@@ -246,7 +246,7 @@ def test_what_may_be_asked_of_a_child_does_what_it_says(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_nothing_of_a_stubborn_child_with_grandchildren_is_left(cluster):
+def test_a_stop_kills_a_child_and_grandchildren_that_ignore_sigterm(cluster):
     """It ignores SIGTERM and its grandchild has left its session: stopped means that the cgroup is
     empty."""
     spec = cluster.witness_spec("stubborn", "stubborn", "fork", "beat=50", shutdown_ms=500)
@@ -414,7 +414,7 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_port_of_0_is_chosen_told_and_can_be_reached(cluster):
+def test_a_dynamic_port_is_allocated_reported_and_reachable(cluster):
     spec = {
         "name": "web",
         "ports": {"http": 0},

@@ -372,7 +372,7 @@ def test_a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_equal_workers_of_a_forking_command_live_until_the_last_one_ends(cluster):
+def test_a_forking_child_without_a_main_process_runs_until_its_last_worker_exits(cluster):
     if cluster.node("n1")["containment"] == "weak":
         remark("not tried: a forking child needs cgroups")
         return
@@ -611,9 +611,7 @@ def works(*command):
 
 
 @pytest.mark.cluster(servers=1, agents=0)
-def test_a_runner_gives_files_directories_attributes_and_a_sandbox_to_program_hooks_and_checks(
-    cluster,
-):
+def test_the_runner_applies_process_settings_to_program_hooks_and_checks(cluster):
     if not works("unshare", "-m"):
         return
     mounts = (

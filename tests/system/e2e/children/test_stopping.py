@@ -82,7 +82,7 @@ def test_a_stop_fails_if_it_cannot_check_for_a_kill(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_stop_that_had_to_kill_is_no_good_stop(cluster):
+def test_a_stop_that_needs_sigkill_is_reported_as_a_failure(cluster):
     """The state says so, an event, a metric, and the exit code of the command that asked for it."""
     script, _ = worker(cluster, "slow", 60)
     for command in ("stop", "restart", "rm"):
@@ -111,7 +111,7 @@ def test_a_stop_that_had_to_kill_is_no_good_stop(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
+def test_a_program_that_daemonizes_is_killed_with_an_explanation(cluster):
     detach = "setsid" if cluster.has_cgroups() else ""  # only a cgroup finds it in another session
     script = (
         f"{detach} sleep 1000 & echo $!; until grep -qx sleep /proc/$!/comm; do sleep 0.02; done"
@@ -134,7 +134,7 @@ def test_a_program_in_the_background_is_ended_and_told_what_is_wrong(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluster):
+def test_default_wait_timeouts_include_the_stop_and_readiness_timeouts(cluster):
     """Longer than the 30 s that commands and ?wait have of their own; and not for ever."""
     script, note = worker(cluster, "old", 33)
     put_working(cluster, "old", script, shutdown_ms=100000)
@@ -188,7 +188,7 @@ def test_who_waits_gives_a_child_its_own_time_to_stop_and_to_become_ready(cluste
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
-def test_a_long_stop_is_waited_for_and_the_end_of_an_agent_is_no_shorter(cluster):
+def test_node_shutdown_waits_for_long_stops_and_stop_delays(cluster):
     """A stop of 13 s, and a stop delay that exceeds the 15 s that the warden allows an agent."""
     left, left_note = worker(cluster, "left", 13)
     put_working(cluster, "left", left, shutdown_ms=100000)

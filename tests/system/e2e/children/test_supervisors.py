@@ -166,7 +166,7 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=3)
-def test_a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluster):
+def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
     quick = {
         "backoff": {"initial_ms": 10, "max_ms": 10},
         "restart_limit": {"max": 100, "within_ms": 1000},
@@ -233,7 +233,7 @@ def test_a_child_that_restarts_too_often_fails_alone_or_takes_all_with_it(cluste
 
 @pytest.mark.timeout(60 + 2 * LOOPER_SECONDS)
 @pytest.mark.cluster(servers=1, agents=3)
-def test_one_that_crashes_among_99_disturbs_none_of_them(cluster):
+def test_a_crash_loop_does_not_affect_99_siblings(cluster):
     """BROOD_LOOPER_SECONDS: how long it is watched."""
     cluster.api("PUT", "/v1/supervisors/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201)
     cluster.apply([cluster.witness_spec("good", "beat=0", count=99)], supervisor="crowd")

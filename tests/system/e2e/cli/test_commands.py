@@ -35,7 +35,7 @@ def write_json(cluster, name, value):
 
 
 @pytest.mark.timeout(90)
-def test_every_command_does_what_it_says(cluster):
+def test_the_basic_commands_manage_children_and_nodes(cluster):
     check(cluster, DONE, "run", "web", "--", "/bin/sleep", "100000")
     cluster.wait_state("web", "running")
     expect("web" in check(cluster, DONE, "ps"), "ps does not list it")
@@ -212,7 +212,7 @@ def test_exit_codes_say_what_went_wrong(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_shell_hears_what_could_come_next(cluster):
+def test_shell_completion_offers_commands_options_and_names(cluster):
     def offered(*words):
         return [
             line.split("\t")[0] for line in check(cluster, DONE, "complete", *words).splitlines()
@@ -239,7 +239,7 @@ def test_a_shell_hears_what_could_come_next(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_of_several_manifests_all_are_tried_before_one_is_applied(cluster):
+def test_apply_validates_all_manifests_before_it_applies_any(cluster):
     def folder(name, **files):
         os.mkdir(os.path.join(cluster.directory, name))
         for file, manifest in files.items():
@@ -303,7 +303,7 @@ def test_of_several_manifests_all_are_tried_before_one_is_applied(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_following_commands_tell_what_happens(cluster):
+def test_logs_and_events_follow_until_interrupted(cluster):
     def begin(*arguments):
         # A shell's background jobs ignore SIGINT, and what they start does so too.
         return subprocess.Popen(
@@ -386,7 +386,7 @@ def test_a_lower_count_removes_replicas_and_an_omitted_service_is_named(cluster)
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_wait_does_not_take_another_client_s_child_for_its_own(cluster):
+def test_a_wait_fails_if_another_client_replaces_the_child(cluster):
     """What is waited for never becomes ready. The child that replaces it runs at once."""
 
     def request(spec):
@@ -436,7 +436,7 @@ def test_a_drain_names_the_child_that_fits_nowhere_else(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_apply_says_what_its_wait_has_not_shown(cluster):
+def test_apply_wait_reports_unchecked_unfinished_and_stopped_children(cluster):
     """That a child without a readiness check works, that a job succeeds, that a stopped child
     runs."""
     sleep = {"command": ["/bin/sleep", "100000"]}

@@ -84,7 +84,7 @@ def test_status_says_what_is_wrong_and_what_to_do(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_who_uses_another_word_is_told_the_right_one(cluster):
+def test_cli_errors_suggest_the_correct_command_or_field(cluster):
     def says(code, words, *arguments, stdin=None, environment=None):
         done = (
             cluster.run(*arguments, stdin=stdin)
@@ -154,7 +154,7 @@ def test_who_uses_another_word_is_told_the_right_one(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_what_was_printed_can_be_applied_again(cluster):
+def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     def apply(text, suffix):
         path = os.path.join(cluster.directory, "again" + suffix)
         with open(path, "w", encoding="utf-8") as file:
@@ -207,7 +207,7 @@ def test_what_was_printed_can_be_applied_again(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2)
-def test_logs_of_a_child_that_moved_name_what_it_wrote_before(cluster):
+def test_logs_of_a_moved_child_point_to_its_earlier_epoch(cluster):
     before = cluster.put(
         {
             "name": "web",

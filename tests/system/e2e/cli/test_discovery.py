@@ -111,7 +111,7 @@ def check_transport(resolver):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(closed=True, agents=1, lease_ms=30000)
-def test_dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
+def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(cluster):
     cluster.apply(
         [
             replicas("web", 2, groups=["web"]),
@@ -203,7 +203,7 @@ def test_dns_finds_who_is_ready_and_remembers_it_without_servers(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
-def test_dns_forgets_by_max_stale_and_not_by_a_flood_of_unknown_names(cluster):
+def test_the_dns_cache_expires_by_max_stale_and_survives_a_query_flood(cluster):
     cluster.apply([replicas("front", 1, groups=["web"])])
     cluster.wait_all_running(1)
     flooded = Resolver(cluster, cluster.port + 53)

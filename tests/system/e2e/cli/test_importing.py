@@ -104,7 +104,7 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_daemon_that_is_imported_as_temporary_is_told_so_at_each_step(cluster):
+def test_apply_warns_about_a_daemon_that_was_imported_as_temporary(cluster):
     def apply(*arguments, more=""):
         return cluster.run(
             "apply", "-f", "-", "--wait", stdin=cluster.run("import", *arguments).stdout + more

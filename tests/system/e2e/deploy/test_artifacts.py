@@ -278,7 +278,7 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
-def test_artifacts_come_before_the_stop_are_kept_for_a_return_and_get_no_credentials(cluster):
+def test_artifacts_are_prefetched_cached_and_requested_without_credentials(cluster):
     agent = cluster.programs["agent-n1"] = Agent(
         cluster, "n1", f"{cluster.data}/agent-n1", cluster.url()
     )
@@ -635,7 +635,7 @@ def test_blobs_outlast_slow_callers_slow_urls_and_a_file_that_cannot_be_read(clu
 
 
 @pytest.mark.cluster(servers=1, agents=0)
-def test_blobs_give_way_to_a_busy_log(cluster):
+def test_blob_transfers_are_throttled_while_the_raft_log_is_busy(cluster):
     content = program(1, 16 * MIB)
     path = f"/v1/blobs/{sum_of(content)}"
     writers = Load(
@@ -654,7 +654,7 @@ def test_blobs_give_way_to_a_busy_log(cluster):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
-def test_blobs_are_bounded_and_go_when_no_kept_generation_names_them(cluster):
+def test_the_blob_store_is_bounded_and_unreferenced_blobs_are_collected(cluster):
     restart_with(cluster, ["server-1"], "--blob-store-size", "3500KiB")
     contents = [program(version, MIB) for version in range(4)]
     old, new, spare, extra = map(sum_of, contents)

@@ -66,7 +66,7 @@ PATH=$(tail -n 1 "$GITHUB_PATH"):$PATH
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1)
-def test_the_page_on_deploying_does_what_it_says(cluster):
+def test_the_commands_of_the_deployment_tutorial_work(cluster):
     script = "".join(
         re.findall(
             r"```sh\n(.*?)```",

@@ -300,7 +300,7 @@ def read_until(process, pattern):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=1, restart=False, lease_ms=20000)
-def test_a_pipeline_hears_of_a_newer_one_and_outlives_ctrl_c_and_its_server(cluster):
+def test_apply_wait_handles_supersession_sigint_and_server_loss(cluster):
     """A version is ready once the file of its name exists."""
     path = write_json(
         cluster,
@@ -501,7 +501,7 @@ def check_jobs(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_pipeline_checks_compares_runs_jobs_prunes_and_goes_back(cluster):
+def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
     check_without_a_cluster(cluster)
     check_jobs(cluster)
     os.mkdir(os.path.join(cluster.directory, "deploy"))

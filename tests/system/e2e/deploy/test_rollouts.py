@@ -85,7 +85,7 @@ def fewest_ready(cluster, since):
 
 
 @pytest.mark.cluster(agents=2)
-def test_a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluster):
+def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(cluster):
     outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "1"))), "succeeded")
     wait_starts(cluster, 1)
 
@@ -177,7 +177,7 @@ def test_a_rollout_replaces_one_at_a_time_and_takes_a_broken_release_back(cluste
 
 
 @pytest.mark.cluster(servers=1, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
-def test_a_rollout_starts_first_keeps_its_order_and_outlives_a_node(cluster):
+def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(cluster):
     def release(number, test):
         jobs = {"restart": "temporary", "env": {"RELEASE": number}}
         return begin(

@@ -79,7 +79,7 @@ def wait_logged(cluster, text, count):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=2)
-def test_commands_take_a_service_for_all_of_its_replicas(cluster):
+def test_commands_on_a_service_act_on_all_its_replicas(cluster):
     apply(cluster, DONE, web(1))
     expect_equal(
         check(cluster, DONE, "services").splitlines()[1].split()[:4],
@@ -264,7 +264,7 @@ def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_one_of_an_owner_s_files_does_not_prune_the_others(cluster):
+def test_applying_one_file_of_an_owner_does_not_prune_the_others(cluster):
     folder = pathlib.Path(cluster.directory, "deploy")
     folder.mkdir()
     db, front = (

@@ -136,7 +136,7 @@ def example(route, operation, names):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(closed=True, agents=0)
-def test_every_route_admits_those_with_its_right_and_no_other_token(cluster):
+def test_every_route_requires_its_documented_right(cluster):
     """With BROOD_SHOW_RIGHTS set, it prints the table of statuses."""
     entries = [dict(SPEC, name="web", groups=["front"]), dict(SPEC, name="api", count=1)]
     deployment = cluster.apply(entries, supervisor="shop")["deployment"]
@@ -585,7 +585,7 @@ def check_delegation(cluster):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
-def test_a_token_for_one_scope_finds_no_way_out_of_it(cluster):
+def test_a_scoped_token_cannot_read_or_write_outside_its_scope(cluster):
     shop = holder(cluster, "ci", "deploy supervisor:shop")
     cluster.api(
         "POST",

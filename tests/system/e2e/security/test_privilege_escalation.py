@@ -46,7 +46,7 @@ def check_claims(cluster, node, register):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
-def test_a_stolen_node_attracts_no_secret_and_harms_no_server(cluster):
+def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster):
     stolen, connection = node_holder(cluster, "n1"), certified(cluster, "agent", "n2")
     cluster.put(
         dict(
@@ -236,7 +236,7 @@ def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
 
 
 @pytest.mark.cluster(closed=True, servers=0, agents=0)
-def test_no_local_user_comes_before_the_admin_token_file(cluster):
+def test_the_admin_token_file_takes_precedence_over_a_local_bootstrap(cluster):
     def bootstrap():
         status = cluster.request("POST", "/v1/tokens/bootstrap", headers=bearer(None)).status
         return status != 503 and status

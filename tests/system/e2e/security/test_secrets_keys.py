@@ -236,7 +236,7 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
 
 
 @pytest.mark.cluster(kind=ClosedCluster, servers=1, agents=0)
-def test_after_a_reseal_a_backup_token_suffices_and_a_preview_still_tests_no_guess(cluster):
+def test_a_reseal_allows_backup_tokens_and_dry_runs_reveal_no_secret(cluster):
     backup, reader = holder(cluster, "nightly", "backup all"), holder(cluster, "review", "read all")
 
     def manifest(value):

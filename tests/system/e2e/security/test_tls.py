@@ -483,7 +483,7 @@ def test_a_node_on_loopback_is_a_warning_only_if_the_servers_are_not(cluster):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
-def test_who_is_given_a_ca_trusts_none_of_the_systems(cluster):
+def test_a_client_with_cacert_does_not_trust_the_system_cas(cluster):
     if not isolate_mounts():
         remark("not tried: replacing the system's CAs needs root")
         return

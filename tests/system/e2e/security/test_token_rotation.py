@@ -48,7 +48,7 @@ def check_token_ends_during_a_rollout(cluster):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
-def test_running_commands_follow_their_token_file_and_tell_its_end_from_a_refusal(cluster):
+def test_running_commands_reload_their_token_file_and_report_revocation(cluster):
     source, result, speech, file = (
         pathlib.Path(cluster.directory, name) for name in ("in", "out", "speech", "lb.token")
     )

@@ -235,7 +235,7 @@ def check_lost_leader(cluster, leader):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(closed=True, agents=0)
-def test_bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(cluster):
+def test_invalid_tokens_are_rejected_and_writes_are_audited(cluster):
     cluster.api("GET", "/v1/tokens/self")
     leader = cluster.wait_leader()
     follower = 1 + leader % 3
@@ -283,7 +283,7 @@ def test_bad_revoked_and_lost_tokens_are_answered_and_every_write_says_who(clust
 
 
 @pytest.mark.cluster(closed=True, servers=0, agents=0)
-def test_the_first_token_is_given_once_and_a_wrong_clock_destroys_none(cluster):
+def test_bootstrap_succeeds_once_and_a_wrong_clock_deletes_no_token(cluster):
     server = cluster.programs["server-1"] = Server(
         cluster, 1, cluster.address(1), [cluster.address(1)]
     )
@@ -389,7 +389,7 @@ def check_stolen(cluster, stolen):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(closed=True, agents=1, lease_ms=SHORT_LEASE_MS)
-def test_a_node_joins_by_a_token_once_speaks_for_itself_and_is_revoked(cluster):
+def test_a_join_token_works_once_and_node_credentials_are_scoped_and_revocable(cluster):
     def wait_node(node, state):
         wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state)
 

@@ -79,7 +79,7 @@ def wait_one_cluster(servers, seconds):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_the_first_servers_find_each_other_in_every_order(cluster):
+def test_bootstrap_succeeds_in_every_start_order(cluster):
     longest = 0.0
     for order in itertools.permutations(range(3)):
         with FirstServers(cluster, "order-" + "".join(map(str, order))) as servers:
@@ -97,7 +97,7 @@ def test_the_first_servers_find_each_other_in_every_order(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_the_first_servers_may_be_killed_at_any_time_while_they_find_each_other(cluster):
+def test_bootstrap_survives_server_crashes(cluster):
     for seed in range(6):
         dice = random.Random(seed)
         with FirstServers(cluster, f"seed-{seed}", dice.choice((3, 3, 5))) as servers:

@@ -37,7 +37,7 @@ def created_events(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(restart=False, lease_ms=10000)
-def test_writes_go_on_when_the_leader_is_killed_under_50_a_second(cluster):
+def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=6)])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(6)}
     leader = cluster.leader()
@@ -90,7 +90,7 @@ def is_halted(pid):
 
 
 @pytest.mark.cluster(agents=1)
-def test_what_a_halted_server_finds_is_done_only_for_who_still_waits(cluster):
+def test_a_resumed_server_drops_writes_of_disconnected_clients(cluster):
     """Its client may have repeated the write elsewhere, and undone it again, before the halted
     server reads it."""
     halted = 1 + cluster.leader() % 3
@@ -166,7 +166,7 @@ def create_late(cluster, server, timeout=30, **headers):
 
 
 @pytest.mark.cluster(agents=0)
-def test_what_a_follower_passes_on_when_its_key_is_forgotten_is_refused(cluster):
+def test_a_forwarded_request_older_than_the_idempotency_keys_is_rejected(cluster):
     """A halt or a cut wire may hold a request up between two servers, while its client repeats it
     elsewhere and undoes it."""
     leader = cluster.leader()
@@ -199,7 +199,7 @@ def test_what_a_follower_passes_on_when_its_key_is_forgotten_is_refused(cluster)
 
 
 @pytest.mark.cluster(agents=0)
-def test_what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
+def test_a_request_that_is_forwarded_again_keeps_its_original_age(cluster):
     """The leader is halted with a request in hand that its client repeats elsewhere and undoes; it
     wakes, and does not lead."""
     leader = cluster.leader()
@@ -231,7 +231,7 @@ def test_what_a_follower_passes_on_again_is_as_old_as_when_it_came(cluster):
 
 
 @pytest.mark.cluster(agents=0)
-def test_who_waits_through_a_follower_hears_of_what_the_next_leader_does(cluster):
+def test_a_forwarded_blocking_query_follows_a_leader_change(cluster):
     """The leader is halted, so that its connections stay open."""
     leader = cluster.leader()
     follower = 1 + leader % 3
@@ -268,7 +268,7 @@ def test_who_waits_through_a_follower_hears_of_what_the_next_leader_does(cluster
 
 
 @pytest.mark.cluster(restart=False, lease_ms=10000)
-def test_who_asks_while_a_leader_is_elected_waits_for_it(cluster):
+def test_a_request_during_an_election_waits_for_the_new_leader(cluster):
     leader = cluster.leader()
     survivor = next(server for server in (1, 2, 3) if server != leader)
     cluster.kill(f"server-{leader}")
@@ -295,7 +295,7 @@ def test_who_asks_while_a_leader_is_elected_waits_for_it(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(lease_ms=10000)
-def test_any_one_server_may_be_killed_at_any_time(cluster):
+def test_killing_any_one_server_loses_no_write_and_restarts_no_child(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=6)])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(6)}
     writer = Writer(cluster, "write", 30)
@@ -326,7 +326,7 @@ def test_any_one_server_may_be_killed_at_any_time(cluster):
 # their lease ends.
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(lease_ms=20000)
-def test_all_servers_may_be_killed_for_less_than_a_lease(cluster):
+def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluster):
     """Nothing is restarted, and all state is there."""
     cluster.apply([cluster.witness_spec("w", "beat=100", count=9)])
     cluster.wait_all_running(9)
@@ -381,7 +381,7 @@ def test_all_servers_may_be_killed_for_less_than_a_lease(cluster):
 
 
 @pytest.mark.timeout(180)
-def test_any_process_may_be_killed_during_a_storm_of_writes(cluster):
+def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
     """kill -9 of servers, agents and wardens in turn: no acknowledged write and no name is lost."""
     cluster.apply(
         [
@@ -468,7 +468,7 @@ def test_without_a_quorum_writes_are_refused_and_nothing_is_acknowledged(cluster
     expect(consistent.status in (503, 504), f"a linearizable read without a quorum: {consistent}")
 
 
-def test_a_cluster_that_was_ended_remembers_everything(cluster):
+def test_state_survives_a_restart_of_the_whole_cluster(cluster):
     cluster.apply([cluster.witness_spec("w", "beat=100", count=4)])
     cluster.wait_all_running(4)
     wait_until("w-1 has begun", lambda: cluster.starts("w-1"))
@@ -485,7 +485,7 @@ def test_a_cluster_that_was_ended_remembers_everything(cluster):
 
 
 @pytest.mark.timeout(120)
-def test_names_that_five_clients_start_at_once_are_started_once(cluster):
+def test_concurrent_creates_of_a_name_start_one_process(cluster):
     """200 equal names, started by five clients at once through all servers: one 201 a name, all
     others 409, 200 processes."""
     names = [f"one-{i}" for i in range(200)]
@@ -573,7 +573,7 @@ def witnesses(cluster):
 
 
 @pytest.mark.cluster(agents=1)
-def test_a_write_is_answered_with_what_it_wrote(cluster):
+def test_a_write_response_shows_that_write_despite_concurrent_changes(cluster):
     """Whatever others do to the name at the same time: the answer, its ETag and its index belong to
     the write."""
     ending = threading.Event()

@@ -131,7 +131,7 @@ def test_damaged_servers_come_back_under_new_ids_while_others_write(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_damaged_servers_without_a_quorum_stay_as_they_are(cluster):
+def test_damaged_servers_without_a_quorum_leave_their_files_unchanged(cluster):
     """Two of three are damaged: neither comes back by itself, no file is touched, and they say
     why."""
     with Grown(cluster, "grown") as grown:
@@ -173,7 +173,7 @@ def test_damaged_servers_without_a_quorum_stay_as_they_are(cluster):
 
 
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_a_damaged_server_without_others_says_what_to_do(cluster):
+def test_a_damaged_single_server_exits_and_suggests_recovery(cluster):
     with Grown(cluster, "grown", count=1) as grown:
         server = grown.servers[0]
         for number in range(5):

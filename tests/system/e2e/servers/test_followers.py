@@ -18,7 +18,7 @@ def reads_served(cluster, server):
 
 
 @pytest.mark.cluster(closed=True, agents=0)
-def test_a_follower_answers_consistent_reads_itself_with_the_rights_of_now(cluster):
+def test_a_follower_serves_consistent_reads_with_current_permissions(cluster):
     leader = cluster.wait_leader()
     follower, path = 1 + leader % 3, "/v1/children/web?consistent"
     for number in range(20):

@@ -31,7 +31,7 @@ def loop_turn_ms(cluster, server):
 @pytest.mark.heavy
 @pytest.mark.timeout(160 + CHILDREN / 500)
 @pytest.mark.cluster(agents=0, lease_ms=10000, election_ms=300)
-def test_a_thousand_nodes_keep_their_leases_whatever_is_asked(cluster):
+def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full
     size: BROOD_CHILDREN=100000."""
     nodes = int(NODES / cluster.slow)

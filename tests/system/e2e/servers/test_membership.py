@@ -244,7 +244,7 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_a_used_id_is_refused(cluster):
+def test_a_server_id_cannot_be_reused(cluster):
     """A removed server's, and that of a server whose directory is gone."""
     with Grown(cluster, "grown") as grown:
         first = grown.servers[0]

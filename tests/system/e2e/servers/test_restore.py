@@ -291,7 +291,7 @@ def test_a_restore_overwrites_nothing(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_restore_names_the_secret_that_a_start_beyond_loopback_needs(cluster):
+def test_a_restore_prints_tls_options_for_a_non_loopback_address(cluster):
     file = os.path.join(cluster.directory, "kept")
     expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
     server = extra_server(cluster, "next", 1, [1])

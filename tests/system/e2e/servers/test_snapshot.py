@@ -57,7 +57,7 @@ class Pairs(threading.Thread):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(agents=1)
-def test_a_snapshot_is_one_moment_and_has_all_that_was_acknowledged(cluster):
+def test_a_snapshot_is_consistent_and_contains_all_acknowledged_writes(cluster):
     """Whichever server is asked, under writes."""
     pairs = Pairs(cluster)
     revision = 0
@@ -162,7 +162,7 @@ def held_in(cluster, folder, name):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
+def test_the_leader_saves_and_rotates_periodic_snapshots(cluster):
     folder = path_of(cluster, "copies")
     os.mkdir(folder)
     with FirstServers(cluster, "copied") as servers:
@@ -194,7 +194,7 @@ def test_copies_are_kept_by_who_leads_and_the_oldest_go(cluster):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_copies_that_cannot_be_kept_are_an_alarm_and_cost_nothing_else(cluster):
+def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluster):
     """The disk is not mounted, and then it is full: the copies that are there stay, and writes go
     on."""
     if not SmallDisk.possible():

@@ -149,7 +149,7 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
 @pytest.mark.extended
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(installed=True, lease_ms=30000)
-def test_a_cluster_goes_from_one_release_to_another_and_back(cluster):
+def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(cluster):
     """BROOD_FORMER names a build of the former release; without it both are this one."""
     for number in range(CHILDREN):
         cluster.put(cluster.witness_spec(f"w{number}"), wait=None)
@@ -202,7 +202,7 @@ def test_a_cluster_goes_from_one_release_to_another_and_back(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
-def test_an_agent_gets_no_spec_of_which_it_would_ignore_a_part(cluster):
+def test_a_spec_is_not_assigned_to_an_agent_that_is_too_old_for_it(cluster):
     def register(**level):
         agent = {"id": "a", "boot_id": "b", "address": "127.0.0.1", "http": "127.0.0.1:9", **level}
         return cluster.api("PUT", "/v1/agents/old", agent, status=(200, 201))["session"]
