@@ -49,6 +49,7 @@ def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
     writer.finish()
     pause = writer.longest_pause()
     remark(f"{len(writer.acknowledged)} writes, the longest pause {pause:.2f} s")
+    expect(pause <= 2.5 * cluster.slow, f"no write for {pause:.2f} s; guarantees.md allows 2.5 s")
     cluster_of_survivor = survivors[0]
     for server in survivors:
         wait_until(
@@ -276,10 +277,10 @@ def test_a_request_during_an_election_waits_for_the_new_leader(cluster):
         ("GET", "/v1/nodes", None, 200),
         ("PUT", "/v1/children/late", {"command": ["/bin/true"]}, 201),
     ):
-        for _ in range(int(cluster.slow)):  # a server waits 1.5 s
-            answer = cluster.request(method, path, body, server=survivor, again=False)
-            if answer.status != 503:
-                break
+        began = time.monotonic()
+        answer = cluster.request(method, path, body, server=survivor, again=False)
+        if answer.status == 503 and time.monotonic() - began > 1.4:
+            continue  # the server did wait, but the election outlasted its limit of 1.5 s
         expect_equal(
             answer.status, status, f"the answer to {method} {path} during an election: {answer}"
         )
