@@ -203,6 +203,7 @@ def test_ten_percent_packet_loss_restarts_no_child(cluster):
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
+@pytest.mark.cluster(lease_ms=10000)  # a renewal must get through within a tenth of it
 def test_delayed_duplicated_and_reordered_packets_restart_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)

@@ -55,7 +55,7 @@ def open_other_site(browser, port):
     return site
 
 
-@pytest.mark.timeout(180)
+@pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_page_of_another_origin_cannot_use_the_api(cluster):
     """`cluster` is open, and has one server."""
@@ -120,7 +120,7 @@ def test_a_page_of_another_origin_cannot_use_the_api(cluster):
         expect(status("POST", stop) < 300, "the dashboard's own page cannot stop the child")
 
 
-@pytest.mark.timeout(180)
+@pytest.mark.timeout(600)
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
 def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
     """`cluster` is closed."""

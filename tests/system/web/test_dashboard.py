@@ -19,7 +19,7 @@ from tests.system.web.webdriver import Browser
 pytestmark = [pytest.mark.needs("chromedriver"), pytest.mark.shared_process("dashboard")]
 
 MARKUP = '<img src=x onerror="window.attacked=1"><script>window.attacked=1</script>'
-TICKER = "i=0; echo '%s'; while :; do echo tick-$i; i=$((i+1)); sleep 0.2; done" % MARKUP
+TICKER = "i=0; while :; do echo '%s' tick-$i; i=$((i+1)); sleep 0.2; done" % MARKUP
 
 
 class Api:

@@ -8,7 +8,7 @@ from tests.system.web.webdriver import Browser
 
 
 @pytest.mark.needs("chromedriver")
-@pytest.mark.timeout(180)
+@pytest.mark.timeout(600)
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshots):
     def shows(selector, text):

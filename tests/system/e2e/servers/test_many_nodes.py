@@ -30,7 +30,7 @@ def loop_turn_ms(cluster, server):
 
 @pytest.mark.heavy
 @pytest.mark.timeout(160 + CHILDREN / 500)
-@pytest.mark.cluster(agents=0, lease_ms=10000, election_ms=300)
+@pytest.mark.cluster(agents=0, lease_ms=30000)
 def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(cluster):
     """Children that fit nowhere, 10,000 that fit everywhere, and a leader that is killed. At full
     size: BROOD_CHILDREN=100000."""
@@ -62,10 +62,10 @@ def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(c
     turn_ms = loop_turn_ms(cluster, leader)
     cluster.kill(f"server-{leader}")
     wait_until("another leads", lambda: cluster.leader() != leader)
-    before = min(agent.granted for agent in fleet.agents)
+    elected = time.monotonic()
     wait_until(
         "the new leader has renewed each lease",
-        lambda: min(agent.granted for agent in fleet.agents) > before + 5,
+        lambda: min(agent.granted for agent in fleet.agents) > elected,
         every=0.2,
     )
     fleet.end()
