@@ -46,6 +46,13 @@ AM_PROG_AR
 AC_PROG_SED
 AC_CHECK_PROGS([PROTOC], [protoc-c])
 PKG_PROG_PKG_CONFIG([0.29])
+# The schema imports descriptor.proto and protobuf-c.proto from these directories. libprotobuf is not linked.
+PKG_CHECK_VAR([PROTOBUF_INCLUDEDIR], [protobuf], [includedir])
+PKG_CHECK_VAR([PROTOBUF_C_INCLUDEDIR], [libprotobuf-c], [includedir])
+AC_ARG_VAR([PYTHON], [Python 3.9 or later for the build machine, with the modules google.protobuf and yaml])
+AC_MSG_CHECKING([for a Python with protobuf and yaml])
+PYTHON=`"$srcdir/build-aux/needs" python` || AC_MSG_ERROR([no interpreter has both modules; set PYTHON to one that does])
+AC_MSG_RESULT([$PYTHON])
 
 AC_SEARCH_LIBS([log], [m])
 PKG_CHECK_MODULES([UV], [libuv >= 1.44])

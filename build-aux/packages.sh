@@ -4,7 +4,7 @@
 # To build and to run the examples. Check is among them so that the tests need no second run of configure.
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
 # Additional packages for all tests, and for those that pytest runs.
-packages_test="curl jq python3-yaml binutils openssl xz-utils zstd iproute2 tzdata"
+packages_test="curl jq binutils openssl xz-utils zstd iproute2 tzdata"
 packages_pytest="python3-pytest python3-pytest-timeout python3-pytest-xdist python3-jsonschema bind9-dnsutils clang flake8 man-db nftables patchelf shellcheck tcpdump wrk"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"

@@ -503,17 +503,46 @@ bool api_get(struct api *api, const char *path, struct api_response *response)
     return api_send(api, &(struct api_request){.method = "GET", .path = path}, response);
 }
 
+/* Turns a successful response into a failure. Returns NULL. */
+static void *fail_decoding(struct api_response *response, const char *field, const char *detail)
+{
+    response->exit_code = EXIT_FAILED;
+    response->error = g_strdup_printf("cannot parse the server's response: %s%s%s", field,
+                                      *field != '\0' ? ": " : "", detail);
+    return NULL;
+}
+
+void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type)
+{
+    if (response->exit_code != EXIT_DONE) return NULL;
+    struct fault fault;
+    void *message = json_decode_tolerant(type, response->body, strlen(response->body), &fault);
+    return message != NULL ? message : fail_decoding(response, fault.field, fault.detail);
+}
+
+GPtrArray *api_decode_items(struct api_response *response, const ProtobufCMessageDescriptor *type)
+{
+    if (response->exit_code != EXIT_DONE) return NULL;
+    const cJSON *items = json_member(response->json, "items");
+    if (!cJSON_IsArray(items)) return fail_decoding(response, "/items", "must be an array");
+    g_autoptr(GPtrArray) messages = g_ptr_array_new_with_free_func(message_free);
+    for (const cJSON *item = items->child; item != NULL; item = item->next) {
+        struct fault fault;
+        void *message = json_decode_tolerant_tree(type, item, &fault);
+        if (message == NULL) {
+            g_autofree char *field = g_strdup_printf("/items/%u%s", messages->len, fault.field);
+            return fail_decoding(response, field, fault.detail);
+        }
+        g_ptr_array_add(messages, message);
+    }
+    return g_steal_pointer(&messages);
+}
+
 bool api_decode_cluster(struct api_response *response)
 {
     g_assert(response->cluster == NULL);
-    if (response->exit_code != EXIT_DONE) return false;
-    struct fault fault;
-    response->cluster = (Brood__Cluster *)json_decode_tolerant(
-        &brood__cluster__descriptor, response->body, strlen(response->body), &fault);
-    if (response->cluster != NULL) return true;
-    response->exit_code = EXIT_FAILED;
-    response->error = g_strdup_printf("cannot parse the server's response: %s", fault.detail);
-    return false;
+    response->cluster = api_decode(response, &brood__cluster__descriptor);
+    return response->cluster != NULL;
 }
 
 bool api_get_cluster(struct api *api, bool stale, struct api_response *response)

@@ -11,3 +11,9 @@ linked_examples = $(dist_examples_DATA) $(dist_recipes_DATA) $(dist_examplesci_D
 # libraft is linked statically, so its licence notice accompanies the program.
 libraft_noticedir = $(docdir)/licenses/libraft-dev
 libraft_notice_DATA = $(wildcard $(LIBRAFT_PREFIX)/share/doc/libraft-dev/copyright)
+
+# manifest.schema.json and parts of openapi.yaml and reference/spec.md are generated from the schema. They are committed, so that
+# they can be read without a build.
+.PHONY: update-api-docs check-api-docs
+update-api-docs check-api-docs: $(descriptor_set)
+	$(AM_V_at)$(apigen) $(@:-api-docs=-docs) $(descriptor_set)

@@ -1,4 +1,6 @@
-# The REST API of brood, served as JSON at /openapi.json. openapi_json.awk defines the YAML subset that this file uses.
+# The REST API of brood, served as JSON at /openapi.json.
+# The operations are written by hand. The schemas at the end are generated from lib/model/schema/: refer to a message X as
+# #/components/schemas/X, or to a page of them as XList, and run `make update-api-docs`.
 # tests/system/e2e/api/test_openapi_conformance.py compares all of it with running servers; tests/system/openapi lints it and generates a client from it.
 #
 # Conventions, for the sake of generated clients:
@@ -1766,7 +1768,7 @@ paths:
       responses:
         "202":
           description: "Written to the child’s socket"
-          content: {"application/json": {"schema": {"type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SendResponse"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2481,7 +2483,7 @@ paths:
       requestBody:
         content:
           application/json:
-            schema: {"type": "object", "additionalProperties": false, "properties": {"by": {"type": "string", "maxLength": 1024}, "reason": {"type": "string", "maxLength": 1024}}}
+            schema: {"$ref": "#/components/schemas/ConfirmDeadRequest"}
             example: {"by": "alice", "reason": "its power is cut"}
       responses:
         "200":
@@ -3283,566 +3285,6 @@ components:
     NotModified:
       description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, a supervisor's `counts`, a service's `deployment` and numbers of replicas"
   schemas:
-    Problem:
-      type: object
-      description: "RFC 9457. The affected object is an extension member"
-      required: ["type", "title", "status", "detail", "code", "field", "retryable", "request_id"]
-      properties:
-        type: {"type": "string", "description": "A URN"}
-        title: {"type": "string"}
-        status: {"type": "integer", "format": "int64"}
-        detail: {"type": "string", "description": "A human-readable explanation"}
-        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
-        field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter"}
-        retryable: {"type": "boolean", "description": "Whether the same request may succeed later"}
-        request_id: {"type": "string"}
-        child: {"$ref": "#/components/schemas/Child"}
-        supervisor: {"$ref": "#/components/schemas/Supervisor"}
-        node: {"$ref": "#/components/schemas/Node"}
-        service: {"$ref": "#/components/schemas/Service"}
-        oldest_index: {"type": "integer", "format": "int64"}
-        name: {"$ref": "#/components/schemas/Name"}
-        deployment: {"$ref": "#/components/schemas/Deployment"}
-    Reply:
-      type: object
-      required: ["name", "status", "ms"]
-      properties:
-        name: {"type": "string"}
-        status: {"type": "string", "enum": ["ok", "timeout", "not_running", "error"]}
-        body: {"description": "If the status is ok: the child’s reply"}
-        code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return"}
-        detail: {"type": "string", "description": "A human-readable explanation"}
-        ms: {"type": "integer", "format": "int64", "description": "Duration of the call"}
-    Replies:
-      type: object
-      required: ["replies"]
-      properties:
-        replies: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
-    Published:
-      type: object
-      required: ["count", "failed"]
-      properties:
-        count: {"type": "integer", "format": "int64", "description": "Number of members whose socket received the message"}
-        failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
-    ChildState:
-      type: string
-      description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node’s lease has expired; unknown: its node is silent; scheduled: it has a schedule, and has not run since it was created or started. Every state other than running has a reason."
-      enum: ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled"]
-    Hook:
-      type: "object"
-      required: ["command"]
-      additionalProperties: false
-      properties:
-        command: {"type": "array", "description": "${MAINPID} is the main process", "minItems": 1, "items": {"type": "string"}, "example": ["/usr/sbin/nginx", "-t"]}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000}
-        ignore_failure: {"type": "boolean", "description": "Continue if the hook fails", "x-default": false}
-        privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "x-default": "user"}
-    ChildSpec:
-      type: object
-      description: "`name` is also required, unless it is in the path"
-      required: ["command"]
-      properties:
-        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$"}
-        supervisor: {"type": "string", "x-default": "default"}
-        owner: {"type": "string", "description": "The owner of the manifest that the child belongs to", "nullable": true}
-        service: {"type": "string", "description": "Set by the servers, in the spec of a service and of its replicas", "nullable": true, "readOnly": true}
-        description: {"type": "string"}
-        command: {"type": "array", "description": "The program and its arguments; ${BROOD_*} is expanded", "items": {"type": "string"}, "minItems": 1}
-        env: {"type": "object", "description": "Map of strings. The process also gets BROOD_*, PATH, LANG, and its user’s HOME, USER, LOGNAME and SHELL. env overrides all of these except BROOD_*", "additionalProperties": {"type": "string"}}
-        secrets: {"type": "object", "description": "Environment variables whose values never appear in a response (docs/guides/secrets.md). A string sets a secret, and null removes it. A secret is kept if it is omitted, or if it is given as the object that a GET returns", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
-        cwd: {"type": "string", "nullable": true}
-        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}}
-        user: {"type": "string", "nullable": true, "description": "USER or USER:GROUP, each a name or a numeric id. Default: the agent’s user", "example": "www-data:adm"}
-        umask: {"type": "string", "x-default": "0022"}
-        env_files: {"type": "array", "description": "Absolute paths, read on the node; they override env. With `-` in front, a file may be missing", "maxItems": 32, "items": {"type": "string"}}
-        directories: {"type": "array", "description": "Created before each start, and owned by the child’s user", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}}
-        process: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/ProcessSpec"}]}
-        sandbox: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Sandbox"}]}
-        hooks: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Hooks"}]}
-        reload: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/ReloadSpec"}]}
-        stop_mode: {"type": "string", "description": "Which processes receive stop_signal first", "enum": ["main", "all"], "x-default": "main"}
-        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent"}
-        schedule: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Schedule"}]}
-        success_exit_codes: {"type": "array", "description": "Exit codes that count as success, in addition to 0", "items": {"type": "integer", "format": "int64"}}
-        success_signals: {"type": "array", "description": "Termination by one of these signals also counts as success", "items": {"type": "string"}, "example": ["SIGTERM"]}
-        shutdown_ms: {"type": "integer", "format": "int64", "description": "How long the child’s processes have to exit after stop_signal before they are killed. 0: kill immediately; -1: wait forever. A change also applies to a stop in progress", "x-default": 5000}
-        stop_signal: {"type": "string", "x-default": "SIGTERM"}
-        stop_delay_ms: {"type": "integer", "format": "int64", "description": "How long a ready child keeps running after it has left discovery, before its stop hooks and stop_signal. The delay does not apply after a failed check or when the lease expires; a drain’s deadline shortens it", "minimum": 0, "x-default": 0}
-        backoff: {"$ref": "#/components/schemas/Backoff"}
-        restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
-        ready: {"$ref": "#/components/schemas/ReadyCheck"}
-        health: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/HealthCheck"}]}
-        ports: {"type": "object", "description": "Map from label to port number; 0: the agent picks a free port", "additionalProperties": {"type": "integer", "format": "int64"}}
-        groups: {"type": "array", "items": {"type": "string"}}
-        meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        placement: {"$ref": "#/components/schemas/Placement"}
-        partition: {"type": "string", "description": "What happens when the node is cut off from the servers. fence: the child is stopped by the end of the lease and started elsewhere; hold: it stays where it is; overlap: it keeps running until the node reconnects, and is also started elsewhere", "enum": ["fence", "hold", "overlap"], "x-default": "fence"}
-        retain_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Remove the child this long after its final exit, unless it has a `failed_run`; null: never. An apply stores null instead, because the next apply would run an expired job again"}
-        time_limit_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "For a temporary child: an attempt that takes longer is stopped, and counts as failed"}
-        retries: {"type": "integer", "format": "int64", "description": "How many times the child is restarted after consecutive failures before it becomes `failed`; at most 100. null: 0 for a temporary child, and no limit for others", "nullable": true}
-        keep_runs: {"type": "integer", "format": "int64", "description": "How many finished runs are kept, 1 to 1000", "x-default": 10}
-        channel: {"type": "boolean", "description": "Give the child a socket for messages (BROOD_CHANNEL_FD), with one JSON object per line", "x-default": false}
-        handoff_timeout_ms: {"type": "integer", "format": "int64", "description": "With a channel: how long the child has to hand off its state before a move; 0 disables hand-off", "x-default": 5000}
-        limits: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Limits"}]}
-        logs: {"$ref": "#/components/schemas/LogLimits"}
-    SecretState:
-      type: object
-      additionalProperties: false
-      properties:
-        set: {"type": "boolean"}
-        set_at: {"type": "string", "format": "date-time", "nullable": true}
-        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted"}
-    ManagedDirectory:
-      type: object
-      required: ["path"]
-      additionalProperties: false
-      properties:
-        type: {"type": "string", "description": "Below /run, /var/lib, /var/cache, /var/log or /etc", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime"}
-        path: {"type": "string", "description": "A relative path", "example": "redis"}
-        mode: {"type": "string", "x-default": "0755"}
-        preserve: {"type": "boolean", "description": "Keep a runtime directory after the child exits", "x-default": false}
-    ProcessSpec:
-      type: object
-      description: "Attributes of the child’s processes"
-      additionalProperties: false
-      properties:
-        expand_variables: {"type": "boolean", "description": "Replace $X and ${X} in commands on the node, as systemd does", "x-default": false}
-        forking: {"type": "boolean", "description": "The command exits and leaves a daemon", "x-default": false}
-        pid_file: {"type": "string", "description": "The file that contains the daemon’s PID", "nullable": true}
-        accept_main_pid: {"type": "boolean", "description": "MAINPID= on NOTIFY_SOCKET names a new main process", "x-default": false}
-        privileges: {"type": "string", "description": "user: as the spec’s user. root: as the agent’s user. full: also outside the sandbox", "enum": ["user", "root", "full"], "x-default": "user"}
-        supplementary_groups: {"type": "array", "description": "Names or numbers", "maxItems": 32, "items": {"type": "string"}}
-        ambient_capabilities: {"type": "array", "description": "Such as CAP_NET_BIND_SERVICE", "maxItems": 32, "items": {"type": "string"}}
-        nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "x-default": 0}
-        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0}
-        rlimits: {"type": "object", "description": "Map from a resource of prlimit(1) to LIMIT or SOFT:HARD. Values are lowered to what the node allows", "additionalProperties": {"type": "string"}, "example": {"core": "0:infinity"}}
-    Sandbox:
-      type: object
-      description: "Confinement of the child’s processes"
-      additionalProperties: false
-      properties:
-        no_new_privileges: {"type": "boolean", "description": "Ignore set-user-ID bits and file capabilities", "x-default": false}
-        private_tmp: {"type": "boolean", "description": "An empty /tmp and /var/tmp", "x-default": false}
-        read_only: {"type": "array", "description": "Absolute paths", "maxItems": 32, "items": {"type": "string"}}
-        writable: {"type": "array", "description": "Exceptions to read_only", "maxItems": 32, "items": {"type": "string"}}
-    Hooks:
-      type: object
-      description: "Each list runs in order, and stops at the first failure"
-      additionalProperties: false
-      properties:
-        before_start: {"type": "array", "description": "If one of these hooks fails, the start fails", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        after_start: {"type": "array", "description": "Run once the child is ready. If one of these hooks fails, the start fails", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        stop: {"type": "array", "description": "Run before stop_signal is sent, within shutdown_ms", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        after_stop: {"type": "array", "description": "Run after all other processes of the child have exited", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-    ReloadSpec:
-      type: object
-      description: "How the child is reloaded"
-      additionalProperties: false
-      properties:
-        commands: {"type": "array", "description": "Run first", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}}
-        signal: {"type": "string", "description": "Sent to the main process after the commands", "nullable": true}
-        config_version: {"type": "string", "description": "Any text; a change reloads the child", "nullable": true}
-    Schedule:
-      type: object
-      additionalProperties: false
-      description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms"
-      properties:
-        cron: {"type": "string", "nullable": true, "description": "Five fields such as `30 2 * * *`, or a name such as @daily"}
-        every_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The job is due at each multiple of this interval since 1970", "minimum": 1000, "maximum": 31622400000}
-        time_zone: {"type": "string", "description": "The time zone in which cron is evaluated", "x-default": "UTC"}
-        overlap: {"type": "string", "description": "What happens at a due time while the previous run has not ended", "enum": ["skip", "queue", "replace"], "x-default": "skip"}
-        missed: {"type": "string", "description": "What happens to due times that have passed without a leader", "enum": ["run_once", "skip"], "x-default": "run_once"}
-        missed_deadline_ms: {"type": "integer", "format": "int64", "description": "How late a run may be started", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000}
-    Backoff:
-      type: object
-      properties:
-        initial_ms: {"type": "integer", "format": "int64", "x-default": 100}
-        factor: {"type": "number", "x-default": 2}
-        max_ms: {"type": "integer", "format": "int64", "x-default": 30000}
-        jitter: {"type": "number", "x-default": 0.2}
-        reset_after_ms: {"type": "integer", "format": "int64", "x-default": 10000}
-        min_ms: {"type": "integer", "format": "int64", "description": "Every restart waits at least this long, even the first one and one after a clean exit", "x-default": 0}
-    RestartLimit:
-      type: object
-      description: "The child moves to another node after more restarts than this within the window"
-      properties:
-        max: {"type": "integer", "format": "int64", "x-default": 5}
-        within_ms: {"type": "integer", "format": "int64", "x-default": 60000}
-    ReadyCheck:
-      type: object
-      description: "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies"
-      properties:
-        type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"], "x-default": "exec"}
-        timeout_ms: {"type": "integer", "format": "int64", "x-default": 30000}
-        stable_ms: {"type": "integer", "format": "int64", "x-default": 0}
-        port: {"description": "A label from ports, or a port number. The listening process must belong to the child", "x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
-        path: {"type": "string", "x-default": "/"}
-        command: {"type": "array", "items": {"type": "string"}}
-        host: {"type": "string", "nullable": true, "description": "For http: the Host header; null: localhost and the port"}
-    HealthCheck:
-      type: object
-      description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures"
-      properties:
-        type: {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "x-default": "http"}
-        port: {"description": "Same as in ready", "x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}]}
-        path: {"type": "string", "x-default": "/"}
-        command: {"type": "array", "items": {"type": "string"}}
-        interval_ms: {"type": "integer", "format": "int64", "x-default": 5000}
-        timeout_ms: {"type": "integer", "format": "int64", "x-default": 1000}
-        failures: {"type": "integer", "format": "int64", "x-default": 3}
-        start_period_ms: {"type": "integer", "format": "int64", "description": "Failures do not count for this long after the start, or until the first check passes", "x-default": 0}
-        host: {"type": "string", "nullable": true, "description": "Same as in ready"}
-    Placement:
-      type: object
-      properties:
-        same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on that child’s node, follows it when it moves, and is pending while it has no node. The name of a service is rejected, and so is a cycle. Requires the right `operate` for that name"}
-        require: {"type": "array", "description": "Constraints on a node’s labels, such as `zone == a`. The label `node` is the node’s name", "items": {"type": "string"}}
-        prefer: {"type": "array", "items": {"type": "string"}}
-        apart_from: {"type": "array", "description": "Child names or `group:NAME` entries. The child is not placed on a node that has one of them", "items": {"type": "string"}}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "The child starts only on the node that has its data (docs/guides/data.md). null: true if it has a `state` directory"}
-        strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread"}
-    Limits:
-      type: object
-      description: "Each limit is enforced by the best mechanism that the node has; see the child’s limits_in_force"
-      properties:
-        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "nullable": true}
-        cpu_millis: {"type": "integer", "format": "int64", "description": "Thousandths of a CPU", "minimum": 10, "maximum": 1000000, "nullable": true}
-        pids: {"type": "integer", "format": "int64", "description": "Processes and threads", "minimum": 1, "maximum": 4194304, "nullable": true}
-        nofile: {"type": "integer", "format": "int64", "minimum": 16, "nullable": true}
-    LogLimits:
-      type: object
-      properties:
-        max_bytes: {"type": "integer", "format": "int64", "x-default": 10485760}
-        keep: {"type": "integer", "format": "int64", "x-default": 5}
-    StoredChildSpec:
-      required: ["name", "supervisor", "owner", "service", "description", "command", "env", "secrets", "cwd", "artifacts", "user", "umask", "env_files", "directories", "process", "sandbox", "hooks", "reload", "stop_mode", "restart", "schedule", "success_exit_codes", "success_signals", "shutdown_ms", "stop_signal", "stop_delay_ms", "backoff", "restart_limit", "ready", "health", "ports", "groups", "meta", "placement", "partition", "retain_ms", "time_limit_ms", "retries", "keep_runs", "channel", "handoff_timeout_ms", "limits", "logs"]
-      allOf:
-        - {"$ref": "#/components/schemas/ChildSpec"}
-        - type: object
-          properties:
-            secrets: {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}}
-            artifacts: {"type": "array", "items": {"$ref": "#/components/schemas/StoredArtifact"}}
-            directories: {"type": "array", "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}}
-            process: {"$ref": "#/components/schemas/StoredProcessSpec"}
-            sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
-            hooks: {"$ref": "#/components/schemas/StoredHooks"}
-            reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
-            schedule: {"$ref": "#/components/schemas/StoredSchedule"}
-            backoff: {"$ref": "#/components/schemas/StoredBackoff"}
-            restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
-            ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
-            health: {"$ref": "#/components/schemas/StoredHealthCheck"}
-            placement: {"$ref": "#/components/schemas/StoredPlacement"}
-            limits: {"$ref": "#/components/schemas/StoredLimits"}
-            logs: {"$ref": "#/components/schemas/StoredLogLimits"}
-    StoredSecretState:
-      required: ["set", "set_at", "sealed_with"]
-      allOf: [{"$ref": "#/components/schemas/SecretState"}]
-    StoredArtifact:
-      required: ["url", "blob", "sha256", "text", "unpack", "to"]
-      allOf: [{"$ref": "#/components/schemas/Artifact"}]
-    StoredManagedDirectory:
-      required: ["type", "path", "mode", "preserve"]
-      allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
-    StoredProcessSpec:
-      type: object
-      nullable: true
-      required: ["expand_variables", "forking", "pid_file", "accept_main_pid", "privileges", "supplementary_groups", "ambient_capabilities", "nice", "oom_score_adjust", "rlimits"]
-      allOf: [{"$ref": "#/components/schemas/ProcessSpec"}]
-    StoredSandbox:
-      type: object
-      nullable: true
-      required: ["no_new_privileges", "private_tmp", "read_only", "writable"]
-      allOf: [{"$ref": "#/components/schemas/Sandbox"}]
-    StoredHooks:
-      type: object
-      nullable: true
-      required: ["before_start", "after_start", "stop", "after_stop"]
-      allOf:
-        - {"$ref": "#/components/schemas/Hooks"}
-        - type: object
-          properties:
-            before_start: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
-            after_start: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
-            stop: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
-            after_stop: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
-    StoredHook:
-      required: ["command", "timeout_ms", "ignore_failure", "privileges"]
-      allOf: [{"$ref": "#/components/schemas/Hook"}]
-    StoredReloadSpec:
-      type: object
-      nullable: true
-      required: ["commands", "signal", "config_version"]
-      allOf:
-        - {"$ref": "#/components/schemas/ReloadSpec"}
-        - type: object
-          properties:
-            commands: {"type": "array", "items": {"$ref": "#/components/schemas/StoredHook"}}
-    StoredSchedule:
-      type: object
-      nullable: true
-      required: ["cron", "every_ms", "time_zone", "overlap", "missed", "missed_deadline_ms"]
-      allOf: [{"$ref": "#/components/schemas/Schedule"}]
-    StoredBackoff:
-      required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
-      allOf: [{"$ref": "#/components/schemas/Backoff"}]
-    StoredRestartLimit:
-      required: ["max", "within_ms"]
-      allOf: [{"$ref": "#/components/schemas/RestartLimit"}]
-    StoredReadyCheck:
-      required: ["type", "timeout_ms", "stable_ms", "port", "path", "command", "host"]
-      allOf: [{"$ref": "#/components/schemas/ReadyCheck"}]
-    StoredHealthCheck:
-      type: object
-      nullable: true
-      required: ["type", "port", "path", "command", "interval_ms", "timeout_ms", "failures", "start_period_ms", "host"]
-      allOf: [{"$ref": "#/components/schemas/HealthCheck"}]
-    StoredPlacement:
-      required: ["same_node_as", "require", "prefer", "apart_from", "bind_to_data", "strategy"]
-      allOf: [{"$ref": "#/components/schemas/Placement"}]
-    StoredLimits:
-      type: object
-      nullable: true
-      required: ["memory_bytes", "cpu_millis", "pids", "nofile"]
-      allOf: [{"$ref": "#/components/schemas/Limits"}]
-    StoredLogLimits:
-      required: ["max_bytes", "keep"]
-      allOf: [{"$ref": "#/components/schemas/LogLimits"}]
-    Child:
-      type: object
-      required: ["name", "meta", "spec", "generation", "running_generation", "desired", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "unkillable", "no_node_fits", "move_waits", "move_waits_for", "binding", "tried_nodes", "groups", "handoff", "handoff_reason", "reload", "revision", "run", "failed_run", "succeeded_at", "schedule"]
-      properties:
-        name: {"type": "string", "description": "The same as spec.name"}
-        meta: {"type": "object", "description": "The same as spec.meta", "additionalProperties": {"type": "string"}}
-        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        generation: {"type": "integer", "format": "int64"}
-        revision: {"type": "integer", "format": "int64", "description": "For a replica: the revision of its service that it has", "nullable": true}
-        running_generation: {"type": "integer", "format": "int64", "nullable": true, "description": "An older generation that keeps running until its node has the new artifacts, or until the job has finished"}
-        desired: {"type": "string", "enum": ["running", "stopped"]}
-        state: {"$ref": "#/components/schemas/ChildState"}
-        reason: {"type": "string", "description": "Why the child is not running"}
-        node: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "format": "int64", "description": "Increases with each placement", "nullable": true}
-        incarnation: {"type": "integer", "format": "int64", "description": "Counts the starts within one epoch", "nullable": true}
-        fence: {"type": "integer", "format": "int64", "description": "The fencing token, for external resources: epoch · 65536 + incarnation", "nullable": true}
-        pid: {"type": "integer", "format": "int64", "nullable": true}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64"}}
-        address: {"type": "string", "nullable": true}
-        restarts: {"type": "integer", "format": "int64"}
-        last_exit: {"type": "object", "nullable": true, "required": ["code", "signal", "oom", "at"], "properties": {"code": {"type": "integer", "format": "int64", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
-        started_at: {"type": "string", "nullable": true, "format": "date-time"}
-        restart_at: {"type": "string", "nullable": true, "format": "date-time"}
-        ready: {"type": "boolean"}
-        status_text: {"type": "string", "description": "The text that the child sent as STATUS= to NOTIFY_SOCKET"}
-        containment: {"type": "string", "nullable": true, "enum": ["cgroup", "weak", null]}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-        limits_in_force: {"type": "array", "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none", "items": {"type": "string"}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null]}
-        unkillable: {"type": "boolean", "description": "One of the child’s processes has survived SIGKILL; see reason"}
-        no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason"}
-        move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish"}
-        run: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest run that was not skipped or missed"}
-        failed_run: {"type": "object", "nullable": true, "allOf": [{"$ref": "#/components/schemas/Run"}], "description": "The newest failed run of a job, until a later one succeeds or it is dismissed"}
-        succeeded_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When a run last succeeded"}
-        binding: {"type": "object", "nullable": true, "description": "null if the child is not bound to its data, or has not been placed yet", "required": ["node", "waits", "rebind"], "properties": {"node": {"type": "string", "description": "The node that has its data"}, "waits": {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason"}, "rebind": {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement"}}}
-        schedule: {"type": "object", "nullable": true, "description": "The progress of its schedule; null if it has none", "required": ["next_due_at", "last_due_at", "paused", "error", "started", "skipped", "missed"], "properties": {"next_due_at": {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it"}, "last_due_at": {"type": "string", "format": "date-time", "nullable": true}, "paused": {"type": "boolean"}, "error": {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times"}, "started": {"type": "integer", "format": "int64", "description": "Due times that have started a run"}, "skipped": {"type": "integer", "format": "int64"}, "missed": {"type": "integer", "format": "int64"}}}
-        move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica’s node is silent"}
-        tried_nodes: {"type": "array", "description": "Nodes on which the child could not start, since it last ran or its spec changed", "items": {"type": "string"}}
-        groups: {"type": "array", "description": "Groups from the spec and groups joined at run time", "items": {"type": "string"}}
-        handoff: {"type": "string", "description": "Progress of a hand-off: the process’s state has been requested, or the state is exported and waiting for the next process", "nullable": true, "enum": ["asked", "exported", null]}
-        handoff_reason: {"type": "string", "description": "Why the child stayed despite a move, or did not get its state", "nullable": true}
-        reload: {"type": "object", "description": "The newest reload in the current epoch", "nullable": true, "required": ["index", "state", "reason"], "properties": {"index": {"type": "integer", "format": "int64"}, "state": {"type": "string", "enum": ["pending", "done", "failed"]}, "reason": {"type": "string"}}}
-    Name:
-      type: object
-      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "external"]
-      properties:
-        name: {"type": "string"}
-        node: {"type": "string", "nullable": true}
-        address: {"type": "string", "nullable": true}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64"}}
-        epoch: {"type": "integer", "format": "int64", "nullable": true}
-        fence: {"type": "integer", "format": "int64", "nullable": true}
-        pid: {"type": "integer", "format": "int64", "nullable": true}
-        state: {"allOf": [{"$ref": "#/components/schemas/ChildState"}], "description": "Always `running` for an external name; brood does not check it"}
-        ready: {"type": "boolean"}
-        meta: {"type": "object", "description": "Map of strings, from the spec or the registration", "additionalProperties": {"type": "string"}}
-        ttl_ms: {"type": "integer", "format": "int64", "description": "For external names only", "nullable": true}
-        service: {"type": "string", "description": "For a replica: its service", "nullable": true}
-        external: {"type": "boolean", "description": "The name is registered for a program that brood does not run"}
-    Service:
-      type: object
-      required: ["name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
-      properties:
-        name: {"type": "string"}
-        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`"}
-        count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match"}
-        per_node: {"type": "boolean"}
-        update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/StoredUpdatePolicy"}], "nullable": true, "description": "null if its manifest has none"}
-        start_first: {"type": "boolean"}
-        desired: {"type": "string", "enum": ["running", "stopped"]}
-        replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed"}
-        ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready"}
-        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision"}
-        surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`"}
-        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that"}
-        deployment: {"type": "string", "description": "The running or paused deployment that changes it", "nullable": true}
-        ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it"}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-    TargetGroup:
-      type: object
-      required: ["targets", "labels"]
-      properties:
-        targets: {"type": "array", "description": "One host:port", "items": {"type": "string"}}
-        labels: {"type": "object", "description": "See docs/guides/monitoring.md", "additionalProperties": {"type": "string"}}
-    ClusterProblem:
-      type: object
-      required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]
-      properties:
-        id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts", "example": "child/web"}
-        code: {"type": "string", "description": "node_silent, node_lost, deployment_paused, supervisor_failed, service_mixed, child_down, data_unavailable, fetch_failed, job_failed, or the code of an alarm"}
-        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment"]}
-        subject: {"type": "string", "description": "Its name or id; empty for the cluster"}
-        detail: {"type": "string"}
-        advice: {"type": "string"}
-        children: {"type": "array", "maxItems": 100, "description": "The first children that are down because of a silent or lost node", "items": {"type": "string"}}
-        child_count: {"type": "integer", "format": "int64", "description": "How many such children there are"}
-        alarm: {"type": "boolean", "description": "The problem is one of the alarms of GET /v1/cluster"}
-    ClusterProblems:
-      type: object
-      required: ["items", "omitted", "counts"]
-      properties:
-        items: {"type": "array", "description": "At most 1000 for each code", "items": {"$ref": "#/components/schemas/ClusterProblem"}}
-        omitted: {"type": "integer", "format": "int64", "description": "Problems beyond that limit. Unless this is 0, a problem that is missing from `items` may not have ended"}
-        counts: {"type": "object", "description": "The number of problems by code, including omitted ones", "additionalProperties": {"type": "integer", "format": "int64"}}
-    ServiceList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Service"}}
-        next_cursor: {"type": "string", "nullable": true}
-    ServicePatch:
-      type: object
-      additionalProperties: false
-      properties:
-        secrets: {"type": "object", "description": "Environment variables whose values never appear in a response (docs/guides/secrets.md). A string sets a secret, and null removes it. A secret is kept if it is omitted, or if it is given as the object that a GET returns", "example": {"DB_PASSWORD": "correct horse"}, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}}
-        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
-    Pace:
-      type: object
-      description: "Overrides these fields of the update policy for one deployment"
-      additionalProperties: false
-      properties:
-        max_parallel: {"type": "integer", "format": "int64", "description": "0: all at once, regardless of the availability budget", "minimum": 0, "maximum": 1000}
-        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}
-    PaceRequest:
-      type: object
-      additionalProperties: false
-      properties:
-        pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
-    ScaleRequest:
-      type: object
-      required: ["count"]
-      additionalProperties: false
-      properties:
-        count: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}
-        pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
-    RollbackRequest:
-      type: object
-      additionalProperties: false
-      properties:
-        revision: {"type": "integer", "format": "int64", "description": "A revision of the service, or a generation of the child. Default: the previous one that ran well", "minimum": 1}
-        pace: {"$ref": "#/components/schemas/Pace"}
-        by: {"type": "string", "description": "Who makes the request, for the deployment’s `by`", "maxLength": 1024}
-    NameSpec:
-      type: object
-      required: ["address"]
-      additionalProperties: false
-      properties:
-        address: {"type": "string", "maxLength": 255}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}}
-        meta: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 86400000, "x-default": 30000}
-    RebalancePlan:
-      type: object
-      required: ["moves", "complete"]
-      properties:
-        moves: {"type": "array", "items": {"type": "object", "required": ["name", "from", "to"], "properties": {"name": {"type": "string"}, "from": {"type": "string"}, "to": {"type": "string"}}}}
-        complete: {"type": "boolean", "description": "false: there may be more moves than those listed"}
-    ClusterPatch:
-      type: object
-      additionalProperties: false
-      properties:
-        rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes"}
-        format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone"}
-        lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes’ lease. lease_ms, max_outage_ms and maintenance_ms take effect on a node with its next renewal; see `lease_settled`"}
-        max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off"}
-        maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window"}
-        confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token"}
-    Placing:
-      type: object
-      required: ["name", "node", "reason", "nodes", "warnings"]
-      properties:
-        name: {"type": "string"}
-        node: {"type": "string", "description": "The child’s current node", "nullable": true}
-        reason: {"type": "string", "description": "Why no node fits", "nullable": true}
-        warnings: {"type": "array", "description": "As in PlanStep", "items": {"type": "string"}}
-        nodes:
-          type: array
-          items:
-            type: object
-            required: ["node", "fits", "reason", "children", "preferred", "chosen", "penalty"]
-            properties:
-              node: {"type": "string"}
-              fits: {"type": "boolean"}
-              reason: {"type": "string", "description": "Why this node does not fit"}
-              children: {"type": "integer", "format": "int64"}
-              preferred: {"type": "integer", "format": "int64", "description": "How many of placement.prefer this node satisfies"}
-              chosen: {"type": "boolean", "description": "Whether the child would be placed on this node now"}
-              penalty: {"type": "integer", "format": "int64", "description": "Points for the child’s recent failures on this node, halved every two minutes. More points make placement here less likely"}
-    Artifact:
-      type: object
-      description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text"
-      example: {"url": "https://example.com/shop.tar.gz", "sha256": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b", "unpack": true}
-      properties:
-        url: {"type": "string", "nullable": true, "description": "http or https, without a password"}
-        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true}
-        text: {"type": "string", "nullable": true, "description": "The content of the file, at most 65536 bytes; requires `to`"}
-        unpack: {"type": "boolean", "x-default": false, "description": "tar (plain, gzip, xz, zstd) or zip"}
-        to: {"type": "string", "nullable": true, "description": "Below BROOD_ARTIFACTS: the path of the file (default: the last part of the URL), or the directory to unpack into"}
-    BlobRecord:
-      type: object
-      required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used"]
-      properties:
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$"}
-        size_bytes: {"type": "integer", "format": "int64"}
-        pushed_at: {"type": "string", "format": "date-time"}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-        used: {"type": "boolean", "description": "The blob is used by a generation that is running, or that a rollback may return to"}
-    BlobList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/BlobRecord"}}
-        next_cursor: {"type": "string", "nullable": true}
-    Group:
-      type: object
-      required: ["name", "members", "running"]
-      properties:
-        name: {"type": "string"}
-        members: {"type": "integer", "format": "int64"}
-        running: {"type": "integer", "format": "int64"}
-    GroupList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Group"}}
-        next_cursor: {"type": "string", "nullable": true}
     GroupMembers:
       type: object
       required: ["name", "members", "next_cursor"]
@@ -3850,614 +3292,88 @@ components:
         name: {"type": "string"}
         members: {"type": "array", "items": {"$ref": "#/components/schemas/Name"}}
         next_cursor: {"type": "string", "nullable": true}
-    Membership:
-      type: object
-      required: ["group", "name"]
-      properties:
-        group: {"type": "string"}
-        name: {"type": "string"}
-    SupervisorSpec:
-      type: object
-      additionalProperties: false
-      properties:
-        name: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children restart when one exits. one_for_one: only that child; one_for_all: all; rest_for_one: that child and those created after it. They stop in reverse order of creation and start in order"}
-        max_children: {"type": "integer", "format": "int64", "description": "null: no limit", "nullable": true}
-        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "Maximum number of restarts within max_seconds; null: no limit", "nullable": true}
-        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "description": "Defaults to 5 if max_restarts is set", "nullable": true}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "stop_child: restarts are counted per child, and only that child fails; stop_all: they are counted across all children, and all fail"}
-    Supervisor:
-      type: object
-      required: ["name", "strategy", "max_children", "counts", "max_restarts", "max_seconds", "on_limit", "plan", "reason", "create_index", "modify_index"]
-      properties:
-        name: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
-        max_children: {"type": "integer", "format": "int64", "nullable": true}
-        counts: {"type": "object", "required": ["specs", "active", "stopped", "failed", "by_state", "by_node"], "properties": {"specs": {"type": "integer", "format": "int64"}, "active": {"type": "integer", "format": "int64"}, "stopped": {"type": "integer", "format": "int64"}, "failed": {"type": "integer", "format": "int64"}, "by_state": {"type": "object", "description": "Number of children per state, omitting zeros", "additionalProperties": {"type": "integer", "format": "int64"}}, "by_node": {"type": "object", "description": "Number of children per node", "additionalProperties": {"type": "integer", "format": "int64"}}}}
-        max_restarts: {"type": "integer", "format": "int64", "nullable": true}
-        max_seconds: {"type": "integer", "format": "int64", "nullable": true}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
-        plan: {"type": "object", "nullable": true, "description": "The sibling restart in progress", "required": ["step", "reason", "begun_at", "waiting"], "properties": {"step": {"type": "string", "enum": ["stopping", "starting"]}, "reason": {"type": "string", "description": "Which child exited, and how"}, "begun_at": {"type": "string", "format": "date-time"}, "waiting": {"type": "integer", "format": "int64", "description": "Children that are being handled now or are waiting for their turn"}}}
-        reason: {"type": "string", "description": "Why the supervisor stopped all its children; cleared when one is started manually"}
-        order: {"type": "array", "items": {"type": "string"}, "description": "With `one_for_all` and `rest_for_one`: its children in the order in which they are restarted. Empty except in the response to a GET of this one supervisor"}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-    Node:
-      type: object
-      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "penalty", "set_aside", "drain_deadline_at", "lease_remaining_ms", "children", "version", "containment", "weight", "memory_bytes", "memory_committed_bytes", "boot_id", "session", "create_index", "modify_index"]
-      properties:
-        name: {"type": "string"}
-        id: {"type": "string"}
-        address: {"type": "string"}
-        http: {"type": "string"}
-        labels: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        state: {"type": "string", "enum": ["ready", "silent", "lost", "draining", "drained", "leaving", "left"]}
-        reason: {"type": "string"}
-        eligible: {"type": "boolean", "description": "The node can receive children"}
-        penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes"}
-        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. There are two causes. If several children failed only on this node and run elsewhere, the node is set aside until the penalty decays or someone sets `eligible`. If the node was lost repeatedly, it is set aside until its period ends or someone sets `eligible`; meanwhile it stays `eligible` for children that fit nowhere else"}
-        drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node’s drain, if it has one"}
-        lease_remaining_ms: {"type": "integer", "format": "int64", "description": "Only the leader tracks leases", "nullable": true}
-        children: {"type": "integer", "format": "int64"}
-        version: {"type": "string"}
-        containment: {"type": "string", "enum": ["cgroup", "weak"]}
-        weight: {"type": "integer", "format": "int64", "description": "The node’s share of the children, relative to other nodes"}
-        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it"}
-        memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes"}
-        boot_id: {"type": "string"}
-        session: {"type": "integer", "format": "int64"}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-    Cluster:
-      type: object
-      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "rebalance", "rebalancing", "next_server_id", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
-      properties:
-        cluster_id: {"type": "string"}
-        era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response"}
-        settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired"}
-        leader: {"type": "object", "nullable": true, "required": ["id", "http", "raft"], "properties": {"id": {"type": "integer", "format": "int64"}, "http": {"type": "string"}, "raft": {"type": "string"}}}
-        term: {"type": "integer", "format": "int64"}
-        index: {"type": "integer", "format": "int64"}
-        lease_ms: {"type": "integer", "format": "int64"}
-        kill_budget_ms: {"type": "integer", "format": "int64"}
-        answered_by: {"type": "integer", "format": "int64", "description": "The id of the responding server"}
-        rebalance: {"type": "string", "enum": ["on_request", "on_join"]}
-        rebalancing: {"type": "boolean", "description": "A rebalance is in progress"}
-        next_server_id: {"type": "integer", "format": "int64", "description": "Higher than any server id ever used"}
-        format: {"type": "integer", "format": "int64", "description": "The log format in use. Commands and fields of newer formats are not used yet"}
-        known_format: {"type": "integer", "format": "int64", "description": "The newest format that all servers support; `brood cluster upgrade` enables it"}
-        version: {"type": "string", "description": "The responding server’s release of brood"}
-        libraft: {"type": "string", "description": "The responding server’s release of libraft"}
-        servers: {"type": "array", "items": {"type": "object", "required": ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"], "properties": {"id": {"type": "integer", "format": "int64"}, "raft": {"type": "string"}, "http": {"type": "string"}, "role": {"type": "string", "enum": ["voter", "standby", "spare"]}, "version": {"type": "string", "description": "The server’s release; empty until it has reported it"}, "format": {"type": "integer", "format": "int64", "description": "The newest format that it supports"}, "awaited": {"type": "boolean", "description": "Announced, but not yet joined"}, "leaving": {"type": "boolean", "description": "The supervisor is being removed"}, "reachable": {"type": "boolean", "description": "null if unknown", "nullable": true}}}}
-        alarms: {"type": "array", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent’s new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server’s), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader’s clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "What to do about the alarm"}, "server": {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns"}, "node": {"type": "string", "nullable": true, "description": "The node that the alarm concerns"}}}}
-        warnings: {"type": "array", "description": "Nothing has failed, but an operator should know", "items": {"type": "object", "required": ["code", "detail", "advice", "server", "node"], "properties": {"code": {"type": "string", "description": "maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server’s `--lease-ms` differs from the cluster’s lease)"}, "detail": {"type": "string"}, "advice": {"type": "string", "nullable": true, "description": "Always null, like `server` and `node`"}, "server": {"type": "integer", "format": "int64", "nullable": true}, "node": {"type": "string", "nullable": true}}}}
-        max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off"}
-        maintenance: {"type": "object", "nullable": true, "description": "The maintenance window; null if there is none", "required": ["duration_ms", "ends_at"], "properties": {"duration_ms": {"type": "integer", "format": "int64"}, "ends_at": {"type": "string", "format": "date-time"}}}
-        witnesses: {"type": "array", "description": "The nodes that vouch for leases during an outage", "items": {"type": "string"}}
-        lease_pending: {"type": "array", "maxItems": 20, "description": "The first nodes that may hold a lease and have not applied the current settings. Empty unless the responding server is the leader", "items": {"type": "string"}}
-        lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is in progress or pending. null unless the responding server is the leader. A blocking query does not wait for this field, `lease_pending` or `tolerance`; poll for them instead"}
-        tolerance:
-          type: object
-          nullable: true
-          description: "What the cluster can survive in its current condition; null unless the responding server is the leader"
-          required: ["server_failures", "survives_outage", "shares_machines", "nodes_at_risk", "at_risk", "detail"]
-          properties:
-            server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum"}
-            survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses"}
-            shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that breaks the quorum can also stop the children of the remaining nodes"}
-            nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage"}
-            at_risk: {"type": "array", "maxItems": 20, "description": "The first of those nodes", "items": {"type": "object", "required": ["name", "cause", "witnesses"], "properties": {"name": {"type": "string"}, "cause": {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}, "witnesses": {"type": "array", "description": "The witnesses that are down, or that the node cannot reach", "items": {"type": "string"}}}}}
-            detail: {"type": "string", "description": "A human-readable summary"}
-    Self:
-      type: object
-      required: ["id", "raft", "http", "phase", "members", "token", "tls", "peer_secret", "cluster", "cluster_id", "known", "former_ids"]
-      properties:
-        id: {"type": "integer", "format": "int64"}
-        raft: {"type": "string"}
-        http: {"type": "string"}
-        phase: {"type": "string", "enum": ["prepared", "initialised"]}
-        members: {"type": "array", "items": {"type": "object"}}
-        token: {"type": "string", "nullable": true, "description": "Identifies the data directory; set once the server has requested to join a running cluster"}
-        tls: {"type": "boolean", "description": "The server uses TLS with its peers. All servers of a cluster do, or none"}
-        peer_secret: {"type": "boolean", "description": "The server has a `--peer-secret-file`. All servers of a cluster do, or none"}
-        cluster: {"type": "string", "description": "The cluster’s name among peers, on a server that joined later", "nullable": true}
-        cluster_id: {"type": "string", "description": "As last seen", "nullable": true}
-        known: {"type": "array", "description": "The HTTP addresses of all servers, as last seen", "items": {"type": "string"}}
-        former_ids: {"type": "array", "description": "The ids that the server had before its files were lost", "items": {"type": "integer", "format": "int64"}}
-    Server:
-      type: object
-      required: ["id", "raft", "http", "role", "reachable"]
-      properties:
-        id: {"type": "integer", "format": "int64"}
-        raft: {"type": "string", "nullable": true, "description": "null in the response to a removal that is already complete"}
-        http: {"type": "string", "nullable": true, "description": "null whenever `raft` is"}
-        role: {"type": "string", "enum": ["voter", "standby", "spare"]}
-        reachable: {"type": "boolean", "nullable": true}
-    Rule:
-      type: object
-      required: ["right", "scope"]
-      additionalProperties: false
-      properties:
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`"}
-        scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
-        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec"}
-    StoredRule:
-      required: ["right", "scope", "users"]
-      allOf: [{"$ref": "#/components/schemas/Rule"}]
-    Token:
-      type: object
-      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at"]
-      properties:
-        id: {"type": "string", "nullable": true}
-        name: {"type": "string"}
-        kind: {"type": "string", "enum": ["user", "join", "node", "server", "anonymous"]}
-        rules: {"type": "array", "items": {"$ref": "#/components/schemas/StoredRule"}}
-        expires_at: {"type": "string", "format": "date-time", "nullable": true}
-        created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again"}
-        created_by: {"type": "string", "nullable": true}
-        revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "For a node: certificates that were valid before this time are refused"}
-        secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`"}
-        enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens"}
-    TokenList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Token"}}
-        next_cursor: {"type": "string", "nullable": true}
-    TokenRequest:
-      type: object
-      required: ["name"]
-      additionalProperties: false
-      properties:
-        name: {"type": "string", "description": "Shown in events. For a join token, the node’s name"}
-        kind: {"type": "string", "enum": ["user", "join"], "x-default": "user"}
-        rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token"}
-        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is one hour and the maximum 24 hours. It is shortened to the caller’s own expiry"}
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 256 characters that the client has generated. Default: the server generates the secret"}
     TokenHash:
       type: object
       additionalProperties: false
       properties:
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "As in TokenRequest"}
-    RouteList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
-        next_cursor: {"type": "string", "nullable": true}
-    Route:
-      type: object
-      required: ["method", "path", "right", "scope", "servers"]
-      properties:
-        method: {"type": "string"}
-        path: {"type": "string"}
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "public", "known", "agent", "join", "server", "bootstrap"]}
-        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
-        servers: {"type": "boolean", "description": "Any server may also call this route"}
-    ServerRelease:
-      type: object
-      required: ["version"]
-      additionalProperties: true
-      properties:
-        version: {"type": "string", "description": "Such as 0.1.0"}
-        format: {"type": "integer", "format": "int64", "description": "The newest format that it supports"}
-        secrets_keys: {"type": "array", "items": {"type": "string"}, "description": "The ids of the keys in its `--secrets-key-file`, in that order"}
-    ResealResponse:
-      type: object
-      required: ["key", "complete", "uses"]
-      properties:
-        key: {"type": "string", "nullable": true, "description": "The id of the key that seals; null if the servers have no key"}
-        complete: {"type": "boolean", "description": "No stored secret is unencrypted or needs another key"}
-        uses: {"type": "array", "items": {"$ref": "#/components/schemas/SecretsKeyUse"}}
-    SecretsKeyUse:
-      type: object
-      required: ["key", "secrets", "names", "name_count"]
-      properties:
-        key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are unencrypted"}
-        secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value"}
-        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any generation or deployment"}
-        name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children"}
-    ServerRequest:
-      type: object
-      required: ["id", "raft", "http"]
-      properties:
-        id: {"type": "integer", "format": "int64", "minimum": 1, "description": "Never used before in this cluster"}
-        raft: {"type": "string", "description": "host:port, where the other servers reach it"}
-        http: {"type": "string", "description": "host:port of its API"}
-        token: {"type": "string", "description": "Generated by the joining server. If omitted, the server is announced now and added when it starts"}
-        replaces: {"type": "integer", "format": "int64", "description": "The id of a server at the same address that has lost its files. It is removed, and the new server takes its place"}
-    Event:
-      type: object
-      required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "by", "from", "request_id", "previous_supervisor", "reason", "epoch", "incarnation", "supervisor", "pid"]
-      properties:
-        index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it"}
-        at: {"type": "string", "format": "date-time"}
-        topic: {"type": "string", "enum": ["child", "service", "node", "cluster", "supervisor", "deployment", "name", "token", "blob"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node’s drain), run_ended (for a run whose outcome the child’s state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start"}
-        name: {"type": "string"}
-        state: {"type": "string", "nullable": true}
-        previous_state: {"type": "string", "nullable": true}
-        node: {"type": "string", "nullable": true}
-        previous_node: {"type": "string", "nullable": true}
-        by: {"type": "string", "nullable": true, "description": "Who sent the request: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader"}
-        from: {"type": "string", "nullable": true, "description": "The caller’s IP address"}
-        request_id: {"type": "string", "nullable": true, "description": "The request’s X-Request-Id"}
-        previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event"}
-        reason: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "format": "int64", "nullable": true}
-        incarnation: {"type": "integer", "format": "int64", "nullable": true}
-        supervisor: {"type": "string", "nullable": true}
-        pid: {"type": "integer", "format": "int64", "nullable": true}
-    ChildList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Child"}}
-        next_cursor: {"type": "string", "nullable": true}
-    SupervisorList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Supervisor"}}
-        next_cursor: {"type": "string", "nullable": true}
-    NodeList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Node"}}
-        next_cursor: {"type": "string", "nullable": true}
-    EventList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Event"}}
-        next_cursor: {"type": "string", "nullable": true}
-    Step:
-      type: object
-      required: ["name", "action", "deployment"]
-      properties:
-        name: {"type": "string"}
-        action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
-        deployment: {"type": "string", "description": "The deployment that carries it out, if any", "nullable": true}
-    Manifest:
-      type: object
-      required: ["children"]
-      additionalProperties: false
-      properties:
-        supervisor: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one"}
-        max_children: {"type": "integer", "format": "int64"}
-        max_restarts: {"type": "integer", "format": "int64"}
-        max_seconds: {"type": "integer", "format": "int64"}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child"}
-        prune: {"type": "boolean", "x-default": false}
-        adopt: {"type": "boolean", "description": "Takes over children that belong to another supervisor or owner", "x-default": false}
-        owner: {"type": "string", "description": "Set in each child. `prune` then covers this owner’s children in all supervisors", "example": "git:shop"}
-        keep_supervisors: {"type": "array", "description": "The supervisors of the owner’s other manifests: nothing is pruned there. `*` means all supervisors except this manifest’s", "items": {"type": "string"}}
-        allow_empty: {"type": "boolean", "description": "Allows `prune` with no children", "x-default": false}
-        update: {"$ref": "#/components/schemas/UpdatePolicy"}
-        message: {"type": "string", "maxLength": 1024}
-        git_sha: {"type": "string", "maxLength": 1024}
-        by: {"type": "string", "description": "Who deploys", "maxLength": 1024}
-        children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}}
-    ManifestEntry:
-      allOf:
-        - {"$ref": "#/components/schemas/ChildSpec"}
-        - type: object
-          properties:
-            count: {"description": "Makes the entry a service with the replicas NAME-0, NAME-1 …; or with per_node, NAME-NODE on each node that meets placement.require", "x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}]}
-            after: {"type": "object", "description": "Entries of this manifest that are deployed first", "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}}
-            start_first: {"type": "boolean", "description": "NAME.next serves while NAME is replaced"}
-    Plan:
-      type: object
-      required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
-      properties:
-        deployment: {"type": "string", "description": "null in a dry run. Applying the same manifest again returns the same id", "nullable": true, "example": "d-17"}
-        changed: {"type": "boolean", "description": "Whether there is something to do"}
-        plan_id: {"type": "string", "description": "Pass this as `if_plan`"}
-        result: {"$ref": "#/components/schemas/Deployment"}
-        plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
-        left_over: {"type": "array", "description": "Without `prune`: the services and children that remain although the manifest omits them", "items": {"type": "string"}}
-        supervisor_action: {"type": "string", "description": "What happens to the supervisor's own settings", "enum": ["create", "update", "none"]}
-        index: {"type": "integer", "format": "int64"}
-    PlanStep:
-      type: object
-      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "service", "count", "previous_count", "warnings"]
-      properties:
-        name: {"type": "string"}
-        diff: {"type": "array", "items": {"type": "object", "required": ["field", "from", "to"], "properties": {"field": {"type": "string", "description": "A JSON Pointer into the spec"}, "from": {"description": "Any value; null if absent"}, "to": {"description": "Any value; null if absent"}}}}
-        action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
-        restarts: {"type": "boolean"}
-        reloads: {"type": "boolean"}
-        changes: {"type": "array", "description": "The spec fields that change. For a service also count, update, start_first, and replicas if some are missing or outdated", "items": {"type": "string"}}
-        generation: {"type": "integer", "format": "int64", "description": "The child’s generation, or the service’s revision, after the change", "nullable": true}
-        service: {"type": "boolean", "description": "The step is for a service and all its replicas"}
-        count: {"type": "integer", "format": "int64", "description": "For a service: its replicas after the change", "nullable": true}
-        previous_count: {"type": "integer", "format": "int64", "description": "For a service: the replicas that exist now", "nullable": true}
-        moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there"}
-        reason: {"type": "string", "description": "Why the child moves, or why it stays on a node that its placement excludes", "nullable": true}
-        warnings: {"type": "array", "description": "Warnings about what the spec requires and the cluster lacks: a label, a node, enough memory, or the child of same_node_as", "items": {"type": "string"}}
-    UpdatePolicy:
-      type: object
-      additionalProperties: false
-      properties:
-        max_parallel: {"type": "integer", "format": "int64", "description": "Children replaced at a time; 0: all", "x-default": 1, "minimum": 0, "maximum": 1000}
-        stable_ms: {"type": "integer", "format": "int64", "description": "How long a new process must stay ready", "x-default": 5000, "minimum": 0, "maximum": 86400000}
-        deadline_ms: {"type": "integer", "format": "int64", "description": "The maximum time that the deployment may go without any child passing", "x-default": 300000, "minimum": 1, "maximum": 86400000}
-        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback"}
-        max_failures: {"type": "integer", "format": "int64", "description": "The number of crashes and failed checks after which a child counts as failed", "x-default": 1, "minimum": 1, "maximum": 1000}
-        start_first: {"type": "boolean", "description": "The default for children that do not set it themselves", "x-default": false}
-        canary: {"type": "integer", "format": "int64", "description": "Replicas of each service that get a new revision before the deployment pauses and awaits promotion", "x-default": 0, "minimum": 0, "maximum": 1000}
-    StoredUpdatePolicy:
-      required: ["max_parallel", "stable_ms", "deadline_ms", "on_failure", "max_failures", "start_first", "canary"]
-      allOf: [{"$ref": "#/components/schemas/UpdatePolicy"}]
-    Deployment:
-      type: object
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "supersedes", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "kind", "release", "awaits_promotion", "promoted"]
-      properties:
-        id: {"type": "string", "example": "d-17"}
-        state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
-        reason: {"type": "string", "description": "Why the deployment is waiting, is paused, or ended in this state"}
-        kind: {"type": "string", "description": "What caused the deployment", "enum": ["apply", "rollback", "scale", "restart", "secrets"]}
-        release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor’s settings"}
-        awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed"}
-        promoted: {"type": "boolean"}
-        rolling_back: {"type": "boolean"}
-        done: {"type": "integer", "format": "int64"}
-        total: {"type": "integer", "format": "int64"}
-        supervisor: {"type": "string", "nullable": true}
-        owner: {"type": "string", "nullable": true}
-        message: {"type": "string", "nullable": true}
-        git_sha: {"type": "string", "nullable": true}
-        by: {"type": "string", "description": "Who deployed, according to the manifest", "nullable": true}
-        caller: {"type": "string", "description": "Who deployed, as authenticated by the server", "nullable": true}
-        superseded_by: {"type": "string", "description": "With `aborted`: a deployment, or `request` for a write to one of its children", "nullable": true}
-        supersedes: {"type": "string", "nullable": true}
-        rollback_of: {"type": "string", "nullable": true}
-        update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
-        created_at: {"type": "string", "format": "date-time"}
-        ended_at: {"type": "string", "nullable": true, "format": "date-time"}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-        failing: {"type": "array", "description": "At most 10", "items": {"type": "object", "required": ["name", "reason", "node", "epoch", "unplaced"], "properties": {"name": {"type": "string"}, "reason": {"type": "string"}, "node": {"type": "string", "nullable": true}, "epoch": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "No node fits the child"}, "log_tail": {"type": "string", "description": "The child’s last 20 lines of output, up to 4 KiB; empty if its node does not respond"}}}}
-        children: {"type": "array", "description": "The children that the deployment changes or watches", "items": {"type": "object", "required": ["name", "service", "surge", "action", "state", "reason", "generation", "unplaced"], "properties": {"name": {"type": "string"}, "service": {"type": "string", "nullable": true, "description": "For a replica"}, "surge": {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it"}, "action": {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}, "state": {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}, "reason": {"type": "string"}, "generation": {"type": "integer", "format": "int64", "nullable": true}, "unplaced": {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed"}}}}
-    DeploymentList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Deployment"}}
-        next_cursor: {"type": "string", "nullable": true}
-    Generation:
-      type: object
-      description: "A spec that a child has or had, or a revision of a service"
-      required: ["generation", "spec", "ran_well", "returns_to", "at", "deployment"]
-      properties:
-        generation: {"type": "integer", "format": "int64"}
-        ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it"}
-        returns_to: {"type": "integer", "format": "int64", "description": "The earlier generation that a rollback created this generation from", "nullable": true}
-        at: {"type": "string", "nullable": true, "format": "date-time"}
-        deployment: {"type": "string", "nullable": true}
-        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-    Run:
-      type: object
-      required: ["number", "state", "reason", "create_index", "attempts", "due_at", "due_count", "last_due_at", "generation", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
-      properties:
-        number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child"}
-        state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
-        reason: {"type": "string"}
-        due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "null if the run was started by a request"}
-        due_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a skipped or missed run: the number of due times that it stands for"}
-        last_due_at: {"type": "string", "nullable": true, "format": "date-time", "description": "The last of those due times"}
-        create_index: {"type": "integer", "format": "int64"}
-        attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node"}
-        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "The generation of the last attempt. node, epoch and exit also refer to the last attempt"}
-        node: {"type": "string", "nullable": true}
-        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child’s logs"}
-        exit: {"type": "object", "nullable": true, "required": ["code", "signal", "oom", "at"], "properties": {"code": {"type": "integer", "format": "int64", "nullable": true}, "signal": {"type": "string", "nullable": true}, "oom": {"type": "boolean"}, "at": {"type": "string", "nullable": true, "format": "date-time"}}}
-        failure: {"type": "string", "nullable": true, "description": "The failure class, as that of a child"}
-        started_at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the run’s first process started"}
-        ended_at: {"type": "string", "nullable": true, "format": "date-time"}
-    UsagePoint:
-      type: object
-      required: ["at", "cpu_millis", "memory_bytes"]
-      properties:
-        at: {"type": "string", "format": "date-time"}
-        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "The average since the previous point"}
-        memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
-    NodeUsage:
-      type: object
-      description: "The usage of the whole machine"
-      required: ["name", "error", "at", "cpu_millis", "cpu_capacity_millis", "memory_bytes", "memory_capacity_bytes", "history"]
-      properties:
-        name: {"type": "string"}
-        error: {"type": "string", "nullable": true, "description": "Why the node’s agent did not respond. The node’s children are then missing from the response"}
-        at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the values were sampled"}
-        cpu_millis: {"type": "integer", "format": "int64", "nullable": true}
-        cpu_capacity_millis: {"type": "integer", "format": "int64", "nullable": true}
-        memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
-        memory_capacity_bytes: {"type": "integer", "format": "int64", "nullable": true}
-        history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`"}
-    ChildUsage:
-      type: object
-      required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
-      properties:
-        name: {"type": "string"}
-        node: {"type": "string"}
-        source: {"type": "string", "nullable": true, "enum": ["cgroup", "proc", null], "description": "Where the child’s CPU time and processes are read from"}
-        at: {"type": "string", "nullable": true, "format": "date-time", "description": "When the values were sampled"}
-        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "Between the last two samples; 1000 is one processor"}
-        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Without the file cache"}
-        processes: {"type": "integer", "format": "int64", "nullable": true}
-        cpu_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "CPU time since the child’s last start. The next three fields cover the same period"}
-        read_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Bytes read from storage"}
-        written_bytes: {"type": "integer", "format": "int64", "nullable": true}
-        throttled_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "How long the child was throttled by its CPU limit"}
-        cpu_limit_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.cpu_millis` of its spec"}
-        memory_limit_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.memory_bytes` of its spec"}
-        history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`"}
-    Usage:
-      type: object
-      required: ["nodes", "children"]
-      properties:
-        nodes: {"type": "array", "items": {"$ref": "#/components/schemas/NodeUsage"}, "description": "Sorted by name"}
-        children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildUsage"}, "description": "Sorted by node, and then by name"}
-    RunList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Run"}}
-        next_cursor: {"type": "string", "nullable": true}
-    GenerationList:
-      type: object
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Generation"}}
-        next_cursor: {"type": "string", "nullable": true}
-    Index:
-      type: object
-      required: ["index"]
-      properties:
-        index: {"type": "integer", "format": "int64"}
-    MoveRequest:
-      type: object
-      additionalProperties: false
-      properties:
-        node: {"type": "string", "description": "The target node. Default: any other node"}
-        rebind: {"type": "boolean", "description": "Allows moving a child that is bound to its data. The data stays behind, and the child is bound to whatever data the target node has. The target may be the child’s current node. Requires the right `deploy`"}
-    SignalRequest:
-      type: object
-      required: ["signal"]
-      additionalProperties: false
-      properties:
-        signal: {"type": "string", "description": "A signal name, such as SIGHUP"}
-    DrainRequest:
-      type: object
-      additionalProperties: false
-      properties:
-        deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain still applies"}
-        force: {"type": "boolean", "description": "Stop all replicas at once, regardless of availability budgets"}
-    NodePatch:
-      type: object
-      additionalProperties: false
-      properties:
-        labels: {"type": "object", "description": "Map of strings. Replaces the agent’s labels. On a cluster without tokens, this lasts only until the agent is started with different ones", "additionalProperties": {"type": "string"}}
-        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent’s weight. On a cluster without tokens, this lasts only until the agent registers again"}
-        eligible: {"type": "boolean"}
-    FenceCheck:
-      type: object
-      required: ["fence"]
-      additionalProperties: false
-      properties:
-        fence: {"type": "integer", "format": "int64"}
-    FenceState:
-      type: object
-      required: ["current", "fence"]
-      properties:
-        current: {"type": "boolean"}
-        fence: {"type": "integer", "format": "int64", "description": "The newest fencing token"}
-    AgentRegistration:
-      type: object
-      required: ["id", "boot_id"]
-      additionalProperties: true
-      properties:
-        id: {"type": "string", "description": "The agent’s id, generated once and stored"}
-        boot_id: {"type": "string"}
-        address: {"type": "string"}
-        http: {"type": "string"}
-        labels: {"type": "object", "description": "Map of strings", "additionalProperties": {"type": "string"}}
-        version: {"type": "string"}
-        containment: {"type": "string"}
-        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1}
-        children: {"type": "array", "description": "Every child that may have a live process", "items": {"$ref": "#/components/schemas/LiveChild"}}
-        memory_bytes: {"type": "integer", "format": "int64", "minimum": 0, "description": "The memory that is available to all children together. Without it, any limit fits"}
-        machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot"}
-        instance: {"type": "string", "description": "A random id for this start of the agent"}
-        former: {"type": "array", "description": "The ids of earlier starts from this data directory, newest first", "items": {"type": "string"}, "maxItems": 16}
-        spec_level: {"type": "integer", "format": "int64", "minimum": 0, "x-default": 0, "description": "Which fields of a spec the agent supports. 1 adds artifacts, secrets, reloads, hooks and the sandbox"}
-        uptime_ms: {"type": "integer", "format": "int64", "description": "Time since the machine booted"}
-        shutting_down: {"type": "boolean", "description": "As in a report"}
-        http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent’s port"}
-        past: {"type": "object", "description": "For a cluster that was recovered from an older copy", "properties": {"idle": {"type": "array", "description": "Children that the agent keeps, with no live process", "items": {"$ref": "#/components/schemas/LiveChild"}}, "newest_index": {"type": "integer", "format": "int64"}, "terms": {"$ref": "#/components/schemas/LeaseTerms"}}}
-        witness: {"$ref": "#/components/schemas/Witness"}
-    LiveChild:
-      type: object
-      required: ["name"]
-      properties:
-        name: {"type": "string"}
-        epoch: {"type": "integer", "format": "int64"}
-        unkillable: {"type": "boolean", "description": "The child should have died by the end of the lease, but is still alive", "nullable": true}
+    SpecDiff:
+      type: array
+      items:
+        type: object
+        required: ["field", "from", "to"]
+        properties:
+          field: {"type": "string", "description": "A JSON Pointer into the spec"}
+          from: {"description": "Any value; null if absent"}
+          to: {"description": "Any value; null if absent"}
+    # The rest of this file is generated by `make update-api-docs`. Do not edit it.
     AgentRegistered:
-      type: object
+      type: "object"
       required: ["session", "index", "lease_ms", "kill_budget_ms", "servers", "adopt", "kill", "conflict", "cluster_id"]
       properties:
         session: {"type": "integer", "format": "int64"}
-        index: {"type": "integer", "format": "int64", "description": "Fetch assignments at this revision or a later one"}
+        index: {"type": "integer", "format": "int64", "description": "Fetch assignments at this revision or a later one."}
         lease_ms: {"type": "integer", "format": "int64"}
         kill_budget_ms: {"type": "integer", "format": "int64"}
         servers: {"type": "array", "items": {"type": "string"}}
         adopt: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
         kill: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}}
-        conflict: {"type": "array", "description": "Like kill, but the agent first requests the children’s state", "items": {"$ref": "#/components/schemas/LiveChild"}}
-        cluster_id: {"type": "string", "description": "The agent stores it, and sends it as `X-Brood-Cluster` from then on"}
-    LeaseRequest:
-      type: object
+        conflict: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}, "description": "Like kill, but the agent first requests the children's state."}
+        cluster_id: {"type": "string", "description": "The agent stores it, and sends it as `X-Brood-Cluster` from then on."}
+    AgentRegistration:
+      type: "object"
+      required: ["id", "boot_id"]
+      additionalProperties: true
+      properties:
+        id: {"type": "string", "description": "The agent's id, generated once and stored."}
+        boot_id: {"type": "string"}
+        address: {"type": "string"}
+        http: {"type": "string"}
+        labels: {"type": "object", "additionalProperties": {"type": "string"}}
+        version: {"type": "string"}
+        containment: {"type": "string", "enum": ["cgroup", "weak"], "x-default": "cgroup"}
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}, "description": "Every child that may have a live process."}
+        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1}
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 0, "description": "The memory that is available to all children together. Without it, any limit fits."}
+        machine: {"type": "string", "description": "A digest of the machine id. A new boot_id from the same machine means a reboot."}
+        instance: {"type": "string", "description": "A random id for this start of the agent."}
+        former: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "The ids of earlier starts from this data directory, newest first."}
+        uptime_ms: {"type": "integer", "format": "int64", "description": "Time since the machine booted."}
+        past:
+          type: "object"
+          description: "For a cluster that was recovered from an older copy."
+          properties:
+            idle: {"type": "array", "items": {"$ref": "#/components/schemas/LiveChild"}, "description": "Children that the agent keeps, with no live process. Each either awaits a restart, and is in `children` too, or has exited without being reported yet."}
+            newest_index: {"type": "integer", "format": "int64"}
+            terms: {"$ref": "#/components/schemas/LeaseTerms"}
+        http_key: {"type": "string", "description": "With TLS: the SHA-256, in base64, of the public key by which servers know the agent's port."}
+        witness: {"$ref": "#/components/schemas/Witness"}
+        spec_level: {"type": "integer", "format": "int64", "minimum": 0, "description": "Which fields of a spec the agent supports. 1 adds artifacts, secrets, reloads, hooks and the sandbox. The default is 0."}
+        shutting_down: {"type": "boolean", "description": "As in a report."}
+    AgentReport:
+      type: "object"
       required: ["session"]
       additionalProperties: true
       properties:
         session: {"type": "integer", "format": "int64"}
-        stalled_ms: {"type": "integer", "format": "int64", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`"}
-        waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest"}
-        waited_ms: {"type": "integer", "format": "int64"}
-        reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived"}
-        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader raises the alarm `agent_credentials_refused`"}
-        terms_version: {"type": "integer", "format": "int64", "description": "The version of the lease terms that the agent has"}
-        terms_applied: {"type": "boolean", "description": "The agent’s warden also has these terms, so that no earlier version is in effect on the node"}
-        witness: {"type": "object", "description": "When the agent last vouched for another node", "properties": {"term": {"type": "integer", "format": "int64", "description": "From the last grant"}, "stamp_ms": {"type": "integer", "format": "int64", "description": "From the last grant"}, "since_stamp_ms": {"type": "integer", "format": "int64", "description": "Time since the agent received that grant"}, "since_vouch_ms": {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started"}}}
-        unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`"}
-    Witness:
-      type: object
-      description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot"
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
+        leaving: {"type": "boolean", "description": "All children have exited. The node becomes `left`."}
+        shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`."}
+        sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored."}
+    Artifact:
+      type: "object"
+      description: "A file that the node fetches before it starts the child: either url and sha256, or blob, or text."
+      example: {"url": "https://example.com/shop.tar.gz", "sha256": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b", "unpack": true}
+      additionalProperties: false
       properties:
-        name: {"type": "string"}
-        address: {"type": "string", "description": "Its UDP socket, a numeric host:port"}
-        key: {"type": "string", "description": "Its Ed25519 public key, in base64"}
-        confirmed_dead: {"type": "boolean", "nullable": true, "description": "An operator confirmed the node dead while a recovered cluster was settling"}
-    LeaseTerms:
-      type: object
-      nullable: true
-      description: "The conditions under which nodes hold leases. A grant includes them unless the agent already has this version"
-      properties:
-        version: {"type": "integer", "format": "int64", "nullable": true}
-        lease_ms: {"type": "integer", "format": "int64"}
-        kill_budget_ms: {"type": "integer", "format": "int64"}
-        renew_ms: {"type": "integer", "format": "int64", "description": "The time between two renewals"}
-        max_outage_ms: {"type": "integer", "format": "int64"}
-        maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none"}
-        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, in milliseconds since 1970"}
-        witnesses: {"type": "object", "nullable": true, "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
-        next_witnesses: {"type": "object", "nullable": true, "description": "Set while the witnesses change; a node then needs both sets to vouch", "properties": {"members": {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}}}
-        longest: {"type": "object", "description": "The longest durations of all versions that a node may still hold", "properties": {"lease_ms": {"type": "integer", "format": "int64"}, "maintenance_ms": {"type": "integer", "format": "int64"}, "max_outage_ms": {"type": "integer", "format": "int64"}}}
-        request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it"}
-    LeaseGrant:
-      type: object
-      required: ["duration_ms", "terms", "term", "stamp_ms", "assignments_index", "leader", "servers"]
-      properties:
-        duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent"}
-        terms: {"$ref": "#/components/schemas/LeaseTerms"}
-        term: {"type": "integer", "format": "int64", "description": "The leader’s Raft term"}
-        stamp_ms: {"type": "integer", "format": "int64", "description": "The leader’s clock at the grant"}
-        assignments_index: {"type": "integer", "format": "int64"}
-        leader: {"type": "string", "description": "The server that granted the lease"}
-        servers: {"type": "array", "items": {"type": "string"}}
-    Assignments:
-      type: object
-      required: ["index", "session", "assignments"]
-      properties:
-        index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request"}
-        session: {"type": "integer", "format": "int64"}
-        assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
+        url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL to download. It must not contain a password."}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of the download. It is required with `url`."}
+        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of a file that was uploaded with `brood push`."}
+        text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The content of the file. It requires `to`."}
+        unpack: {"type": "boolean", "x-default": false, "description": "Unpacks the file, which is a zip archive or a tar archive (plain, gzip, xz or zstd)."}
+        to: {"type": "string", "nullable": true, "description": "The relative path of the file, or of the directory to unpack into. For a file, the default is the last part of the URL."}
     Assignment:
-      type: object
+      type: "object"
       properties:
         spec: {"$ref": "#/components/schemas/ChildSpec"}
         generation: {"type": "integer", "format": "int64"}
@@ -4465,34 +3381,215 @@ components:
         want: {"type": "string", "enum": ["up", "down"]}
         index: {"type": "integer", "format": "int64"}
         stop_within_ms: {"type": "integer", "format": "int64", "nullable": true}
-        ends: {"type": "integer", "format": "int64", "nullable": true}
         restarts: {"type": "integer", "format": "int64"}
-        signal: {"type": "string", "nullable": true}
+        signal: {"type": "string", "nullable": true, "description": "A signal to deliver, once, when signal_index is new."}
         signal_index: {"type": "integer", "format": "int64", "nullable": true}
-        incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "The newest known incarnation of this epoch"}
-        reload_index: {"type": "integer", "format": "int64", "description": "When a reload was last requested", "nullable": true}
-        ordered: {"type": "boolean", "description": "The servers restart the child together with its siblings", "nullable": true}
-        streak: {"type": "integer", "format": "int64", "description": "Consecutive crashes before this epoch", "nullable": true}
-        fetch: {"type": "array", "description": "The artifacts of the next generation", "items": {"$ref": "#/components/schemas/Artifact"}}
+        reload_index: {"type": "integer", "format": "int64", "nullable": true, "description": "When a reload was last requested."}
+        incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "The newest known incarnation of this epoch. The next start has a higher one."}
+        ordered: {"type": "boolean", "nullable": true, "description": "The servers restart the child together with its siblings."}
+        streak: {"type": "integer", "format": "int64", "nullable": true, "description": "Consecutive crashes before this epoch. The back-off continues from there."}
+        ends: {"type": "integer", "format": "int64", "nullable": true}
+        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next generation. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
-        keep: {"type": "array", "description": "Artifact directories that the child may return to", "items": {"type": "string"}}
-        marks: {"type": "array", "description": "How to recognise its state directories on this node", "items": {"type": "object", "properties": {"path_hash": {"type": "integer", "format": "int64"}, "mark": {"type": "string"}, "filled": {"type": "boolean"}}}}
-        handoff: {"type": "integer", "format": "int64", "description": "When this number changes, the agent requests the process’s state", "nullable": true}
+        keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
+        handoff: {"type": "integer", "format": "int64", "nullable": true, "description": "When this number changes, the agent requests the process's state."}
         handoff_within_ms: {"type": "integer", "format": "int64", "nullable": true}
-        handoff_state: {"type": "object", "description": "The state to pass to the process once it is ready", "properties": {"index": {"type": "integer", "format": "int64"}, "text": {"type": "string"}, "conflict": {"type": "boolean", "nullable": true}}, "nullable": true}
-    AgentReport:
-      type: object
-      required: ["session"]
-      additionalProperties: true
+        handoff_state:
+          type: "object"
+          properties:
+            index: {"type": "integer", "format": "int64"}
+            text: {"type": "string"}
+            conflict: {"type": "boolean", "nullable": true}
+          nullable: true
+          description: "The state to pass to the process once it is ready."
+        marks:
+          type: "array"
+          items:
+            type: "object"
+            description: "How a runner recognises a state directory at the next start."
+            required: ["path_hash", "mark", "filled"]
+            properties:
+              path_hash: {"type": "integer", "format": "int64"}
+              mark: {"type": "string"}
+              filled: {"type": "boolean"}
+          description: "How to recognise its state directories on this node."
+        due_at: {"type": "string", "format": "date-time", "nullable": true}
+    Assignments:
+      type: "object"
+      required: ["index", "session", "assignments"]
       properties:
+        index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request."}
         session: {"type": "integer", "format": "int64"}
-        children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildStatus"}}
-        shutting_down: {"type": "boolean", "description": "The agent is about to stop all children. The node becomes `leaving`, and its children `stopping`"}
-        leaving: {"type": "boolean", "description": "All children have exited. The node becomes `left`"}
-        sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored"}
+        assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
+    Backoff:
+      type: "object"
+      additionalProperties: false
+      properties:
+        initial_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 100, "description": "The delay before the second restart."}
+        factor: {"type": "number", "minimum": 1, "maximum": 100, "x-default": 2, "description": "Each further delay is the previous delay multiplied by this factor."}
+        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 30000, "description": "The delay does not grow beyond this value."}
+        jitter: {"type": "number", "minimum": 0, "maximum": 1, "x-default": 0.2, "description": "The largest fraction of a delay that is randomly added or subtracted."}
+        reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 10000, "description": "The delays start over after the child has run for this long."}
+        min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "The minimum delay before every restart, including the first restart and a restart after a successful exit."}
+    BlobList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/BlobRecord"}}
+        next_cursor: {"type": "string", "nullable": true}
+    BlobRecord:
+      type: "object"
+      description: "A file that the servers keep beside the log. The replicated state has only this record of it."
+      required: ["sha256", "size_bytes", "pushed_at", "create_index", "modify_index", "used"]
+      properties:
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$"}
+        size_bytes: {"type": "integer", "format": "int64"}
+        pushed_at: {"type": "string", "format": "date-time"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        used: {"type": "boolean", "description": "The blob is used by a generation that is running, or that a rollback may return to."}
+    Child:
+      type: "object"
+      required: ["spec", "generation", "desired", "running_generation", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "no_node_fits", "reload", "name", "meta", "revision", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at"]
+      properties:
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
+        generation: {"type": "integer", "format": "int64"}
+        desired: {"type": "string", "enum": ["running", "stopped"]}
+        running_generation: {"type": "integer", "format": "int64", "nullable": true, "description": "An older generation that keeps running until its node has the new artifacts, or until the job has finished."}
+        schedule:
+          type: "object"
+          description: "The progress of its schedule; null if it has none."
+          required: ["next_due_at", "last_due_at", "paused", "error", "started", "skipped", "missed"]
+          properties:
+            next_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "null until the leader has computed it."}
+            last_due_at: {"type": "string", "format": "date-time", "nullable": true}
+            paused: {"type": "boolean"}
+            error: {"type": "string", "nullable": true, "description": "Why the leader cannot compute due times."}
+            started: {"type": "integer", "format": "int64", "description": "Due times that have started a run."}
+            skipped: {"type": "integer", "format": "int64"}
+            missed: {"type": "integer", "format": "int64"}
+          nullable: true
+        state: {"$ref": "#/components/schemas/ChildState"}
+        reason: {"type": "string", "description": "Why the child is not running."}
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases with each placement."}
+        incarnation: {"type": "integer", "format": "int64", "nullable": true, "description": "Counts the starts within one epoch."}
+        fence: {"type": "integer", "format": "int64", "nullable": true, "description": "The fencing token, for external resources: epoch · 65536 + incarnation."}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
+        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
+        address: {"type": "string", "nullable": true}
+        restarts: {"type": "integer", "format": "int64"}
+        last_exit:
+          type: "object"
+          required: ["code", "signal", "oom", "at"]
+          properties:
+            code: {"type": "integer", "format": "int64", "nullable": true}
+            signal: {"type": "string", "nullable": true}
+            oom: {"type": "boolean"}
+            at: {"type": "string", "format": "date-time", "nullable": true}
+          nullable: true
+        started_at: {"type": "string", "format": "date-time", "nullable": true}
+        restart_at: {"type": "string", "format": "date-time", "nullable": true}
+        ready: {"type": "boolean"}
+        status_text: {"type": "string", "description": "The text that the child sent as STATUS= to NOTIFY_SOCKET."}
+        containment: {"type": "string", "enum": ["cgroup", "weak", null], "nullable": true}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none."}
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null], "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again."}
+        tried_nodes: {"type": "array", "items": {"type": "string"}, "description": "Nodes on which the child could not start, since it last ran or its spec changed."}
+        groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
+        unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
+        handoff: {"type": "string", "enum": ["asked", "exported", null], "nullable": true, "description": "Progress of a hand-off: the process's state has been requested, or the state is exported and waiting for the next process."}
+        handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or did not get its state."}
+        no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason."}
+        reload:
+          type: "object"
+          description: "The newest reload in the current epoch."
+          required: ["index", "state", "reason"]
+          properties:
+            index: {"type": "integer", "format": "int64"}
+            state: {"type": "string", "enum": ["pending", "done", "failed"]}
+            reason: {"type": "string"}
+          nullable: true
+        name: {"type": "string", "description": "The same as spec.name."}
+        meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The same as spec.meta."}
+        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "For a replica: the revision of its service that it has."}
+        move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish."}
+        move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
+        binding:
+          type: "object"
+          description: "null if the child is not bound to its data, or has not been placed yet."
+          required: ["node", "waits", "rebind"]
+          properties:
+            node: {"type": "string", "description": "The node that has its data."}
+            waits: {"type": "boolean", "description": "The child should run, but that node or a state directory is unavailable; see reason."}
+            rebind: {"type": "boolean", "description": "A move with `rebind` was requested, and takes effect at its next placement."}
+          nullable: true
+        run: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Run"}], "nullable": true, "description": "The newest run that was not skipped or missed."}
+        failed_run: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Run"}], "nullable": true, "description": "The newest failed run of a job, until a later one succeeds or it is dismissed."}
+        succeeded_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When a run last succeeded."}
+    ChildList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Child"}}
+        next_cursor: {"type": "string", "nullable": true}
+    ChildSpec:
+      type: "object"
+      description: "How to run a child. `name` is required, unless it is in the path."
+      required: ["command"]
+      properties:
+        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The name of the child, which is unique in the cluster. It is required."}
+        supervisor: {"type": "string", "x-default": "default", "description": "The name of the supervisor that the child belongs to. A supervisor is a set of children with a common restart strategy."}
+        description: {"type": "string", "maxLength": 1024, "description": "Free text."}
+        groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The names of the groups that the child is a member of. Clients can look up a group and send messages to it."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Metadata for your own use. A key may have 128 bytes, and a value is a string."}
+        owner: {"type": "string", "nullable": true, "description": "A label for the source of the child, such as `git:shop`. `prune` uses this label to select children. It is normally copied from the manifest's `owner`."}
+        service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. It is required. `${BROOD_...}` variables are expanded."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: an absolute path, or a path that begins with `${BROOD_ARTIFACTS}`. Without it, the child starts in `/`."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, each a name or a numeric ID. Without it, the child runs as the agent's user.", "example": "www-data:adm"}
+        umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, as one to four octal digits in quotes."}
+        env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. Values are strings, so quote numbers. Names that begin with `BROOD_` are reserved. The process also gets `PATH`, `LANG`, and its user's `HOME`, `USER`, `LOGNAME` and `SHELL`, unless they are set here."}
+        env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, in the format of systemd's `EnvironmentFile=`. They override `env`. Put `-` before a path to ignore the file if it does not exist."}
+        secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
+        ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label to a port number, or to 0 for any free port. The child gets each number in `BROOD_PORT_<LABEL>`. A label has up to 32 characters from `a-z`, `0-9`, `_` and `-`."}
+        channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD`. Each line is one JSON object."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "How long a child with a channel has to hand off its state before it moves. 0 disables the hand-off."}
+        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into the directory `BROOD_ARTIFACTS` before it starts the child."}
+        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job. A job is started again only if it fails, and at most `retries` times."}
+        success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Exit codes that count as success in addition to 0."}
+        success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Termination by one of these signals counts as success.", "example": ["SIGTERM"]}
+        retries: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "nullable": true, "description": "How many times the child is started again after consecutive failures before it is marked `failed`. Without it, a job is not retried and other children have no limit."}
+        backoff: {"$ref": "#/components/schemas/Backoff"}
+        restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
+        stop_signal: {"type": "string", "x-default": "SIGTERM", "description": "The signal that stops the child."}
+        stop_mode: {"type": "string", "enum": ["main", "all"], "x-default": "main", "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
+        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "x-default": 5000, "description": "How long the processes have to exit before they are killed. 0 kills them immediately, and -1 waits without a limit. A change also applies to a stop in progress."}
+        stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
+        ready: {"$ref": "#/components/schemas/ReadyCheck"}
+        health: {"type": "object", "allOf": [{"$ref": "#/components/schemas/HealthCheck"}], "nullable": true, "description": "A periodic check that begins when the child is ready. Without it, the process only has to keep running."}
+        time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "An attempt that runs longer is stopped and counts as failed. Only a job can have this field."}
+        keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 10, "description": "The number of finished runs that are kept in the history."}
+        retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. This field is ignored in a manifest. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
+        schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a job that runs at the given times. It needs either `cron` or `every_ms`, and cannot be combined with `count` or `retain_ms`."}
+        placement: {"$ref": "#/components/schemas/Placement"}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap"], "x-default": "fence", "description": "What happens when the node is cut off. `fence` stops the child and then starts it elsewhere. `hold` keeps it running and does not move it. `overlap` keeps it running and also starts it elsewhere."}
+        limits: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Limits"}], "nullable": true, "description": "Resource limits. The node enforces the limits on memory, CPU and processes with cgroups if it can. Otherwise it uses rlimits, which are weaker. The field `limits_in_force` in the child's status shows the mechanism in use."}
+        logs: {"$ref": "#/components/schemas/LogLimits"}
+        directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
+        process: {"type": "object", "allOf": [{"$ref": "#/components/schemas/ProcessSpec"}], "nullable": true, "description": "Attributes of the child's processes."}
+        sandbox: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Sandbox"}], "nullable": true, "description": "Restrictions on the child's processes."}
+        hooks: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Hooks"}], "nullable": true, "description": "Commands that run when the child starts and stops, in the child's environment."}
+        reload: {"type": "object", "allOf": [{"$ref": "#/components/schemas/ReloadSpec"}], "nullable": true, "description": "How `brood reload` makes the running child read its configuration again."}
+    ChildState:
+      type: "string"
+      description: "pending: no node fits, or none has been chosen yet; completed: exited successfully; backoff: crashed, see restart_at; failed: brood has given up; lost: its node's lease has expired; unknown: its node is silent; scheduled: it has a schedule, and has not run since it was created or started. Every state other than running has a reason."
+      enum: ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled"]
     ChildStatus:
-      type: object
-      description: "The main fields. ChildStatus in lib/model/brood.proto also has those of hand-offs, artifacts, hooks, reloads and data"
+      type: "object"
+      description: "An agent's report on one (name, epoch). `incarnation` and `restarts` only increase."
       properties:
         name: {"type": "string"}
         epoch: {"type": "integer", "format": "int64"}
@@ -4500,14 +3597,1249 @@ components:
         state: {"$ref": "#/components/schemas/ChildState"}
         reason: {"type": "string"}
         pid: {"type": "integer", "format": "int64"}
-        ports: {"type": "object", "description": "Map from label to port number", "additionalProperties": {"type": "integer", "format": "int64"}}
-        last_exit: {"type": "object"}
-        started_at: {"type": "string", "nullable": true, "format": "date-time"}
-        restart_at: {"type": "string", "nullable": true, "format": "date-time"}
-        ready: {"type": "boolean"}
+        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
+        last_exit:
+          type: "object"
+          properties:
+            code: {"type": "integer", "format": "int64", "nullable": true}
+            signal: {"type": "string", "nullable": true}
+            oom: {"type": "boolean", "x-default": false}
+            at: {"type": "string", "format": "date-time", "nullable": true}
+        started_at: {"type": "string", "format": "date-time", "nullable": true}
+        restart_at: {"type": "string", "format": "date-time", "nullable": true}
+        ready: {"type": "boolean", "x-default": false}
         status_text: {"type": "string"}
-        failure: {"type": "string"}
-        last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended"}
-        ended: {"type": "boolean", "description": "All processes of this epoch are gone"}
-        limit_reached: {"type": "boolean"}
-        limits_in_force: {"type": "array", "items": {"type": "string"}}
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook"], "x-default": "none"}
+        ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
+        limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
+        unkillable: {"type": "boolean", "x-default": false}
+        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:rlimit\", \"cpu:none\"."}
+        good_ends: {"type": "integer", "format": "int64"}
+        fetched: {"type": "integer", "format": "int64"}
+        fetch_trouble: {"type": "string"}
+        handoff:
+          type: "object"
+          description: "A child's response to the request for its state, before it is moved."
+          properties:
+            index: {"type": "integer", "format": "int64"}
+            kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing"], "x-default": "nothing"}
+            state: {"type": "string"}
+            reason: {"type": "string"}
+        handoff_delivered: {"type": "integer", "format": "int64"}
+        handoff_trouble: {"type": "string"}
+        conflict:
+          type: "object"
+          description: "Of an overlapping older epoch: its response to the notice that it has been replaced."
+          properties:
+            index: {"type": "integer", "format": "int64"}
+            kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing"], "x-default": "nothing"}
+            state: {"type": "string"}
+            reason: {"type": "string"}
+        last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
+        stop_trouble: {"type": "string"}
+        runner:
+          type: "object"
+          description: "All that a runner (agent/runner/) reports. Each report replaces the one before."
+          properties:
+            stage: {"type": "string", "enum": ["preparing", "executing", "started", "ending"], "x-default": "preparing"}
+            executed_ms: {"type": "integer", "format": "int64"}
+            main_pid: {"type": "integer", "format": "int64"}
+            failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook"]}
+            reason: {"type": "string"}
+            reloaded: {"type": "integer", "format": "int64"}
+            reload_trouble: {"type": "string"}
+            left: {"type": "string"}
+            late: {"type": "boolean"}
+            hook_trouble: {"type": "string"}
+            marks:
+              type: "array"
+              items:
+                type: "object"
+                description: "How a runner recognises a state directory at the next start."
+                required: ["path_hash", "mark", "filled"]
+                properties:
+                  path_hash: {"type": "integer", "format": "int64"}
+                  mark: {"type": "string"}
+                  filled: {"type": "boolean"}
+            missing_data: {"type": "string"}
+        reloaded_index: {"type": "integer", "format": "int64"}
+        reload_trouble: {"type": "string"}
+        marks:
+          type: "array"
+          items:
+            type: "object"
+            description: "How a runner recognises a state directory at the next start."
+            required: ["path_hash", "mark", "filled"]
+            properties:
+              path_hash: {"type": "integer", "format": "int64"}
+              mark: {"type": "string"}
+              filled: {"type": "boolean"}
+        keeps_files: {"type": "boolean"}
+    ChildUsage:
+      type: "object"
+      required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
+      properties:
+        name: {"type": "string"}
+        node: {"type": "string"}
+        source: {"type": "string", "enum": ["cgroup", "proc", null], "nullable": true, "description": "Where the child's CPU time and processes are read from."}
+        at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the values were sampled."}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "Between the last two samples; 1000 is one processor."}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Without the file cache."}
+        processes: {"type": "integer", "format": "int64", "nullable": true}
+        cpu_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "CPU time since the child's last start. The next three fields cover the same period."}
+        read_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Bytes read from storage."}
+        written_bytes: {"type": "integer", "format": "int64", "nullable": true}
+        throttled_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "How long the child was throttled by its CPU limit."}
+        cpu_limit_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.cpu_millis` of its spec."}
+        memory_limit_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.memory_bytes` of its spec."}
+        history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
+    Cluster:
+      type: "object"
+      description: "The response to GET /v1/cluster."
+      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      properties:
+        cluster_id: {"type": "string"}
+        era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response."}
+        settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired."}
+        leader:
+          type: "object"
+          required: ["id", "http", "raft"]
+          properties:
+            id: {"type": "integer", "format": "int64"}
+            http: {"type": "string"}
+            raft: {"type": "string"}
+          nullable: true
+        term: {"type": "integer", "format": "int64"}
+        index: {"type": "integer", "format": "int64"}
+        lease_ms: {"type": "integer", "format": "int64"}
+        kill_budget_ms: {"type": "integer", "format": "int64"}
+        answered_by: {"type": "integer", "format": "int64", "description": "The id of the responding server."}
+        next_server_id: {"type": "integer", "format": "int64", "description": "Higher than any server id ever used."}
+        rebalance: {"type": "string", "enum": ["on_request", "on_join"]}
+        rebalancing: {"type": "boolean", "description": "A rebalance is in progress."}
+        format: {"type": "integer", "format": "int64", "description": "The log format in use. Commands and fields of newer formats are not used yet."}
+        known_format: {"type": "integer", "format": "int64", "description": "The newest format that all servers support; `brood cluster upgrade` enables it."}
+        version: {"type": "string", "description": "The responding server's release of brood."}
+        libraft: {"type": "string", "description": "The responding server's release of libraft."}
+        servers:
+          type: "array"
+          items:
+            type: "object"
+            description: "A server, with what the responding server knows about it from Raft."
+            required: ["id", "raft", "http", "role", "version", "format", "awaited", "leaving", "reachable"]
+            properties:
+              id: {"type": "integer", "format": "int64"}
+              raft: {"type": "string"}
+              http: {"type": "string"}
+              role: {"type": "string", "enum": ["voter", "standby", "spare"]}
+              version: {"type": "string", "description": "The server's release; empty until it has reported it."}
+              format: {"type": "integer", "format": "int64", "description": "The newest format that it supports."}
+              awaited: {"type": "boolean", "description": "Announced, but not yet joined."}
+              leaving: {"type": "boolean", "description": "The server is being removed."}
+              reachable: {"type": "boolean", "nullable": true, "description": "null if unknown."}
+        alarms:
+          type: "array"
+          items:
+            type: "object"
+            description: "Something that an operator should look at now."
+            required: ["code", "detail", "advice", "server", "node"]
+            properties:
+              code: {"type": "string", "description": "For a warning, see `warnings`. For an alarm: server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent's new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server's), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader's clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)."}
+              detail: {"type": "string"}
+              advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
+              server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
+              node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
+        warnings:
+          type: "array"
+          items:
+            type: "object"
+            description: "Something that an operator should look at now."
+            required: ["code", "detail", "advice", "server", "node"]
+            properties:
+              code: {"type": "string", "description": "For a warning, see `warnings`. For an alarm: server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent's new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server's), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader's clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery)."}
+              detail: {"type": "string"}
+              advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
+              server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
+              node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
+          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
+        max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
+        maintenance:
+          type: "object"
+          required: ["duration_ms", "ends_at"]
+          properties:
+            duration_ms: {"type": "integer", "format": "int64"}
+            ends_at: {"type": "string", "format": "date-time"}
+          nullable: true
+          description: "The maintenance window; null if there is none."
+        witnesses: {"type": "array", "items": {"type": "string"}, "description": "The nodes that vouch for leases during an outage."}
+        lease_pending: {"type": "array", "maxItems": 20, "items": {"type": "string"}, "description": "The first nodes that may hold a lease and have not applied the current settings. Empty unless the responding server is the leader."}
+        lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is in progress or pending. null unless the responding server is the leader. A blocking query does not wait for this field, `lease_pending` or `tolerance`; poll for them instead."}
+        tolerance:
+          type: "object"
+          description: "What the cluster can survive in its current condition; null unless the responding server is the leader."
+          required: ["server_failures", "survives_outage", "shares_machines", "nodes_at_risk", "at_risk", "detail"]
+          properties:
+            server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum."}
+            survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses."}
+            shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that breaks the quorum can also stop the children of the remaining nodes."}
+            nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage."}
+            at_risk:
+              type: "array"
+              maxItems: 20
+              items:
+                type: "object"
+                description: "A node that would stop its children in an outage of the servers."
+                required: ["name", "cause", "witnesses"]
+                properties:
+                  name: {"type": "string"}
+                  cause: {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}
+                  witnesses: {"type": "array", "items": {"type": "string"}, "description": "The witnesses that are down, or that the node cannot reach."}
+              description: "The first of those nodes."
+            detail: {"type": "string", "description": "A human-readable summary."}
+          nullable: true
+    ClusterPatch:
+      type: "object"
+      additionalProperties: false
+      properties:
+        rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes."}
+        format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone."}
+        lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes' lease. lease_ms, max_outage_ms and maintenance_ms take effect on a node with its next renewal; see `lease_settled`."}
+        max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off."}
+        maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window."}
+        confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token."}
+    ClusterProblem:
+      type: "object"
+      description: "Something that is wrong now and needs an operator. `Problem` is an error response."
+      required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]
+      properties:
+        id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts.", "example": "child/web"}
+        code: {"type": "string", "description": "node_silent, node_lost, deployment_paused, supervisor_failed, service_mixed, child_down, data_unavailable, fetch_failed, job_failed, or the code of an alarm."}
+        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment"]}
+        subject: {"type": "string", "description": "Its name or id; empty for the cluster."}
+        detail: {"type": "string"}
+        advice: {"type": "string"}
+        children: {"type": "array", "maxItems": 100, "items": {"type": "string"}, "description": "The first children that are down because of a silent or lost node."}
+        child_count: {"type": "integer", "format": "int64", "description": "How many such children there are."}
+        alarm: {"type": "boolean", "description": "The problem is one of the alarms of GET /v1/cluster."}
+    ClusterProblems:
+      type: "object"
+      description: "The response to GET /v1/problems."
+      required: ["items", "omitted", "counts"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "At most 1000 for each code."}
+        omitted: {"type": "integer", "format": "int64", "description": "Problems beyond that limit. Unless this is 0, a problem that is missing from `items` may not have ended."}
+        counts: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "The number of problems by code, including omitted ones."}
+    ConfirmDeadRequest:
+      type: "object"
+      description: "Who confirms that a node is dead, and on what evidence. Both are recorded in the events."
+      additionalProperties: false
+      properties:
+        by: {"type": "string", "maxLength": 1024}
+        reason: {"type": "string", "maxLength": 1024}
+    Deployment:
+      type: "object"
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "promoted"]
+      properties:
+        id: {"type": "string", "example": "d-17"}
+        state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
+        reason: {"type": "string", "description": "Why the deployment is waiting, is paused, or ended in this state."}
+        rolling_back: {"type": "boolean"}
+        done: {"type": "integer", "format": "int64"}
+        total: {"type": "integer", "format": "int64"}
+        supervisor: {"type": "string", "nullable": true}
+        owner: {"type": "string", "nullable": true}
+        message: {"type": "string", "nullable": true}
+        git_sha: {"type": "string", "nullable": true}
+        by: {"type": "string", "nullable": true, "description": "Who deployed, according to the manifest."}
+        caller: {"type": "string", "nullable": true, "description": "Who deployed, as authenticated by the server."}
+        superseded_by: {"type": "string", "nullable": true, "description": "With `aborted`: a deployment, or `request` for a write to one of its children."}
+        rollback_of: {"type": "string", "nullable": true}
+        update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
+        created_at: {"type": "string", "format": "date-time"}
+        ended_at: {"type": "string", "format": "date-time", "nullable": true}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        failing:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "reason", "node", "epoch", "unplaced", "log_tail"]
+            properties:
+              name: {"type": "string"}
+              reason: {"type": "string"}
+              node: {"type": "string", "nullable": true}
+              epoch: {"type": "integer", "format": "int64", "nullable": true}
+              unplaced: {"type": "boolean", "description": "No node fits the child."}
+              log_tail: {"type": "string", "description": "The child's last 20 lines of output, up to 4 KiB; empty if its node does not respond."}
+          description: "At most 10."
+        children:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "action", "state", "reason", "generation", "unplaced", "service", "surge"]
+            properties:
+              name: {"type": "string"}
+              action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}
+              state: {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}
+              reason: {"type": "string"}
+              generation: {"type": "integer", "format": "int64", "nullable": true}
+              unplaced: {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed."}
+              service: {"type": "string", "nullable": true, "description": "For a replica."}
+              surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
+          description: "The children that the deployment changes or watches."
+        supersedes: {"type": "string", "nullable": true}
+        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets"], "description": "What caused the deployment."}
+        release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
+        awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed."}
+        promoted: {"type": "boolean"}
+    DeploymentList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Deployment"}}
+        next_cursor: {"type": "string", "nullable": true}
+    DrainRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain still applies."}
+        force: {"type": "boolean", "description": "Stop all replicas at once, regardless of availability budgets."}
+    Event:
+      type: "object"
+      required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "reason", "epoch", "incarnation", "supervisor", "pid", "by", "from", "request_id", "previous_supervisor"]
+      properties:
+        index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
+        at: {"type": "string", "format": "date-time"}
+        topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
+        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        name: {"type": "string"}
+        state: {"type": "string", "nullable": true}
+        previous_state: {"type": "string", "nullable": true}
+        node: {"type": "string", "nullable": true}
+        previous_node: {"type": "string", "nullable": true}
+        reason: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true}
+        incarnation: {"type": "integer", "format": "int64", "nullable": true}
+        supervisor: {"type": "string", "nullable": true}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
+        by: {"type": "string", "nullable": true, "description": "Who sent the request: token:NAME, node:NAME, join:NAME, server:ID, client:NAME, local or anonymous. Null for a decision of the leader."}
+        from: {"type": "string", "nullable": true, "description": "The caller's IP address."}
+        request_id: {"type": "string", "nullable": true, "description": "The request's X-Request-Id."}
+        previous_supervisor: {"type": "string", "nullable": true, "description": "The supervisor that the child left in this event."}
+    EventList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Event"}}
+        next_cursor: {"type": "string", "nullable": true}
+    FenceCheck:
+      type: "object"
+      required: ["fence"]
+      additionalProperties: false
+      properties:
+        fence: {"type": "integer", "format": "int64"}
+    FenceState:
+      type: "object"
+      required: ["current", "fence"]
+      properties:
+        current: {"type": "boolean"}
+        fence: {"type": "integer", "format": "int64", "description": "The newest fencing token."}
+    Generation:
+      type: "object"
+      description: "A spec that a child has or had, or a revision of a service."
+      required: ["generation", "at", "deployment", "spec", "ran_well", "returns_to"]
+      properties:
+        generation: {"type": "integer", "format": "int64"}
+        at: {"type": "string", "format": "date-time", "nullable": true}
+        deployment: {"type": "string", "nullable": true}
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
+        ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it."}
+        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "The earlier generation that a rollback created this generation from."}
+    GenerationList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Generation"}}
+        next_cursor: {"type": "string", "nullable": true}
+    Group:
+      type: "object"
+      required: ["name", "members", "running"]
+      properties:
+        name: {"type": "string"}
+        members: {"type": "integer", "format": "int64"}
+        running: {"type": "integer", "format": "int64"}
+    GroupList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Group"}}
+        next_cursor: {"type": "string", "nullable": true}
+    HealthCheck:
+      type: "object"
+      description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
+      additionalProperties: false
+      properties:
+        type: {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "x-default": "http", "description": "`http` and `tcp` work as in `ready`, and `exec` runs a command. With `notify`, the child must send `WATCHDOG=1` at least once per period. The period is `interval_ms` multiplied by `failures`."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`, or a port number. It is required for `http` and `tcp`. The listening process must belong to the child."}
+        path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
+        host: {"type": "string", "nullable": true, "description": "The `Host` header of the HTTP request. Without it, the header is `localhost` and the port."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command to run, which must exit with 0. It is required for the type `exec`."}
+        interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "x-default": 5000, "description": "The time between checks."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 1000, "description": "The timeout of one check."}
+        failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 3, "description": "After this many consecutive failures the child is stopped, and its restart policy applies."}
+        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "A grace period in which failed checks are ignored. The period begins when the process starts, and ends early when a health check passes. The type `notify` has no grace period."}
+    Hook:
+      type: "object"
+      description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
+      required: ["command"]
+      additionalProperties: false
+      properties:
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. It is required. `${MAINPID}` is replaced with the PID of the main process.", "example": ["/usr/sbin/nginx", "-t"]}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000, "description": "After this time the hook is killed and counts as failed."}
+        ignore_failure: {"type": "boolean", "x-default": false, "description": "Continues even if the hook fails."}
+        privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "The privileges that the hook runs with. The values mean the same as in `process.privileges`."}
+    Hooks:
+      type: "object"
+      description: "Each list runs in order, and stops at the first failure."
+      additionalProperties: false
+      properties:
+        before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run before each start. If one fails, the start fails."}
+        after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run when the readiness check has passed. If one fails, the start fails."}
+        stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run before the stop signal is sent. Their time counts towards `shutdown_ms`."}
+        after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run when all other processes of the child have exited, also after a crash."}
+    Index:
+      type: "object"
+      required: ["index"]
+      properties:
+        index: {"type": "integer", "format": "int64"}
+    LeaseGrant:
+      type: "object"
+      required: ["duration_ms", "terms", "assignments_index", "servers", "leader", "term", "stamp_ms"]
+      properties:
+        duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
+        terms: {"$ref": "#/components/schemas/LeaseTerms"}
+        assignments_index: {"type": "integer", "format": "int64"}
+        servers: {"type": "array", "items": {"type": "string"}}
+        leader: {"type": "string", "description": "The server that granted the lease."}
+        term: {"type": "integer", "format": "int64", "description": "The leader's Raft term."}
+        stamp_ms: {"type": "integer", "format": "int64", "description": "The leader's clock at the grant."}
+    LeaseRequest:
+      type: "object"
+      required: ["session"]
+      additionalProperties: true
+      properties:
+        session: {"type": "integer", "format": "int64"}
+        stalled_ms: {"type": "integer", "format": "int64", "description": "How long the agent's main loop has been stalled. From 3 s on, the node is `silent`."}
+        waits_for: {"type": "string", "description": "What the agent, or a part of it, has been blocked on the longest."}
+        waited_ms: {"type": "integer", "format": "int64"}
+        terms_version: {"type": "integer", "format": "int64", "description": "The version of the lease terms that the agent has."}
+        terms_applied: {"type": "boolean", "description": "The agent's warden also has these terms, so that no earlier version is in effect on the node."}
+        witness:
+          type: "object"
+          description: "When the agent last vouched for another node."
+          properties:
+            term: {"type": "integer", "format": "int64", "description": "From the last grant."}
+            stamp_ms: {"type": "integer", "format": "int64", "description": "From the last grant."}
+            since_stamp_ms: {"type": "integer", "format": "int64", "description": "Time since the agent received that grant."}
+            since_vouch_ms: {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started."}
+        unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`."}
+        reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived."}
+        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader raises the alarm `agent_credentials_refused`."}
+    LeaseTerms:
+      type: "object"
+      nullable: true
+      description: "The conditions under which nodes hold leases. A grant includes them unless the agent already has this version."
+      properties:
+        version: {"type": "integer", "format": "int64", "nullable": true}
+        lease_ms: {"type": "integer", "format": "int64"}
+        kill_budget_ms: {"type": "integer", "format": "int64"}
+        renew_ms: {"type": "integer", "format": "int64", "description": "The time between two renewals."}
+        max_outage_ms: {"type": "integer", "format": "int64"}
+        maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none."}
+        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, in milliseconds since 1970."}
+        witnesses:
+          type: "object"
+          properties:
+            members: {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}
+          nullable: true
+        next_witnesses:
+          type: "object"
+          properties:
+            members: {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}
+          nullable: true
+          description: "Set while the witnesses change; a node then needs both sets to vouch."
+        longest:
+          type: "object"
+          properties:
+            lease_ms: {"type": "integer", "format": "int64"}
+            maintenance_ms: {"type": "integer", "format": "int64"}
+            max_outage_ms: {"type": "integer", "format": "int64"}
+          description: "The longest durations of all versions that a node may still hold."
+        request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it."}
+    Limits:
+      type: "object"
+      description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
+      additionalProperties: false
+      properties:
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted."}
+        cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
+        pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
+        nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The maximum number of open files. It sets both the soft and the hard limit."}
+    LiveChild:
+      type: "object"
+      required: ["name"]
+      properties:
+        name: {"type": "string"}
+        epoch: {"type": "integer", "format": "int64"}
+        unkillable: {"type": "boolean", "nullable": true, "description": "The child should have died by the end of the lease, but is still alive."}
+    LogLimits:
+      type: "object"
+      additionalProperties: false
+      properties:
+        max_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "x-default": 10485760, "description": "A log file is rotated at this size."}
+        keep: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "x-default": 5, "description": "The number of rotated files to keep."}
+    ManagedDirectory:
+      type: "object"
+      description: "Created before each start, for the child's user, like systemd's RuntimeDirectory= etc. and their variables."
+      required: ["path"]
+      additionalProperties: false
+      properties:
+        type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime", "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
+        path: {"type": "string", "description": "A relative path, such as `redis`. It is required.", "example": "redis"}
+        mode: {"type": "string", "x-default": "0755", "description": "The permissions, as three or four octal digits in quotes."}
+        preserve: {"type": "boolean", "x-default": false, "description": "Keeps a `runtime` directory after the child has stopped. Other types are never deleted."}
+    Manifest:
+      type: "object"
+      required: ["children"]
+      additionalProperties: false
+      properties:
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}, "description": "The specs. It is required."}
+        supervisor: {"type": "string", "description": "The name of the supervisor that all children of the manifest belong to."}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
+        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The maximum number of children of the supervisor. Without it, there is no limit."}
+        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The maximum number of restarts within `max_seconds`. Without it, there is no limit."}
+        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, in seconds. It requires `max_restarts`, and is 5 if it is omitted."}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
+        update: {"$ref": "#/components/schemas/UpdatePolicy"}
+        owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
+        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` in a manifest without children."}
+        keep_supervisors: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "Supervisors whose children `prune` does not delete. With `*`, `prune` deletes children only from this manifest's supervisor. This field prevents manifests with the same owner from pruning each other's children. `brood apply` sets it for you when you apply the manifests in one command."}
+        message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
+        git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who deploys, for the history. `brood apply` uses your login name if it is omitted."}
+        prune: {"type": "boolean", "x-default": false, "description": "Deletes children that the manifest does not list. If the manifest has an `owner`, only children with that owner are deleted, in any supervisor. Otherwise, only children that belong to the manifest's `supervisor` and have no owner are deleted. A job (`restart: temporary`) is pruned only if it has a `schedule`."}
+        adopt: {"type": "boolean", "x-default": false, "description": "Takes over children that belong to another supervisor or owner."}
+    ManifestEntry:
+      allOf:
+        - $ref: "#/components/schemas/ChildSpec"
+        - type: "object"
+          properties:
+            count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica."}
+            after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
+            start_first: {"type": "boolean", "description": "During an update, brood first starts an extra copy of the child with the new spec, named `NAME.next`. The copy serves clients while the child is replaced, and is then removed. The default is the value of `update.start_first`."}
+    Membership:
+      type: "object"
+      required: ["group", "name"]
+      properties:
+        group: {"type": "string"}
+        name: {"type": "string"}
+    MoveRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        node: {"type": "string", "description": "The target node. Default: any other node."}
+        rebind: {"type": "boolean", "description": "Allows moving a child that is bound to its data. The data stays behind, and the child is bound to whatever data the target node has. The target may be the child's current node. Requires the right `deploy`."}
+    Name:
+      type: "object"
+      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "external"]
+      properties:
+        name: {"type": "string"}
+        node: {"type": "string", "nullable": true}
+        address: {"type": "string", "nullable": true}
+        ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
+        epoch: {"type": "integer", "format": "int64", "nullable": true}
+        fence: {"type": "integer", "format": "int64", "nullable": true}
+        pid: {"type": "integer", "format": "int64", "nullable": true}
+        state: {"allOf": [{"$ref": "#/components/schemas/ChildState"}], "description": "Always `running` for an external name; brood does not check it."}
+        ready: {"type": "boolean"}
+        meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings, from the spec or the registration."}
+        ttl_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "For external names only."}
+        service: {"type": "string", "nullable": true, "description": "For a replica: its service."}
+        external: {"type": "boolean", "description": "The name is registered for a program that brood does not run."}
+    NameSpec:
+      type: "object"
+      description: "An external name (for something that brood does not run): the body of PUT /v1/names/{name}."
+      required: ["address"]
+      additionalProperties: false
+      properties:
+        address: {"type": "string", "maxLength": 255, "description": "The host name or address at which the program is reached."}
+        ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Map from label to port number."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Metadata for your own use."}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 86400000, "x-default": 30000, "description": "The name expires unless it is refreshed within this time."}
+    Node:
+      type: "object"
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "set_aside", "drain_deadline_at"]
+      properties:
+        name: {"type": "string"}
+        id: {"type": "string"}
+        address: {"type": "string"}
+        http: {"type": "string"}
+        labels: {"type": "object", "additionalProperties": {"type": "string"}}
+        state: {"type": "string", "enum": ["ready", "silent", "lost", "draining", "drained", "leaving", "left"]}
+        reason: {"type": "string"}
+        eligible: {"type": "boolean", "description": "The node can receive children."}
+        lease_remaining_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "Only the leader tracks leases."}
+        children: {"type": "integer", "format": "int64"}
+        version: {"type": "string"}
+        containment: {"type": "string", "enum": ["cgroup", "weak"]}
+        boot_id: {"type": "string"}
+        session: {"type": "integer", "format": "int64"}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        weight: {"type": "integer", "format": "int64", "description": "The node's share of the children, relative to other nodes."}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it."}
+        memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes."}
+        penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes."}
+        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. There are two causes. If several children failed only on this node and run elsewhere, the node is set aside until the penalty decays or someone sets `eligible`. If the node was lost repeatedly, it is set aside until its period ends or someone sets `eligible`; meanwhile it stays `eligible` for children that fit nowhere else."}
+        drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node's drain, if it has one."}
+    NodeList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Node"}}
+        next_cursor: {"type": "string", "nullable": true}
+    NodePatch:
+      type: "object"
+      additionalProperties: false
+      properties:
+        labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings. Replaces the agent's labels. On a cluster without tokens, this lasts only until the agent is started with different ones."}
+        eligible: {"type": "boolean"}
+        weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent's weight. On a cluster without tokens, this lasts only until the agent registers again."}
+    NodeUsage:
+      type: "object"
+      description: "The usage of the whole machine."
+      required: ["name", "error", "at", "cpu_millis", "cpu_capacity_millis", "memory_bytes", "memory_capacity_bytes", "history"]
+      properties:
+        name: {"type": "string"}
+        error: {"type": "string", "nullable": true, "description": "Why the node's agent did not respond. The node's children are then missing from the response."}
+        at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the values were sampled."}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true}
+        cpu_capacity_millis: {"type": "integer", "format": "int64", "nullable": true}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
+        memory_capacity_bytes: {"type": "integer", "format": "int64", "nullable": true}
+        history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
+    Pace:
+      type: "object"
+      description: "Overrides these fields of the update policy for one deployment."
+      additionalProperties: false
+      properties:
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "0: all at once, regardless of the availability budget."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}
+    PaceRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+    Placement:
+      type: "object"
+      additionalProperties: false
+      properties:
+        require: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that the node's labels must meet, such as `zone == a`, `cores >= 4`, `zone in (a, b)`, `ssd` or `!ssd`. The label `node` is the name of the node."}
+        prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints of the same form. Nodes that meet them are preferred."}
+        apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Names of children, or `group:NAME`. The child is not placed on a node that runs one of them."}
+        same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "If true, the child starts only on the node that has its data. The default is true if `directories` has an entry of the type `state`, and false otherwise."}
+        strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread", "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
+    Placing:
+      type: "object"
+      required: ["name", "node", "reason", "nodes", "warnings"]
+      properties:
+        name: {"type": "string"}
+        node: {"type": "string", "nullable": true, "description": "The child's current node."}
+        reason: {"type": "string", "nullable": true, "description": "Why no node fits."}
+        nodes:
+          type: "array"
+          items:
+            type: "object"
+            description: "Whether a node fits a child, and how well."
+            required: ["node", "fits", "reason", "children", "preferred", "chosen", "penalty"]
+            properties:
+              node: {"type": "string"}
+              fits: {"type": "boolean"}
+              reason: {"type": "string", "description": "Why this node does not fit."}
+              children: {"type": "integer", "format": "int64"}
+              preferred: {"type": "integer", "format": "int64", "description": "How many of placement.prefer this node satisfies."}
+              chosen: {"type": "boolean", "description": "Whether the child would be placed on this node now."}
+              penalty: {"type": "integer", "format": "int64", "description": "Points for the child's recent failures on this node, halved every two minutes. More points make placement here less likely."}
+        warnings: {"type": "array", "items": {"type": "string"}, "description": "As in PlanStep."}
+    Plan:
+      type: "object"
+      required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
+      properties:
+        deployment: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "d-17"}
+        changed: {"type": "boolean", "description": "Whether there is something to do."}
+        plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
+        plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
+        left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
+        supervisor_action: {"type": "string", "enum": ["create", "update", "none"], "description": "What happens to the supervisor's own settings."}
+        index: {"type": "integer", "format": "int64"}
+        result: {"$ref": "#/components/schemas/Deployment"}
+    PlanStep:
+      type: "object"
+      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "warnings", "service", "count", "previous_count"]
+      properties:
+        name: {"type": "string"}
+        action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
+        restarts: {"type": "boolean"}
+        reloads: {"type": "boolean"}
+        changes: {"type": "array", "items": {"type": "string"}, "description": "The spec fields that change. For a service also count, update, start_first, and replicas if some are missing or outdated."}
+        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "The child's generation, or the service's revision, after the change."}
+        moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there."}
+        reason: {"type": "string", "nullable": true, "description": "Why the child moves, or why it stays on a node that its placement excludes."}
+        warnings: {"type": "array", "items": {"type": "string"}, "description": "Warnings about what the spec requires and the cluster lacks: a label, a node, enough memory, or the child of same_node_as."}
+        service: {"type": "boolean", "description": "The step is for a service and all its replicas."}
+        count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: its replicas after the change."}
+        previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
+        diff: {"$ref": "#/components/schemas/SpecDiff"}
+    Problem:
+      type: "object"
+      description: "The body of every error response (RFC 9457). The affected object is an extension member."
+      required: ["type", "title", "status", "detail", "code", "field", "retryable", "request_id"]
+      properties:
+        type: {"type": "string", "description": "A URN."}
+        title: {"type": "string"}
+        status: {"type": "integer", "format": "int64"}
+        detail: {"type": "string", "description": "A human-readable explanation."}
+        code: {"type": "string", "enum": ["invalid", "unauthorized", "forbidden", "not_found", "not_allowed", "exists", "conflict", "limit", "ahead", "gone", "precondition", "too_large", "unsupported", "wrong_cluster", "throttled", "internal", "no_leader", "unavailable", "unknown_outcome", "timeout"]}
+        field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter."}
+        retryable: {"type": "boolean", "description": "Whether the same request may succeed later."}
+        request_id: {"type": "string"}
+        child: {"$ref": "#/components/schemas/Child"}
+        supervisor: {"$ref": "#/components/schemas/Supervisor"}
+        node: {"$ref": "#/components/schemas/Node"}
+        name: {"$ref": "#/components/schemas/Name"}
+        deployment: {"$ref": "#/components/schemas/Deployment"}
+        service: {"$ref": "#/components/schemas/Service"}
+        oldest_index: {"type": "integer", "format": "int64"}
+    ProcessSpec:
+      type: "object"
+      description: "Attributes of the child's processes."
+      additionalProperties: false
+      properties:
+        expand_variables: {"type": "boolean", "x-default": false, "description": "The node expands environment variables (`$X` and `${X}`) in the command and the hooks, as systemd does. In a file for `brood apply`, write `${X}` as `$${X}`, so that it is not mistaken for a variable from `vars`."}
+        forking: {"type": "boolean", "x-default": false, "description": "The command exits and leaves a daemon running."}
+        pid_file: {"type": "string", "nullable": true, "description": "The absolute path of the daemon's PID file. It requires `forking`."}
+        accept_main_pid: {"type": "boolean", "x-default": false, "description": "The program may name a new main process by sending `MAINPID=` to `NOTIFY_SOCKET`. It cannot be combined with `forking`."}
+        privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "Selects the account that runs the command. The value `user` selects the child's own account (the spec's field `user`). The value `root` selects the agent's account, which is normally root. The value `full` selects the agent's account and also disables the sandbox."}
+        supplementary_groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Additional Unix groups, as strings that contain a name or a numeric ID."}
+        ambient_capabilities: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Ambient capabilities, such as `CAP_NET_BIND_SERVICE`."}
+        nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "x-default": 0, "description": "The nice value."}
+        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0, "description": "The adjustment of the OOM score."}
+        rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1), such as `core`, to the string `LIMIT` or `SOFT:HARD`. Each limit is a number or `infinity`, and is lowered to what the node allows.", "example": {"core": "0:infinity"}}
+    Published:
+      type: "object"
+      required: ["count", "failed"]
+      properties:
+        count: {"type": "integer", "format": "int64", "description": "Number of members whose socket received the message."}
+        failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
+    ReadyCheck:
+      type: "object"
+      description: "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
+      additionalProperties: false
+      properties:
+        type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"], "x-default": "exec", "description": "The child is ready when it has started (`exec`), sends `READY=1` (`notify`), returns a status from 200 to 399 (`http`) or accepts a connection (`tcp`), or when a command exits with 0 (`command`)."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`, or a port number. It is required for `http` and `tcp`. The listening process must belong to the child."}
+        path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
+        host: {"type": "string", "nullable": true, "description": "The `Host` header of the HTTP request. Without it, the header is `localhost` and the port."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command to run. It is required for the type `command`."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "A child that is not ready after this time is stopped, and its restart policy applies."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long the child must keep running after it has passed the check."}
+    RebalancePlan:
+      type: "object"
+      required: ["moves", "complete"]
+      properties:
+        moves:
+          type: "array"
+          items:
+            type: "object"
+            description: "A move that balances the nodes, or brings a child to the node that its hash selects."
+            required: ["name", "from", "to"]
+            properties:
+              name: {"type": "string"}
+              from: {"type": "string"}
+              to: {"type": "string"}
+        complete: {"type": "boolean", "description": "false: there may be more moves than those listed."}
+    ReloadSpec:
+      type: "object"
+      description: "How the child is reloaded."
+      additionalProperties: false
+      properties:
+        commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run first."}
+        signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
+        config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text, such as a checksum. Changing it reloads the child. It requires `commands` or `signal`."}
+    Replies:
+      type: "object"
+      description: "The response to a call of a group."
+      required: ["replies"]
+      properties:
+        replies: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
+    Reply:
+      type: "object"
+      required: ["name", "status", "ms"]
+      properties:
+        name: {"type": "string"}
+        status: {"type": "string", "enum": ["ok", "timeout", "not_running", "error"]}
+        body: {"description": "If the status is ok: the child's reply."}
+        ms: {"type": "integer", "format": "int64", "description": "Duration of the call."}
+        code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return."}
+        detail: {"type": "string", "description": "A human-readable explanation."}
+    ResealResponse:
+      type: "object"
+      description: "The response to POST /v1/secrets/reseal."
+      required: ["key", "complete", "uses"]
+      properties:
+        key: {"type": "string", "nullable": true, "description": "The id of the key that seals; null if the servers have no key."}
+        complete: {"type": "boolean", "description": "No stored secret is unencrypted or needs another key."}
+        uses: {"type": "array", "items": {"$ref": "#/components/schemas/SecretsKeyUse"}}
+    RestartLimit:
+      type: "object"
+      description: "The child moves to another node after more restarts than this within the window."
+      additionalProperties: false
+      properties:
+        max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "x-default": 5, "description": "The number of restarts that are allowed within the period."}
+        within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "x-default": 60000, "description": "The length of the period."}
+    RollbackRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        revision: {"type": "integer", "format": "int64", "minimum": 1, "description": "A revision of the service, or a generation of the child. Default: the previous one that ran well."}
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+    Route:
+      type: "object"
+      description: "An item of GET /v1/routes."
+      required: ["method", "path", "right", "scope", "servers"]
+      properties:
+        method: {"type": "string"}
+        path: {"type": "string"}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "public", "known", "agent", "join", "server", "bootstrap"]}
+        scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
+        servers: {"type": "boolean", "description": "Any server may also call this route."}
+    RouteList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Route"}}
+        next_cursor: {"type": "string", "nullable": true}
+    Rule:
+      type: "object"
+      required: ["right", "scope"]
+      additionalProperties: false
+      properties:
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`."}
+        scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
+        users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
+    Run:
+      type: "object"
+      description: "One execution of a non-permanent child, or due times that did not start one."
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "generation", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
+        state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
+        reason: {"type": "string"}
+        due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "null if the run was started by a request."}
+        due_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a skipped or missed run: the number of due times that it stands for."}
+        last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
+        create_index: {"type": "integer", "format": "int64"}
+        attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
+        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "The generation of the last attempt. node, epoch and exit also refer to the last attempt."}
+        node: {"type": "string", "nullable": true}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
+        exit:
+          type: "object"
+          required: ["code", "signal", "oom", "at"]
+          properties:
+            code: {"type": "integer", "format": "int64", "nullable": true}
+            signal: {"type": "string", "nullable": true}
+            oom: {"type": "boolean"}
+            at: {"type": "string", "format": "date-time", "nullable": true}
+          nullable: true
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
+        started_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the run's first process started. The time is from the node's clock."}
+        ended_at: {"type": "string", "format": "date-time", "nullable": true}
+    RunList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Run"}}
+        next_cursor: {"type": "string", "nullable": true}
+    Sandbox:
+      type: "object"
+      description: "Confinement of the child's processes."
+      additionalProperties: false
+      properties:
+        no_new_privileges: {"type": "boolean", "x-default": false, "description": "Ignores set-user-ID bits and file capabilities."}
+        private_tmp: {"type": "boolean", "x-default": false, "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
+        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths that are read-only for the child, including everything below them."}
+        writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
+    ScaleRequest:
+      type: "object"
+      required: ["count"]
+      additionalProperties: false
+      properties:
+        count: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+    Schedule:
+      type: "object"
+      description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms."
+      additionalProperties: false
+      properties:
+        cron: {"type": "string", "maxLength": 1024, "nullable": true, "description": "A cron expression with five fields, such as `30 2 * * *`, or a name such as `@daily`."}
+        time_zone: {"type": "string", "x-default": "UTC", "description": "The time zone of `cron`, such as `Europe/Berlin`."}
+        every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "nullable": true, "description": "The job is due at each multiple of this interval, counted from 1970."}
+        overlap: {"type": "string", "enum": ["skip", "queue", "replace"], "x-default": "skip", "description": "What happens if the previous run is still in progress: the new run is skipped, waits for the previous run, or stops it."}
+        missed: {"type": "string", "enum": ["run_once", "skip"], "x-default": "run_once", "description": "What happens to runs that were due while the cluster had no leader. At most one of these runs is started, the most recent. With `run_once`, that run may be up to `missed_deadline_ms` late. With `skip`, it must also be no more than a minute late."}
+        missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000, "description": "A run is not started if more than this time has passed since it was due."}
+    SecretState:
+      type: "object"
+      description: "A variable whose value is never shown. In a request, the JSON is a string (the value), null (remove it) or this object (keep it)."
+      additionalProperties: false
+      properties:
+        set: {"type": "boolean", "x-default": true}
+        set_at: {"type": "string", "format": "date-time", "nullable": true}
+        sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null: the secret is stored unencrypted."}
+    SecretsKeyUse:
+      type: "object"
+      description: "The stored secrets that one key has sealed."
+      required: ["key", "secrets", "names", "name_count"]
+      properties:
+        key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are unencrypted."}
+        secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value."}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any generation or deployment."}
+        name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children."}
+    Self:
+      type: "object"
+      description: "A server's identity: stored in server.json, and sent to the other initial servers of its cluster."
+      required: ["id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id", "tls", "peer_secret"]
+      properties:
+        id: {"type": "integer", "format": "int64"}
+        raft: {"type": "string"}
+        http: {"type": "string"}
+        phase: {"type": "string", "enum": ["prepared", "initialised"]}
+        members: {"type": "array", "items": {"type": "object"}}
+        token: {"type": "string", "nullable": true, "description": "Identifies the data directory; set once the server has requested to join a running cluster."}
+        cluster: {"type": "string", "nullable": true, "description": "The cluster's name among peers, on a server that joined later."}
+        former_ids: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The ids that the server had before its files were lost."}
+        known: {"type": "array", "items": {"type": "string"}, "description": "The HTTP addresses of all servers, as last seen."}
+        cluster_id: {"type": "string", "nullable": true, "description": "As last seen."}
+        tls: {"type": "boolean", "description": "The server uses TLS with its peers. All servers of a cluster do, or none."}
+        peer_secret: {"type": "boolean", "description": "The server has a `--peer-secret-file`. All servers of a cluster do, or none."}
+    SendResponse:
+      type: "object"
+      required: ["name"]
+      properties:
+        name: {"type": "string"}
+    Server:
+      type: "object"
+      required: ["id", "raft", "http", "role", "reachable"]
+      properties:
+        id: {"type": "integer", "format": "int64"}
+        raft: {"type": "string", "nullable": true, "description": "null in the response to a removal that is already complete."}
+        http: {"type": "string", "nullable": true, "description": "null whenever `raft` is."}
+        role: {"type": "string", "enum": ["voter", "standby", "spare"]}
+        reachable: {"type": "boolean", "nullable": true}
+    ServerRelease:
+      type: "object"
+      description: "What a server reports of itself to the leader."
+      required: ["version"]
+      additionalProperties: true
+      properties:
+        version: {"type": "string", "description": "Such as 0.1.0."}
+        format: {"type": "integer", "format": "int64", "description": "The newest format that it supports."}
+        secrets_keys: {"type": "array", "items": {"type": "string"}, "description": "The ids of the keys in its `--secrets-key-file`, in that order."}
+    ServerRequest:
+      type: "object"
+      description: "A request to add a server, from that server (with its token) or from another client (without)."
+      required: ["id", "raft", "http"]
+      additionalProperties: false
+      properties:
+        id: {"type": "integer", "format": "int64", "minimum": 1, "description": "Never used before in this cluster."}
+        raft: {"type": "string", "description": "host:port, where the other servers reach it."}
+        http: {"type": "string", "description": "host:port of its API."}
+        token: {"type": "string", "description": "Generated by the joining server. If omitted, the server is announced now and added when it starts."}
+        replaces: {"type": "integer", "format": "int64", "description": "The id of a server at the same address that has lost its files. It is removed, and the new server takes its place."}
+    Service:
+      type: "object"
+      description: "A template, and a number of replicas that run it (docs/guides/services.md)."
+      required: ["name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
+      properties:
+        name: {"type": "string"}
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
+        revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
+        count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match."}
+        per_node: {"type": "boolean"}
+        update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/StoredUpdatePolicy"}], "nullable": true, "description": "null if its manifest has none."}
+        start_first: {"type": "boolean"}
+        desired: {"type": "string", "enum": ["running", "stopped"]}
+        replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
+        ready: {"type": "integer", "format": "int64", "description": "How many of those replicas are ready."}
+        outdated: {"type": "integer", "format": "int64", "description": "Replicas that have an earlier revision."}
+        surplus: {"type": "integer", "format": "int64", "description": "Replicas in excess of `count`."}
+        mixed: {"type": "boolean", "description": "Some replicas are outdated or surplus, and no deployment is changing that."}
+        deployment: {"type": "string", "nullable": true, "description": "The running or paused deployment that changes it."}
+        ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+    ServiceList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Service"}}
+        next_cursor: {"type": "string", "nullable": true}
+    ServicePatch:
+      type: "object"
+      description: "The body of PATCH /v1/services/{name}."
+      additionalProperties: false
+      properties:
+        secrets: {"type": "object", "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values never appear in a response (docs/guides/secrets.md). A string sets a secret, and null removes it. A secret is kept if it is omitted, or if it is given as the object that a GET returns.", "example": {"DB_PASSWORD": "correct horse"}}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+    SignalRequest:
+      type: "object"
+      required: ["signal"]
+      additionalProperties: false
+      properties:
+        signal: {"type": "string", "description": "A signal name, such as SIGHUP."}
+    Step:
+      type: "object"
+      description: "What a write does, or would do, to the object in its path."
+      required: ["name", "action", "deployment"]
+      properties:
+        name: {"type": "string"}
+        action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
+        deployment: {"type": "string", "nullable": true, "description": "The deployment that carries it out, if any."}
+    StoredArtifact:
+      required: ["url", "sha256", "blob", "text", "unpack", "to"]
+      allOf: [{"$ref": "#/components/schemas/Artifact"}]
+    StoredBackoff:
+      required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
+      allOf: [{"$ref": "#/components/schemas/Backoff"}]
+    StoredChildSpec:
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
+      allOf:
+        - $ref: "#/components/schemas/ChildSpec"
+        - type: "object"
+          properties:
+            secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
+            artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into the directory `BROOD_ARTIFACTS` before it starts the child."}
+            backoff: {"$ref": "#/components/schemas/StoredBackoff"}
+            restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
+            ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
+            health: {"$ref": "#/components/schemas/StoredHealthCheck"}
+            schedule: {"$ref": "#/components/schemas/StoredSchedule"}
+            placement: {"$ref": "#/components/schemas/StoredPlacement"}
+            limits: {"$ref": "#/components/schemas/StoredLimits"}
+            logs: {"$ref": "#/components/schemas/StoredLogLimits"}
+            directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
+            process: {"$ref": "#/components/schemas/StoredProcessSpec"}
+            sandbox: {"$ref": "#/components/schemas/StoredSandbox"}
+            hooks: {"$ref": "#/components/schemas/StoredHooks"}
+            reload: {"$ref": "#/components/schemas/StoredReloadSpec"}
+    StoredHealthCheck:
+      type: "object"
+      nullable: true
+      required: ["type", "port", "path", "host", "command", "interval_ms", "timeout_ms", "failures", "start_period_ms"]
+      allOf: [{"$ref": "#/components/schemas/HealthCheck"}]
+    StoredHook:
+      required: ["command", "timeout_ms", "ignore_failure", "privileges"]
+      allOf: [{"$ref": "#/components/schemas/Hook"}]
+    StoredHooks:
+      type: "object"
+      nullable: true
+      required: ["before_start", "after_start", "stop", "after_stop"]
+      allOf:
+        - $ref: "#/components/schemas/Hooks"
+        - type: "object"
+          properties:
+            before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run before each start. If one fails, the start fails."}
+            after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run when the readiness check has passed. If one fails, the start fails."}
+            stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run before the stop signal is sent. Their time counts towards `shutdown_ms`."}
+            after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run when all other processes of the child have exited, also after a crash."}
+    StoredLimits:
+      type: "object"
+      nullable: true
+      required: ["memory_bytes", "cpu_millis", "pids", "nofile"]
+      allOf: [{"$ref": "#/components/schemas/Limits"}]
+    StoredLogLimits:
+      required: ["max_bytes", "keep"]
+      allOf: [{"$ref": "#/components/schemas/LogLimits"}]
+    StoredManagedDirectory:
+      required: ["type", "path", "mode", "preserve"]
+      allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
+    StoredPlacement:
+      required: ["require", "prefer", "apart_from", "same_node_as", "bind_to_data", "strategy"]
+      allOf: [{"$ref": "#/components/schemas/Placement"}]
+    StoredProcessSpec:
+      type: "object"
+      nullable: true
+      required: ["expand_variables", "forking", "pid_file", "accept_main_pid", "privileges", "supplementary_groups", "ambient_capabilities", "nice", "oom_score_adjust", "rlimits"]
+      allOf: [{"$ref": "#/components/schemas/ProcessSpec"}]
+    StoredReadyCheck:
+      required: ["type", "port", "path", "host", "command", "timeout_ms", "stable_ms"]
+      allOf: [{"$ref": "#/components/schemas/ReadyCheck"}]
+    StoredReloadSpec:
+      type: "object"
+      nullable: true
+      required: ["commands", "signal", "config_version"]
+      allOf:
+        - $ref: "#/components/schemas/ReloadSpec"
+        - type: "object"
+          properties:
+            commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run first."}
+    StoredRestartLimit:
+      required: ["max", "within_ms"]
+      allOf: [{"$ref": "#/components/schemas/RestartLimit"}]
+    StoredRule:
+      required: ["right", "scope", "users"]
+      allOf: [{"$ref": "#/components/schemas/Rule"}]
+    StoredSandbox:
+      type: "object"
+      nullable: true
+      required: ["no_new_privileges", "private_tmp", "read_only", "writable"]
+      allOf: [{"$ref": "#/components/schemas/Sandbox"}]
+    StoredSchedule:
+      type: "object"
+      nullable: true
+      required: ["cron", "time_zone", "every_ms", "overlap", "missed", "missed_deadline_ms"]
+      allOf: [{"$ref": "#/components/schemas/Schedule"}]
+    StoredSecretState:
+      required: ["set", "set_at", "sealed_with"]
+      allOf: [{"$ref": "#/components/schemas/SecretState"}]
+    StoredUpdatePolicy:
+      required: ["max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "start_first", "canary"]
+      allOf: [{"$ref": "#/components/schemas/UpdatePolicy"}]
+    Supervisor:
+      type: "object"
+      required: ["name", "strategy", "max_children", "counts", "create_index", "modify_index", "max_restarts", "max_seconds", "on_limit", "plan", "reason", "order"]
+      properties:
+        name: {"type": "string"}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
+        max_children: {"type": "integer", "format": "int64", "nullable": true}
+        counts:
+          type: "object"
+          required: ["specs", "active", "stopped", "failed", "by_state", "by_node"]
+          properties:
+            specs: {"type": "integer", "format": "int64"}
+            active: {"type": "integer", "format": "int64"}
+            stopped: {"type": "integer", "format": "int64"}
+            failed: {"type": "integer", "format": "int64"}
+            by_state: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Number of children per state, omitting zeros."}
+            by_node: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Number of children per node."}
+        create_index: {"type": "integer", "format": "int64"}
+        modify_index: {"type": "integer", "format": "int64"}
+        max_restarts: {"type": "integer", "format": "int64", "nullable": true}
+        max_seconds: {"type": "integer", "format": "int64", "nullable": true}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
+        plan:
+          type: "object"
+          description: "The sibling restart in progress."
+          required: ["step", "reason", "begun_at", "waiting"]
+          properties:
+            step: {"type": "string", "enum": ["stopping", "starting"]}
+            reason: {"type": "string", "description": "Which child exited, and how."}
+            begun_at: {"type": "string", "format": "date-time"}
+            waiting: {"type": "integer", "format": "int64", "description": "Children that are being handled now or are waiting for their turn."}
+          nullable: true
+        reason: {"type": "string", "description": "Why the supervisor stopped all its children; cleared when one is started manually."}
+        order: {"type": "array", "items": {"type": "string"}, "description": "With `one_for_all` and `rest_for_one`: its children in the order in which they are restarted. Empty except in the response to a GET of this one supervisor."}
+    SupervisorList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Supervisor"}}
+        next_cursor: {"type": "string", "nullable": true}
+    SupervisorSpec:
+      type: "object"
+      additionalProperties: false
+      properties:
+        name: {"type": "string", "description": "The name of the supervisor."}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
+        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The maximum number of children of the supervisor. Without it, there is no limit."}
+        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The maximum number of restarts within `max_seconds`. Without it, there is no limit."}
+        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, in seconds. It requires `max_restarts`, and is 5 if it is omitted."}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
+    TargetGroup:
+      type: "object"
+      description: "An item of Prometheus' HTTP service discovery."
+      required: ["targets", "labels"]
+      properties:
+        targets: {"type": "array", "items": {"type": "string"}, "description": "One host:port."}
+        labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "See docs/guides/monitoring.md."}
+    Token:
+      type: "object"
+      description: "An access token. Its secret is never stored."
+      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at"]
+      properties:
+        id: {"type": "string", "nullable": true}
+        name: {"type": "string"}
+        kind: {"type": "string", "enum": ["user", "join", "node", "server", "anonymous"]}
+        rules: {"type": "array", "items": {"$ref": "#/components/schemas/StoredRule"}}
+        expires_at: {"type": "string", "format": "date-time", "nullable": true}
+        created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again."}
+        created_by: {"type": "string", "nullable": true}
+        revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "For a node: certificates that were valid before this time are refused."}
+        secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`."}
+        enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens."}
+    TokenList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Token"}}
+        next_cursor: {"type": "string", "nullable": true}
+    TokenRequest:
+      type: "object"
+      description: "The body of POST /v1/tokens."
+      required: ["name"]
+      additionalProperties: false
+      properties:
+        name: {"type": "string", "description": "Shown in events. For a join token, the node's name."}
+        kind: {"type": "string", "enum": ["user", "join"], "x-default": "user"}
+        rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token."}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is one hour and the maximum 24 hours. It is shortened to the caller's own expiry."}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 256 characters that the client has generated. Default: the server generates the secret."}
+    UpdatePolicy:
+      type: "object"
+      description: "The `update` of a manifest."
+      additionalProperties: false
+      properties:
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "The number of children that are replaced at a time. 0 replaces all at once."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 5000, "description": "How long a new process must stay ready before it counts as successful."}
+        deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the deployment waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
+        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child counts as failed after this many crashes or failed checks."}
+        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What the deployment does when a child has failed."}
+        start_first: {"type": "boolean", "x-default": false, "description": "The default of `children[].start_first`. It does not apply to jobs (`restart: temporary`)."}
+        canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "The number of replicas of each service that are updated before the deployment pauses for `brood promote`. It cannot be combined with `on_failure: continue`."}
+    Usage:
+      type: "object"
+      description: "The response to GET /v1/usage, of a server and of an agent."
+      required: ["nodes", "children"]
+      properties:
+        nodes: {"type": "array", "items": {"$ref": "#/components/schemas/NodeUsage"}, "description": "Sorted by name."}
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ChildUsage"}, "description": "Sorted by node, and then by name."}
+    UsagePoint:
+      type: "object"
+      description: "Agents keep these in memory; they are never replicated. A value that is not known is unset."
+      required: ["at", "cpu_millis", "memory_bytes"]
+      properties:
+        at: {"type": "string", "format": "date-time"}
+        cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "The average since the previous point."}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
+    Witness:
+      type: "object"
+      description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot."
+      properties:
+        name: {"type": "string"}
+        address: {"type": "string", "description": "Its UDP socket, a numeric host:port."}
+        key: {"type": "string", "description": "Its Ed25519 public key, in base64."}
+        confirmed_dead: {"type": "boolean", "nullable": true, "description": "An operator confirmed the node dead while a recovered cluster was settling."}

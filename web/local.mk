@@ -8,9 +8,9 @@ nodist_web_libweb_a_SOURCES = web/table.c
 WEB_LIBS = web/libweb.a
 
 CLEANFILES += web/table.c web/openapi.json
-EXTRA_DIST += $(WEB_FILES) web/embed.sh web/.clang-format docs/openapi_json.awk
+EXTRA_DIST += $(WEB_FILES) web/embed.sh web/.clang-format
 
-web/openapi.json: docs/openapi_json.awk docs/openapi.yaml
-	$(AM_V_GEN)$(MKDIR_P) web && $(AWK) -f $^ > $@.new && mv $@.new $@
+web/openapi.json: $(apigen_inputs) docs/openapi.yaml
+	$(AM_V_GEN)$(MKDIR_P) web && $(apigen) openapi-json $(descriptor_set) > $@.new && mv $@.new $@
 web/table.c: web/embed.sh $(WEB_FILES) web/openapi.json
 	$(AM_V_GEN)sh $^ > $@.new && mv $@.new $@

@@ -75,11 +75,12 @@ static int list_children(struct api *api, const struct resource *resource, bool 
     g_autofree char *path = resource_replicas_path(resource);
     g_auto(api_response) response = {0};
     if (!pages_get(api, path, 0, 0, &response)) return api_fail(&response);
-    const cJSON *replica = NULL;
-    cJSON_ArrayForEach(replica, pages_items(&response))
-    {
-        if (!running || !g_str_has_suffix(name_of(replica), SURGE_SUFFIX))
-            g_ptr_array_add(names, g_strdup(name_of(replica)));
+    g_autoptr(GPtrArray) replicas = api_decode_items(&response, &brood__child__descriptor);
+    if (replicas == NULL) return api_fail(&response);
+    for (guint i = 0; i < replicas->len; i++) {
+        const Brood__Child *replica = replicas->pdata[i];
+        if (replica->name != NULL && !(running && g_str_has_suffix(replica->name, SURGE_SUFFIX)))
+            g_ptr_array_add(names, g_strdup(replica->name));
     }
     return EXIT_DONE;
 }

@@ -233,10 +233,9 @@ static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifes
     if (manifest->supervisor_spec == NULL) return NULL;
     g_autofree char *path = api_path("/v1/supervisors/", manifest->supervisor, "");
     g_auto(api_response) response = {0};
-    struct fault fault;
     if (!api_get(api, path, &response)) return NULL;
-    message_autofree ProtobufCMessage *now = json_decode_tolerant(
-        &brood__supervisor_spec__descriptor, response.body, response.size, &fault);
+    message_autofree ProtobufCMessage *now =
+        api_decode(&response, &brood__supervisor_spec__descriptor);
     message_autofree Brood__SupervisorSpec *next =
         supervisor_canonical_copy(manifest->supervisor_spec);
     if (now == NULL) return NULL;

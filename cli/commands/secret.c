@@ -5,6 +5,7 @@
 #include "cli/rollout_request.h"
 #include "cli/secret_input.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -198,51 +199,41 @@ static const struct cli_option reseal_options[] = {
     {0},
 };
 
-static void cell_sealing_key(struct table *table, const cJSON *use)
+static void print_key_uses(const Brood__ResealResponse *reseal)
 {
-    table_add(table, json_string_or(use, "key", "(plain)"));
-}
-
-static void cell_users(struct table *table, const cJSON *use)
-{
-    const cJSON *names = json_member(use, "names"), *name = NULL;
-    g_autoptr(GString) text = g_string_new(NULL);
-    cJSON_ArrayForEach(name, names)
-        g_string_append_printf(text, "%s%s", text->len > 0 ? ", " : "", cJSON_GetStringValue(name));
-    double more = json_number(use, "name_count") - cJSON_GetArraySize(names);
-    if (more > 0) g_string_append_printf(text, " and %.0f more", more);
-    table_add(table, text->str);
-}
-
-static const struct column key_use_columns[] = {
-    {"KEY", NULL, cell_sealing_key},
-    {"SECRETS", "secrets", cell_number},
-    {"USED BY", NULL, cell_users},
-    {0},
-};
-
-/* How many secrets of a ResealResponse are not sealed with the servers' first key. */
-static double count_remaining(const cJSON *response)
-{
-    const char *key = json_string(response, "key");
-    const cJSON *uses = json_member(response, "uses"), *use = NULL;
-    double count = 0;
-    cJSON_ArrayForEach(use, uses)
-    {
-        if (key == NULL || !json_is(use, "key", key)) count += json_number(use, "secrets");
+    struct table *table = table_new((const char *const[]){"KEY", "SECRETS", "USED BY", NULL});
+    for (size_t i = 0; i < reseal->n_uses; i++) {
+        const Brood__SecretsKeyUse *use = reseal->uses[i];
+        g_autoptr(GString) names = g_string_new(NULL);
+        for (size_t j = 0; j < use->n_names; j++)
+            g_string_append_printf(names, "%s%s", j > 0 ? ", " : "", use->names[j]);
+        if (use->name_count > use->n_names)
+            g_string_append_printf(names, " and %zu more", use->name_count - use->n_names);
+        table_add(table, use->key != NULL ? use->key : "(plain)");
+        table_add_format(table, "%u", use->secrets);
+        table_add(table, names->str);
     }
+    show_table(table);
+}
+
+/* How many secrets are not sealed with the servers' first key. */
+static size_t count_remaining(const Brood__ResealResponse *reseal)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < reseal->n_uses; i++)
+        if (reseal->key == NULL || g_strcmp0(reseal->uses[i]->key, reseal->key) != 0)
+            count += reseal->uses[i]->secrets;
     return count;
 }
 
-static int report_reseal(struct api_response *response)
+static int report_reseal(const Brood__ResealResponse *reseal, char *body)
 {
-    const char *key = json_string(response->json, "key");
-    const cJSON *uses = json_member(response->json, "uses");
+    const char *key = reseal->key;
     bool is_json = global_options.output == OUTPUT_JSON;
-    if (is_json) puts(g_strchomp(response->body));
-    else if (cJSON_GetArraySize(uses) > 0) show_table(columns_table(key_use_columns, uses));
-    if (json_true(response->json, "complete")) {
-        if (!is_json && cJSON_GetArraySize(uses) == 0) puts("The cluster stores no secrets.");
+    if (is_json) puts(g_strchomp(body));
+    else if (reseal->n_uses > 0) print_key_uses(reseal);
+    if (reseal->complete) {
+        if (!is_json && reseal->n_uses == 0) puts("The cluster stores no secrets.");
         else if (!is_json) printf("All secrets are sealed with the key %s.\n", key);
         if (!is_json)
             puts(
@@ -253,8 +244,8 @@ static int report_reseal(struct api_response *response)
     if (key == NULL)
         return command_fail(EXIT_FAILED,
                             "the servers have no key; start them with --secrets-key-file");
-    return command_fail(EXIT_FAILED, "some secrets are not sealed with the key %s (%.0f left)%s",
-                        key, count_remaining(response->json),
+    return command_fail(EXIT_FAILED, "some secrets are not sealed with the key %s (%zu left)%s",
+                        key, count_remaining(reseal),
                         options.dry_run ? ""
                                         : "; the leader cannot decrypt them. Add the keys that "
                                           "sealed them to --secrets-key-file on all servers");
@@ -266,12 +257,15 @@ static int run_secret_reseal(const struct invocation *call)
     const struct api_request request = {.method = "POST",
                                         .path = options.dry_run ? "/v1/secrets/reseal?dry_run"
                                                                 : "/v1/secrets/reseal"};
-    for (double before = G_MAXDOUBLE;;) {
+    for (size_t before = SIZE_MAX;;) {
         g_auto(api_response) response = {0};
         if (!api_send(call->api, &request, &response)) return api_fail(&response);
-        double remaining = count_remaining(response.json);
+        message_autofree Brood__ResealResponse *reseal =
+            api_decode(&response, &brood__reseal_response__descriptor);
+        if (reseal == NULL) return api_fail(&response);
+        size_t remaining = count_remaining(reseal);
         if (options.dry_run || remaining == 0 || remaining >= before)
-            return report_reseal(&response);
+            return report_reseal(reseal, response.body);
         before = remaining;
     }
 }

@@ -6,7 +6,7 @@
 #include "raft_fsm/store/state.h"
 
 struct http_thread;
-/* `alarm` is valid only during the call, but its code is a literal, listed in docs/openapi.yaml. */
+/* `alarm` is valid only during the call, but its code is a literal, listed in api.proto. */
 typedef void alarm_function(const Brood__Alarm *alarm, void *data);
 /* Calls `each` for every alarm. With the read lock held, after http_thread_status. */
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,

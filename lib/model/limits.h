@@ -1,4 +1,5 @@
-/* limits.h — every limit in the system, with its reason. */
+/* limits.h — the limits of the system, with their reasons. A bound that concerns only one field of
+ * a spec is in lib/model/schema/spec.proto. */
 #ifndef BROOD_MODEL_LIMITS_H
 #define BROOD_MODEL_LIMITS_H
 
@@ -26,11 +27,12 @@
 #define LIMIT_CALL_DEFAULT_MS 5000
 #define LIMIT_CALL_MEMBERS 1000                /* of a group that is called, or published to */
 #define LIMIT_REPLIES_BYTES (8u * 1024 * 1024) /* of one call to a group, together */
+#define LIMIT_PATH_BYTES 4095
+#define LIMIT_USER_BYTES 256 /* the name of a user or a group */
 #define LIMIT_PORTS 16
 #define LIMIT_GROUPS 32
 #define LIMIT_NODE_WEIGHT 1000
 #define LIMIT_LABELS 64
-#define LIMIT_CONSTRAINTS 32
 #define LIMIT_FOLLOW_CHAIN 8      /* links of placement.same_node_as in a row */
 #define LIMIT_TEXT_BYTES 1024     /* a description, a reason */
 #define LIMIT_REPORT_CHILDREN 256 /* statuses in one report */
@@ -40,8 +42,6 @@
 #define LIMIT_LIST_DEFAULT 100
 #define LIMIT_LIST_MAX 1000
 #define LIMIT_RESTART_WAIT_MS 300000 /* delay after the restart budget is exhausted */
-#define LIMIT_RETRIES 100            /* of one run of a job */
-#define LIMIT_KEPT_RUNS 1000         /* each change of a child copies them */
 #define LIMIT_TRIED_NODES 3          /* nodes that try a child that cannot be started */
 #define LIMIT_WAIT_MS 600000         /* a blocking query */
 #define LIMIT_EVENTS 8192            /* kept for clients that resume */
@@ -49,7 +49,6 @@
 #define LIMIT_AGENT_HANGS_MS 60000   /* its main loop; then its warden starts another one */
 #define LIMIT_AGENT_STARTS 16        /* earlier starts that an agent lists when it registers */
 #define LIMIT_WINDOW_RESTARTS 1000   /* of max_restarts: that many times are remembered */
-#define LIMIT_WINDOW_SECONDS 86400
 /* The earlier specs of one child, kept as differences; the oldest go first. */
 #define LIMIT_GENERATIONS 20
 #define LIMIT_HISTORY_BYTES (16u * 1024)
@@ -113,8 +112,6 @@
 #define LIMIT_OUTPUT_SHARE_BYTES (16u * 1024)
 #define LIMIT_OUTPUT_WAIT_MS 2000
 
-#define LIMIT_ARTIFACTS 16                       /* of a child */
-#define LIMIT_ARTIFACT_TEXT_BYTES (64u * 1024)   /* it is part of the spec, and so of the log */
 #define LIMIT_URL_BYTES 4096                     /* a presigned one is long */
 #define LIMIT_ARTIFACT_BYTES (UINT64_C(4) << 30) /* a download, or a blob */
 #define LIMIT_FETCH_MS 1800000 /* one download with all its attempts; or the unpacking */

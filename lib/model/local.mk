@@ -31,6 +31,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/attributes.c lib/model/spec/attributes.h \
 	lib/model/spec/constraint.c lib/model/spec/constraint.h \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
+	lib/model/spec/field_rules.c lib/model/spec/field_rules.h \
 	lib/model/spec/signals.c lib/model/spec/signals.h \
 	lib/model/spec/spec.c lib/model/spec/spec.h \
 	lib/model/spec/spec_diff.c lib/model/spec/spec_diff.h \
@@ -40,7 +41,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/spec_runner.c \
 	lib/model/spec/spec_schedule.c \
 	lib/model/spec/variables.c lib/model/spec/variables.h
-nodist_lib_model_libmodel_a_SOURCES = $(schema_sources)
+nodist_lib_model_libmodel_a_SOURCES = $(schema_sources) lib/model/schema/field_tables.c
 # Most of the generated functions are never called: so the linker can drop them.
 %.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections
 MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
@@ -48,13 +49,28 @@ MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
 schema_sources = lib/model/schema/spec.pb-c.c lib/model/schema/status.pb-c.c lib/model/schema/api.pb-c.c \
 	lib/model/schema/agent.pb-c.c lib/model/schema/storage.pb-c.c
 schema_headers = $(schema_sources:.c=.h)
-schema_protos = $(schema_sources:.pb-c.c=.proto)
+schema_protos = $(schema_sources:.pb-c.c=.proto) lib/model/schema/manifest.proto lib/model/schema/options.proto
+protoc = $(PROTOC) -I$(srcdir) $(addprefix -I,$(sort $(PROTOBUF_INCLUDEDIR) $(PROTOBUF_C_INCLUDEDIR)))
 BUILT_SOURCES += $(schema_sources) $(schema_headers)
 CLEANFILES += $(schema_sources) $(schema_headers)
 EXTRA_DIST += $(schema_protos)
 
 %.pb-c.c %.pb-c.h: %.proto
-	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(PROTOC) --c_out=. --proto_path=$(srcdir) $(srcdir)/$*.proto
+	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(protoc) --c_out=. $(srcdir)/$*.proto
 
 .PHONY: schema
 schema: $(schema_headers)
+
+# build-aux/apigen reads the options and comments, which protobuf-c ignores, from a descriptor set.
+descriptor_set = lib/model/schema/descriptors.pb
+apigen = $(PYTHON) -B $(srcdir)/build-aux/apigen
+apigen_sources = build-aux/apigen/__main__.py build-aux/apigen/c_rules.py build-aux/apigen/manifest_schema.py \
+	build-aux/apigen/model.py build-aux/apigen/openapi.py build-aux/apigen/spec_page.py
+apigen_inputs = $(descriptor_set) $(apigen_sources) lib/model/limits.h
+CLEANFILES += $(descriptor_set) lib/model/schema/field_tables.c
+EXTRA_DIST += $(apigen_sources)
+
+$(descriptor_set): $(schema_protos)
+	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(protoc) --include_imports --include_source_info -o $@ $(addprefix $(srcdir)/,$(schema_protos))
+lib/model/schema/field_tables.c: $(apigen_inputs)
+	$(AM_V_GEN)$(apigen) c-rules $(descriptor_set) > $@.new && mv $@.new $@

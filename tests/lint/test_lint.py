@@ -33,7 +33,7 @@ def test_the_source_passes(check):
     run(f"tests/lint/check_{check}")
 
 
-@pytest.mark.parametrize("check", ["layers", "manual", "purity", "spec_page"])
+@pytest.mark.parametrize("check", ["layers", "manual", "purity"])
 def test_the_build_passes(options, check):
     run(f"tests/lint/check_{check}", options.build)
 

@@ -41,6 +41,10 @@ ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const
 ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, const char *text,
                                        size_t size, struct fault *fault);
 
+/* json_decode_tolerant for a parsed document, or a part of one. */
+ProtobufCMessage *json_decode_tolerant_tree(const ProtobufCMessageDescriptor *type,
+                                            const cJSON *object, struct fault *fault);
+
 /* The whole message as a JSON object, fields in the schema's order: one that is not set shows its
  * default, or null where it has none; repeated fields show [] or {}. The caller deletes it. Never
  * NULL (GLib aborts when it runs out of memory). */

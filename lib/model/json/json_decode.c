@@ -384,3 +384,11 @@ ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSO
     struct json_path start = json_path_start(at);
     return json_decode_besides(type, object, &start, NULL, fault);
 }
+
+ProtobufCMessage *json_decode_tolerant_tree(const ProtobufCMessageDescriptor *type,
+                                            const cJSON *object, struct fault *fault)
+{
+    struct json_path start = json_path_start("");
+    start.tolerant = true;
+    return json_decode_besides(type, object, &start, NULL, fault);
+}

@@ -3,6 +3,7 @@
 #include "lib/model/json/json_internal.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 
@@ -22,36 +23,20 @@ GHashTable *manifest_rules_by_name(Brood__EntryRule *const *rules, size_t count)
 
 /* -------------------------------------------------------------- the release */
 
-static bool is_within(int64_t value, int64_t min, int64_t max, const char *field,
-                      struct fault *fault)
-{
-    return (value >= min && value <= max) ||
-           fault_set(fault, FAULT_INVALID, field,
-                     "must be between %" G_GINT64_FORMAT " and %" G_GINT64_FORMAT, min, max);
-}
-
-static bool is_short(const char *text, const char *field, struct fault *fault)
-{
-    return text == NULL || strlen(text) <= LIMIT_TEXT_BYTES ||
-           fault_set(fault, FAULT_INVALID, field,
-                     "the value has %zu bytes, which exceeds the limit of %d", strlen(text),
-                     LIMIT_TEXT_BYTES);
-}
-
 bool author_check(const char *by, struct fault *fault)
 {
-    return is_short(by, "/by", fault);
+    Brood__Release release = BROOD__RELEASE__INIT;
+    release.by = (char *)by;
+    return release_check(&release, fault);
 }
 
 bool release_check(const Brood__Release *release, struct fault *fault)
 {
     const Brood__UpdatePolicy *update = release->update;
-    if (!owner_check(release->owner, "", fault) || !is_short(release->message, "/message", fault) ||
-        !is_short(release->git_sha, "/git_sha", fault) || !author_check(release->by, fault))
+    struct json_path at = json_path_start("");
+    if (!owner_check(release->owner, "", fault) ||
+        !field_rules_check(release_rules, &release->base, &at, fault))
         return false;
-    if (release->n_keep_supervisors > LIMIT_SUPERVISORS)
-        return fault_set(fault, FAULT_INVALID, "/keep_supervisors",
-                         "'keep_supervisors' must not exceed %d entries", LIMIT_SUPERVISORS);
     for (size_t i = 0; i < release->n_keep_supervisors; i++)
         if (strcmp(release->keep_supervisors[i], "*") != 0 &&
             !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
@@ -61,14 +46,7 @@ bool release_check(const Brood__Release *release, struct fault *fault)
         return fault_set(fault, FAULT_INVALID, "/update/canary",
                          "'canary' and 'on_failure: continue' cannot be used together: a failed "
                          "canary must stop the release");
-    return update == NULL ||
-           (is_within(update->canary, 0, LIMIT_MANIFEST_CHILDREN, "/update/canary", fault) &&
-            is_within(update->max_parallel, 0, LIMIT_MANIFEST_CHILDREN, "/update/max_parallel",
-                      fault) &&
-            is_within(update->stable_ms, 0, LIMIT_DEADLINE_MS, "/update/stable_ms", fault) &&
-            is_within(update->deadline_ms, 1, LIMIT_DEADLINE_MS, "/update/deadline_ms", fault) &&
-            is_within(update->max_failures, 1, LIMIT_WINDOW_RESTARTS, "/update/max_failures",
-                      fault));
+    return true;
 }
 
 /* -------------------------------------------------------------------- rules */

@@ -57,12 +57,7 @@ static bool check_text(const Brood__Artifact *artifact, const struct json_path *
                                     "'text' and 'unpack' cannot be used together");
     if (artifact->to == NULL)
         return json_path_refuse_key(at, "to", fault, "'text' requires a file name in 'to'");
-    size_t size = strlen(artifact->text);
-    return size <= LIMIT_ARTIFACT_TEXT_BYTES ||
-           json_path_refuse_key(at, "text", fault,
-                                "'text' has %zu bytes, which exceeds the limit of %u: use 'brood "
-                                "push' for a larger file",
-                                size, LIMIT_ARTIFACT_TEXT_BYTES);
+    return true;
 }
 
 static bool check_source(const Brood__Artifact *artifact, const struct json_path *at,
@@ -136,10 +131,6 @@ static bool check_target(Brood__Artifact *const *artifacts, size_t index,
 bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
 {
     struct json_path list = json_path_key(at, "artifacts");
-    if (spec->n_artifacts > LIMIT_ARTIFACTS) {
-        return json_path_refuse(&list, fault, "too many artifacts: %zu exceeds the limit of %d",
-                                spec->n_artifacts, LIMIT_ARTIFACTS);
-    }
     for (size_t i = 0; i < spec->n_artifacts; i++) {
         struct json_path item = json_path_index(&list, i);
         if (!check_source(spec->artifacts[i], &item, fault) ||

@@ -1,5 +1,6 @@
-/* spec.c — the rules for each field of a spec: which values are valid, and what a change does.
- * Every refusal names its field and says what is allowed. */
+/* spec.c — validates specs. The bounds of each field come from the schema (field_rules.h); this
+ * file checks the syntax of strings and the rules that involve several fields. Every refusal names
+ * its field and says what is allowed. */
 #include "lib/model/spec/spec.h"
 #include "lib/base/address.h"
 #include "lib/base/compare.h"
@@ -9,27 +10,13 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/constraint.h"
+#include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
 #include <string.h>
 
-#define RESTARTS_MAX 10000
-#define GOOD_ENDS_MAX 256
 #define PORT_LABEL_SIZE 32
 #define KEY_SIZE 128
-#define NOFILE_MIN 16
-#define MEMORY_MIN 1048576 /* with less, no program even reaches main */
-#define MEMORY_MAX (INT64_C(1) << 50)
-#define CPU_MIN 10 /* the kernel's smallest quota per period of 100 ms */
-#define CPU_MAX 1000000
-#define PIDS_MAX (1 << 22) /* the kernel's maximum */
-#define NOFILE_MAX (1u << 30)
-#define LOG_BYTES_MIN 4096
-#define LOG_BYTES_MAX (UINT64_C(1) << 40)
-#define LOG_FILES_MAX 100
-#define PROBE_MAX_MS DAY_MS /* timeouts and intervals of `ready` and `health` */
-#define INTERVAL_MIN_MS 100
-#define FAILURES_MAX 1000
 #define HTTP_PATH_SIZE 1024
 #define HOST_SIZE 255
 
@@ -80,7 +67,7 @@ static bool check_command(const Brood__ChildSpec *spec, const struct json_path *
         struct json_path program = json_path_index(&command, 0);
         return json_path_refuse(&program, fault, "the program's name is empty");
     }
-    return check_count(spec->n_command, LIMIT_EXEC_STRINGS, "arguments", "command", at, fault);
+    return true;
 }
 
 static bool check_variable(const char *key, const struct json_path *at, struct fault *fault)
@@ -105,7 +92,6 @@ static bool check_variable(const char *key, const struct json_path *at, struct f
 static bool check_env(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
 {
     struct json_path env = json_path_key(at, "env");
-    if (!check_count(spec->n_env, LIMIT_EXEC_STRINGS, "variables", "env", at, fault)) return false;
     for (size_t i = 0; i < spec->n_env; i++) {
         struct json_path entry = json_path_key(&env, spec->env[i]->key);
         if (!check_variable(spec->env[i]->key, &entry, fault)) return false;
@@ -117,7 +103,6 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
                           struct fault *fault)
 {
     struct json_path secrets = json_path_key(at, "secrets"), env = json_path_key(at, "env");
-    if (!check_count(spec->n_secrets, LIMIT_SECRETS, "secrets", "secrets", at, fault)) return false;
     for (size_t i = 0; i < spec->n_secrets; i++) {
         struct json_path entry = json_path_key(&secrets, spec->secrets[i]->key);
         if (strchr(entry.key, '=') != NULL) /* not quoted: the value may follow */
@@ -133,8 +118,11 @@ static bool check_secrets(const Brood__ChildSpec *spec, const struct json_path *
                                     "null in 'secrets'",
                                     spec->env[i]->key, spec->name);
     }
-    return check_count(spec->n_env + spec->n_secrets, LIMIT_EXEC_STRINGS, "variables and secrets",
-                       "secrets", at, fault);
+    size_t count = spec->n_env + spec->n_secrets;
+    return count <= LIMIT_EXEC_STRINGS ||
+           json_path_refuse(&secrets, fault,
+                            "too many variables and secrets: %zu exceeds the limit of %d", count,
+                            LIMIT_EXEC_STRINGS);
 }
 
 /* Command and environment travel to the warden in one message, with a NUL after each string. */
@@ -158,6 +146,10 @@ static bool check_exec_size(const Brood__ChildSpec *spec, const struct json_path
 bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault)
 {
     struct json_path at = json_path_start("");
+    if (spec->n_secrets > LIMIT_SECRETS)
+        return json_path_refuse_key(&at, "secrets", fault,
+                                    "too many secrets: %zu exceeds the limit of %d",
+                                    spec->n_secrets, LIMIT_SECRETS);
     return check_secrets(spec, &at, fault) && check_exec_size(spec, &at, fault);
 }
 
@@ -178,14 +170,11 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
         return false;
     }
     if (!artifacts_check(spec, at, fault)) return false;
-    if (spec->cwd != NULL) {
-        if (spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd)) {
-            return json_path_refuse_key(at, "cwd", fault,
-                                        "'%.64s' is not an absolute path: it must begin with '/', "
-                                        "or with ${BROOD_ARTIFACTS} if the spec has artifacts",
-                                        spec->cwd);
-        }
-        if (!check_size(spec->cwd, PATH_SIZE, "cwd", at, fault)) return false;
+    if (spec->cwd != NULL && spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd)) {
+        return json_path_refuse_key(at, "cwd", fault,
+                                    "'%.64s' is not an absolute path: it must begin with '/', "
+                                    "or with ${BROOD_ARTIFACTS} if the spec has artifacts",
+                                    spec->cwd);
     }
     if (spec->user != NULL) {
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
@@ -200,7 +189,6 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
                 "invalid user '%.64s': must be USER or USER:GROUP, each a name or a number",
                 spec->user);
         }
-        if (!check_size(spec->user, USER_SIZE, "user", at, fault)) return false;
     }
     return check_umask(spec->umask, at, fault);
 }
@@ -299,9 +287,7 @@ static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *pa
                           .host = ready->host,
                           .arguments = ready->command,
                           .count = ready->n_command};
-    return check_range(ready->timeout_ms, 1, PROBE_MAX_MS, "timeout_ms", &at, fault) &&
-           check_range(ready->stable_ms, 0, TIME_MAX_MS, "stable_ms", &at, fault) &&
-           check_probe(spec, &probe, &at, fault);
+    return check_probe(spec, &probe, &at, fault);
 }
 
 static bool check_health(const Brood__ChildSpec *spec, const struct json_path *parent,
@@ -320,32 +306,11 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                           .arguments = health->command,
                           .count = health->n_command};
     return check_probe(spec, &probe, &at, fault) &&
-           check_range(health->interval_ms, INTERVAL_MIN_MS, PROBE_MAX_MS, "interval_ms", &at,
-                       fault) &&
-           check_range(health->timeout_ms, 1, PROBE_MAX_MS, "timeout_ms", &at, fault) &&
-           check_range(health->failures, 1, FAILURES_MAX, "failures", &at, fault) &&
-           check_range(health->start_period_ms, 0, PROBE_MAX_MS, "start_period_ms", &at, fault) &&
            refuse_useless(notify && health->start_period_ms > 0, "start_period_ms",
                           "http, tcp or exec", &at, fault);
 }
 
 /* ----------------------------------------------------------------- restarts */
-
-static bool check_exit_codes(const Brood__ChildSpec *spec, const struct json_path *at,
-                             struct fault *fault)
-{
-    struct json_path codes = json_path_key(at, "success_exit_codes");
-    for (size_t i = 0; i < spec->n_success_exit_codes; i++) {
-        int32_t code = spec->success_exit_codes[i];
-        if (code < 0 || code > 255) {
-            struct json_path item = json_path_index(&codes, i);
-            return json_path_refuse(&item, fault, "invalid exit code %d: must be between 0 and 255",
-                                    code);
-        }
-    }
-    return check_count(spec->n_success_exit_codes, GOOD_ENDS_MAX, "exit codes",
-                       "success_exit_codes", at, fault);
-}
 
 static bool check_signals(const Brood__ChildSpec *spec, const struct json_path *at,
                           struct fault *fault)
@@ -356,31 +321,7 @@ static bool check_signals(const Brood__ChildSpec *spec, const struct json_path *
         struct json_path item = json_path_index(&successes, i);
         if (!check_signal(spec->success_signals[i], &item, fault)) return false;
     }
-    if (!check_signal(spec->stop_signal, &stop, fault)) return false;
-    return check_count(spec->n_success_signals, GOOD_ENDS_MAX, "signals", "success_signals", at,
-                       fault);
-}
-
-static bool check_backoff(const Brood__Backoff *backoff, const struct json_path *spec,
-                          struct fault *fault)
-{
-    if (backoff == NULL) return true;
-    struct json_path at = json_path_key(spec, "backoff");
-    return check_time(backoff->initial_ms, 0, "initial_ms", &at, fault) &&
-           check_share(backoff->factor, 1, 100, "factor", &at, fault) &&
-           check_time(backoff->max_ms, 0, "max_ms", &at, fault) &&
-           check_time(backoff->min_ms, 0, "min_ms", &at, fault) &&
-           check_share(backoff->jitter, 0, 1, "jitter", &at, fault) &&
-           check_time(backoff->reset_after_ms, 0, "reset_after_ms", &at, fault);
-}
-
-static bool check_restart_limit(const Brood__RestartLimit *limit, const struct json_path *spec,
-                                struct fault *fault)
-{
-    if (limit == NULL) return true;
-    struct json_path at = json_path_key(spec, "restart_limit");
-    return check_range(limit->max, 0, RESTARTS_MAX, "max", &at, fault) &&
-           check_time(limit->within_ms, 1, "within_ms", &at, fault);
+    return check_signal(spec->stop_signal, &stop, fault);
 }
 
 static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
@@ -391,27 +332,18 @@ static bool check_runs(const Brood__ChildSpec *spec, const struct json_path *at,
         return json_path_refuse_key(
             at, "time_limit_ms", fault,
             "'time_limit_ms' is allowed only for a job: set 'restart' to 'temporary'");
-    return (!spec->has_time_limit_ms ||
-            check_time(spec->time_limit_ms, 1, "time_limit_ms", at, fault)) &&
-           check_range(spec->retries, 0, LIMIT_RETRIES, "retries", at, fault) &&
-           check_range(spec->keep_runs, 1, LIMIT_KEPT_RUNS, "keep_runs", at, fault) &&
-           check_time(spec->retain_ms, 0, "retain_ms", at, fault);
+    return true;
 }
 
 static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
-    return check_exit_codes(spec, at, fault) &&
-           check_time(spec->shutdown_ms, -1, "shutdown_ms", at, fault) &&
-           check_time(spec->stop_delay_ms, 0, "stop_delay_ms", at, fault) &&
-           check_signals(spec, at, fault) && check_backoff(spec->backoff, at, fault) &&
-           check_restart_limit(spec->restart_limit, at, fault) &&
+    return check_signals(spec, at, fault) &&
            (spec->ready == NULL || check_ready(spec, at, fault)) &&
-           (spec->health == NULL || check_health(spec, at, fault)) && check_runs(spec, at, fault) &&
-           check_time(spec->handoff_timeout_ms, 0, "handoff_timeout_ms", at, fault);
+           (spec->health == NULL || check_health(spec, at, fault)) && check_runs(spec, at, fault);
 }
 
-/* --------------------------------------------- ports, placement and limits */
+/* ----------------------------------------------------- ports and placement */
 
 static bool port_label_is_valid(const char *label)
 {
@@ -439,7 +371,6 @@ static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at
                         struct fault *fault)
 {
     struct json_path ports = json_path_key(at, "ports");
-    if (!check_count(spec->n_ports, LIMIT_PORTS, "ports", "ports", at, fault)) return false;
     for (size_t i = 0; i < spec->n_ports; i++) {
         const Brood__PortEntry *port = spec->ports[i];
         struct json_path entry = json_path_key(&ports, port->key);
@@ -448,12 +379,6 @@ static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at
                 &entry, fault,
                 "invalid port label '%.64s': must be 1 to %d characters from a-z, 0-9, '_' and '-'",
                 port->key, PORT_LABEL_SIZE);
-        }
-        if (port->value > 65535) {
-            return json_path_refuse(
-                &entry, fault,
-                "invalid port %u: must be between 1 and 65535, or 0 for any free port",
-                port->value);
         }
         for (size_t j = 0; j < i; j++) {
             if (port_labels_collide(spec->ports[j]->key, port->key)) {
@@ -471,7 +396,6 @@ static bool check_groups(const Brood__ChildSpec *spec, const struct json_path *a
                          struct fault *fault)
 {
     struct json_path groups = json_path_key(at, "groups");
-    if (!check_count(spec->n_groups, LIMIT_GROUPS, "groups", "groups", at, fault)) return false;
     for (size_t i = 0; i < spec->n_groups; i++) {
         struct json_path item = json_path_index(&groups, i);
         if (!check_name(spec->groups[i], &item, fault)) return false;
@@ -483,7 +407,6 @@ static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
     struct json_path meta = json_path_key(at, "meta");
-    if (!check_count(spec->n_meta, LIMIT_LABELS, "entries", "meta", at, fault)) return false;
     for (size_t i = 0; i < spec->n_meta; i++) {
         const char *key = spec->meta[i]->key;
         struct json_path entry = json_path_key(&meta, key);
@@ -493,7 +416,6 @@ static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
                 "invalid key '%.64s': must be 1 to %d bytes without control characters", key,
                 KEY_SIZE);
         }
-        if (!check_size(spec->meta[i]->value, LIMIT_TEXT_BYTES, key, &meta, fault)) return false;
     }
     return true;
 }
@@ -502,7 +424,6 @@ static bool check_constraints(char *const *texts, size_t count, const char *key,
                               const struct json_path *placement, struct fault *fault)
 {
     struct json_path at = json_path_key(placement, key);
-    if (!check_count(count, LIMIT_CONSTRAINTS, "constraints", key, placement, fault)) return false;
     for (size_t i = 0; i < count; i++) {
         struct constraint constraint;
         if (!constraint_parse(texts[i], &constraint)) {
@@ -519,10 +440,6 @@ static bool check_apart_from(const Brood__Placement *placement, const struct jso
                              struct fault *fault)
 {
     struct json_path entries = json_path_key(at, "apart_from");
-    if (!check_count(placement->n_apart_from, LIMIT_CONSTRAINTS, "entries", "apart_from", at,
-                     fault)) {
-        return false;
-    }
     for (size_t i = 0; i < placement->n_apart_from; i++) {
         const char *text = placement->apart_from[i];
         const char *name = g_str_has_prefix(text, "group:") ? text + strlen("group:") : text;
@@ -551,22 +468,6 @@ static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_p
                             target);
 }
 
-static bool check_limits(const Brood__Limits *limits, const struct json_path *spec,
-                         struct fault *fault)
-{
-    if (limits == NULL) return true;
-    struct json_path at = json_path_key(spec, "limits");
-    int64_t memory = (int64_t)MIN(limits->memory_bytes, (uint64_t)INT64_MAX);
-    int64_t nofile = (int64_t)MIN(limits->nofile, (uint64_t)INT64_MAX);
-    return (!limits->has_memory_bytes ||
-            check_range(memory, MEMORY_MIN, MEMORY_MAX, "memory_bytes", &at, fault)) &&
-           (!limits->has_cpu_millis ||
-            check_range(limits->cpu_millis, CPU_MIN, CPU_MAX, "cpu_millis", &at, fault)) &&
-           (!limits->has_pids || check_range(limits->pids, 1, PIDS_MAX, "pids", &at, fault)) &&
-           (!limits->has_nofile ||
-            check_range(nofile, NOFILE_MIN, NOFILE_MAX, "nofile", &at, fault));
-}
-
 static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at,
                         struct fault *fault)
 {
@@ -580,15 +481,6 @@ static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at
         if (!check_constraints(placement->require, placement->n_require, "require", &path, fault) ||
             !check_constraints(placement->prefer, placement->n_prefer, "prefer", &path, fault) ||
             !check_apart_from(placement, &path, fault) || !check_same_node_as(spec, &path, fault)) {
-            return false;
-        }
-    }
-    if (!check_limits(spec->limits, at, fault)) return false;
-    if (spec->logs != NULL) {
-        struct json_path logs = json_path_key(at, "logs");
-        int64_t max_bytes = (int64_t)MIN(spec->logs->max_bytes, (uint64_t)INT64_MAX);
-        if (!check_range(max_bytes, LOG_BYTES_MIN, LOG_BYTES_MAX, "max_bytes", &logs, fault) ||
-            !check_range(spec->logs->keep, 0, LOG_FILES_MAX, "keep", &logs, fault)) {
             return false;
         }
     }
@@ -616,7 +508,7 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
     struct json_path supervisor = json_path_key(&path, "supervisor");
     if (!check_name(spec->name, &name, fault) ||
         !check_name(spec->supervisor, &supervisor, fault) ||
-        !check_size(spec->description, LIMIT_TEXT_BYTES, "description", &path, fault) ||
+        !field_rules_check(child_spec_rules, &spec->base, &path, fault) ||
         !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
         !check_life(spec, &path, fault) || !check_daemon(spec, &path, fault) ||
         !check_schedule(spec, &path, fault) || !check_place(spec, &path, fault)) {
@@ -644,14 +536,23 @@ bool spec_uses_notify(const Brood__ChildSpec *spec)
            (spec->health != NULL && spec->health->type == BROOD__HEALTH__TYPE__NOTIFY);
 }
 
+/* The higher of `level` and the level that `message` needs. */
+static unsigned raise_level(unsigned level, const struct field_rule *rules,
+                            const ProtobufCMessage *message)
+{
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        if (rules[i].highest_level <= level) continue;
+        struct field_values values = field_values_of(message, i);
+        if (field_is_used(&values)) level = MAX(level, rules[i].level);
+        for (size_t j = 0; rules[i].fields != NULL && j < values.count; j++)
+            level = raise_level(level, rules[i].fields, field_message_at(&values, j));
+    }
+    return level;
+}
+
 unsigned spec_level(const Brood__ChildSpec *spec)
 {
-    if (spec->n_artifacts > 0 || spec->n_secrets > 0 || spec_can_reload(spec) ||
-        spec_needs_runner(spec) || spec->stop_delay_ms > 0 || spec->has_time_limit_ms ||
-        spec->schedule != NULL || spec->has_retries ||
-        (spec->backoff != NULL && spec->backoff->min_ms > 0))
-        return 1;
-    return 0;
+    return raise_level(0, child_spec_rules, &spec->base);
 }
 
 /* ---------------------------------------- supervisors and registered names */
@@ -661,30 +562,17 @@ bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct 
     struct json_path path = json_path_start(at);
     struct json_path name = json_path_key(&path, "name");
     if (!check_name(spec->name, &name, fault)) return false;
-    if (spec->has_max_children &&
-        !check_range(spec->max_children, 0, LIMIT_CHILDREN, "max_children", &path, fault)) {
-        return false;
-    }
-    if (spec->has_max_restarts &&
-        !check_range(spec->max_restarts, 0, LIMIT_WINDOW_RESTARTS, "max_restarts", &path, fault)) {
-        return false;
-    }
-    if (!spec->has_max_seconds) return true;
-    if (!spec->has_max_restarts) {
+    if (spec->has_max_seconds && !spec->has_max_restarts) {
         return json_path_refuse_key(&path, "max_seconds", fault,
                                     "'max_seconds' requires 'max_restarts'");
     }
-    return check_range(spec->max_seconds, 1, LIMIT_WINDOW_SECONDS, "max_seconds", &path, fault);
+    return field_rules_check(supervisor_spec_rules, &spec->base, &path, fault);
 }
 
 static bool check_address(const char *address, struct fault *fault)
 {
     if (address == NULL || address[0] == '\0')
         return fault_set(fault, FAULT_INVALID, "/address", "'address' is required");
-    if (strlen(address) > LIMIT_ADDRESS_BYTES) {
-        return fault_set(fault, FAULT_INVALID, "/address", "'address' must not exceed %d bytes",
-                         LIMIT_ADDRESS_BYTES);
-    }
     for (const char *at = address; *at != '\0'; at++) {
         if (g_ascii_iscntrl(*at) || *at == ' ') {
             return fault_set(fault, FAULT_INVALID, "/address",
@@ -697,11 +585,6 @@ static bool check_address(const char *address, struct fault *fault)
 bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
 {
     if (!check_address(spec->address, fault)) return false;
-    if (spec->ttl_ms < LIMIT_NAME_TTL_MIN_MS || spec->ttl_ms > LIMIT_NAME_TTL_MAX_MS) {
-        return fault_set(fault, FAULT_INVALID, "/ttl_ms",
-                         "ttl_ms is %" G_GINT64_FORMAT ", but must be between %d and %d (a day)",
-                         spec->ttl_ms, LIMIT_NAME_TTL_MIN_MS, LIMIT_NAME_TTL_MAX_MS);
-    }
     for (size_t i = 0; i < spec->n_ports; i++) {
         if (spec->ports[i]->value != 0) continue;
         g_autofree char *field = g_strconcat("/ports/", spec->ports[i]->key, NULL);
@@ -712,5 +595,6 @@ bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
     const Brood__ChildSpec child = {
         .ports = spec->ports, .n_ports = spec->n_ports, .meta = spec->meta, .n_meta = spec->n_meta};
     struct json_path at = json_path_start("");
-    return check_ports(&child, &at, fault) && check_meta(&child, &at, fault);
+    return field_rules_check(name_spec_rules, &spec->base, &at, fault) &&
+           check_ports(&child, &at, fault) && check_meta(&child, &at, fault);
 }

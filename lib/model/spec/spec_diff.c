@@ -5,6 +5,7 @@
 #include "lib/model/json/json_path.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
@@ -98,15 +99,28 @@ char **spec_changes(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 
 /* -------------------------------------------------- effects of a change */
 
-/* The fields that a process receives only at its start. The servers or the agent apply a change of
- * any other field while the process runs. */
-static const char *const fixed_at_start[] = {
-    "command", "env",       "secrets",   "cwd",       "user",        "umask",   "ports",
-    "limits",  "partition", "channel",   "env_files", "directories", "process", "sandbox",
-    "hooks",   "stop_mode", "artifacts", "service",   NULL};
-/* The fields that have no effect on how a child runs. */
-static const char *const descriptive[] = {"description", "owner", "groups",   "meta", "retain_ms",
-                                          "keep_runs",   "logs",  "schedule", NULL};
+/* Whether two messages differ in a field whose change has at least the impact `least`. An absent
+ * message equals one without fields. */
+static bool has_change(const struct field_rule *rules, enum field_change least,
+                       const ProtobufCMessage *a, const ProtobufCMessage *b)
+{
+    if (a == b) return false;
+    const ProtobufCMessageDescriptor *type = (a != NULL ? a : b)->descriptor;
+    g_autofree ProtobufCMessage *empty = a == NULL || b == NULL ? message_new(type) : NULL;
+    if (a == NULL) a = empty;
+    if (b == NULL) b = empty;
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &type->fields[i];
+        if (rules[i].fields != NULL && field->label != PROTOBUF_C_LABEL_REPEATED) {
+            if (has_change(rules[i].fields, least, JSON_CONST_MEMBER(void *, a, field->offset),
+                           JSON_CONST_MEMBER(void *, b, field->offset)))
+                return true;
+        } else if (rules[i].change >= least && !fields_equal(field, a, b)) {
+            return true;
+        }
+    }
+    return false;
+}
 
 /* The watchdog time that the process was given: WATCHDOG_USEC; 0: there is none. */
 static int64_t watchdog_ms(const Brood__ChildSpec *spec)
@@ -116,33 +130,18 @@ static int64_t watchdog_ms(const Brood__ChildSpec *spec)
     return health->interval_ms * (int64_t)health->failures;
 }
 
-/* The runner receives the commands when it starts. The agent sends the signal. */
-static bool same_reload_commands(const Brood__Reload *a, const Brood__Reload *b)
-{
-    if (a->n_commands != b->n_commands) return false;
-    for (size_t i = 0; i < a->n_commands; i++)
-        if (!message_equal(&a->commands[i]->base, &b->commands[i]->base)) return false;
-    return true;
-}
-
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
-    const char *field;
-    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
-        if (g_strv_contains(fixed_at_start, field)) return true;
+    if (has_change(child_spec_rules, FIELD_CHANGE_RESTART, &a->base, &b->base)) return true;
     /* A process that was not started as a job may never end, and make every due time overlap. */
     if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
-    if (!same_reload_commands(spec_reload(a), spec_reload(b))) return true;
     /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
     return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
 }
 
 bool spec_changes_life(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
 {
-    const char *field;
-    for (unsigned at = 0; (field = spec_next_change(a, b, &at)) != NULL;)
-        if (!g_strv_contains(descriptive, field)) return true;
-    return false;
+    return has_change(child_spec_rules, FIELD_CHANGE_LIVE, &a->base, &b->base);
 }
 
 bool spec_needs_reload(const Brood__ChildSpec *a, const Brood__ChildSpec *b)

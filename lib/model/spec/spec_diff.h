@@ -15,7 +15,7 @@ const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *
                              unsigned *position);
 
 /* Whether a running process must be replaced when its canonical spec changes from `a` to `b`: a
- * field of `fixed_at_start` (spec_diff.c) or the watchdog's time differs, or it needs a notify
+ * field that spec.proto marks as RESTART or the watchdog's time differs, or it needs a notify
  * socket now. */
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 

@@ -1,53 +1,47 @@
 #include "lib/model/spec/spec_privilege.h"
+#include "lib/model/json/json_internal.h"
+#include "lib/model/spec/field_rules.h"
+#include "lib/model/spec/spec.h"
+#include <glib.h>
 
-#include <stdbool.h>
-#include <string.h>
-
-static bool any_privileged(Brood__Hook *const *hooks, size_t count)
+static bool is_privileged(const Brood__ChildSpec *spec, const struct field_rule *rule,
+                          const struct field_values *values)
 {
-    for (size_t i = 0; i < count; i++)
-        if (hooks[i]->privileges != BROOD__PRIVILEGES__USER) return true;
-    return false;
+    switch (rule->privileged) {
+    case PRIVILEGED_NEVER: return false;
+    case PRIVILEGED_IF_USED: return field_is_used(values);
+    case PRIVILEGED_IF_UNUSED: return !field_is_used(values);
+    case PRIVILEGED_IF_NEW_PRIVILEGES:
+        return field_is_used(values) && !spec_sandbox(spec)->no_new_privileges;
+    case PRIVILEGED_IF_NEGATIVE:
+        for (size_t i = 0; i < values->count; i++)
+            if (field_number_at(values, i) < 0) return true;
+        return false;
+    case PRIVILEGED_UNLESS_NOFILE:
+        for (size_t i = 0; i < values->count; i++)
+            if (strcmp(json_entry_key(field_message_at(values, i)), "nofile") != 0) return true;
+        return false;
+    }
+    g_assert_not_reached();
 }
 
-static const char *field_of_hooks(const Brood__Hooks *hooks)
+/* `message` is `spec` or a part of it. */
+static const char *find_privileged(const Brood__ChildSpec *spec, const struct field_rule *rules,
+                                   const ProtobufCMessage *message)
 {
-    if (hooks == NULL) return NULL;
-    if (any_privileged(hooks->before_start, hooks->n_before_start)) return "/hooks/before_start";
-    if (any_privileged(hooks->after_start, hooks->n_after_start)) return "/hooks/after_start";
-    if (any_privileged(hooks->stop, hooks->n_stop)) return "/hooks/stop";
-    if (any_privileged(hooks->after_stop, hooks->n_after_stop)) return "/hooks/after_stop";
-    return NULL;
-}
-
-static const char *field_of_process(const Brood__Process *process)
-{
-    if (process == NULL) return NULL;
-    if (process->privileges != BROOD__PRIVILEGES__USER) return "/process/privileges";
-    if (process->n_supplementary_groups > 0) return "/process/supplementary_groups";
-    if (process->n_ambient_capabilities > 0) return "/process/ambient_capabilities";
-    if (process->nice < 0) return "/process/nice";
-    if (process->oom_score_adjust < 0) return "/process/oom_score_adjust";
-    if (process->pid_file != NULL) return "/process/pid_file"; /* root opens it */
-    /* Only the node knows whether a limit is raised. Raising nofile gives no privilege. */
-    for (size_t i = 0; i < process->n_rlimits; i++)
-        if (strcmp(process->rlimits[i]->key, "nofile") != 0) return "/process/rlimits";
+    for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
+        const struct field_rule *rule = &rules[i];
+        struct field_values values = field_values_of(message, i);
+        if (is_privileged(spec, rule, &values)) return rule->pointer;
+        for (size_t j = 0; rule->fields != NULL && j < values.count; j++) {
+            const char *found = find_privileged(spec, rule->fields, field_message_at(&values, j));
+            if (found != NULL) return found;
+        }
+    }
     return NULL;
 }
 
 const char *spec_privileged_field(const Brood__ChildSpec *spec)
 {
-    if (spec->user == NULL) return "/user";             /* it runs as the agent does */
-    if (spec->n_env_files > 0) return "/env_files";     /* root reads them */
-    if (spec->n_directories > 0) return "/directories"; /* root chowns them, even /var/lib/dpkg */
-    if (spec->reload != NULL && any_privileged(spec->reload->commands, spec->reload->n_commands))
-        return "/reload/commands";
-    /* User-chosen mounts can mislead a set-user-ID program. */
-    const Brood__Sandbox *sandbox = spec->sandbox;
-    if (sandbox != NULL && !sandbox->no_new_privileges && sandbox->n_read_only > 0)
-        return "/sandbox/read_only";
-    if (sandbox != NULL && !sandbox->no_new_privileges && sandbox->n_writable > 0)
-        return "/sandbox/writable";
-    const char *field = field_of_hooks(spec->hooks);
-    return field != NULL ? field : field_of_process(spec->process);
+    return find_privileged(spec, child_spec_rules, &spec->base);
 }

@@ -92,7 +92,7 @@ bool spec_can_reload(const Brood__ChildSpec *spec)
 
 static bool is_absolute(const char *path)
 {
-    return path[0] == '/' && strlen(path) <= PATH_SIZE && !has_control_character(path);
+    return path[0] == '/' && strlen(path) <= LIMIT_PATH_BYTES && !has_control_character(path);
 }
 
 static bool is_env_file(const char *path)
@@ -102,7 +102,7 @@ static bool is_env_file(const char *path)
 
 static bool is_group(const char *name)
 {
-    return name[0] != '\0' && strlen(name) <= USER_SIZE && !has_control_character(name);
+    return name[0] != '\0' && strlen(name) <= LIMIT_USER_BYTES && !has_control_character(name);
 }
 
 static bool is_capability(const char *name)
@@ -128,7 +128,7 @@ static bool check_each(char *const *texts, size_t count, bool (*is_good)(const c
         if (!is_good(texts[i]))
             return json_path_refuse(&item, fault, "'%.64s' is not %s", texts[i], what);
     }
-    return check_count(count, LIMIT_PROCESS_ITEMS, "entries", key, at, fault);
+    return true;
 }
 
 static bool check_directory(const Brood__Directory *directory, const struct json_path *at,
@@ -158,8 +158,7 @@ static bool check_directories(const Brood__ChildSpec *spec, const struct json_pa
         struct json_path item = json_path_index(&list, i);
         if (!check_directory(spec->directories[i], &item, fault)) return false;
     }
-    return check_count(spec->n_directories, LIMIT_PROCESS_ITEMS, "directories", "directories", at,
-                       fault);
+    return true;
 }
 
 static bool check_rlimits(const Brood__ChildSpec *spec, const struct json_path *process,
@@ -208,8 +207,6 @@ static bool check_attributes(const Brood__ChildSpec *spec, const struct json_pat
            check_each(process->ambient_capabilities, process->n_ambient_capabilities, is_capability,
                       "a capability, such as CAP_NET_BIND_SERVICE", "ambient_capabilities", &at,
                       fault) &&
-           check_range(process->nice, -20, 19, "nice", &at, fault) &&
-           check_range(process->oom_score_adjust, -1000, 1000, "oom_score_adjust", &at, fault) &&
            check_rlimits(spec, &at, fault);
 }
 
@@ -230,11 +227,9 @@ static bool check_hooks(struct hook_list list, const struct json_path *spec, str
     for (size_t i = 0; i < list.count; i++) {
         const Brood__Hook *hook = list.items[i];
         struct json_path item = json_path_index(&at, i);
-        if (!check_arguments(hook->command, hook->n_command, &item, fault) ||
-            !check_range(hook->timeout_ms, 1, DAY_MS, "timeout_ms", &item, fault))
-            return false;
+        if (!check_arguments(hook->command, hook->n_command, &item, fault)) return false;
     }
-    return check_count(list.count, LIMIT_PROCESS_ITEMS, "commands", list.key, &parent, fault);
+    return true;
 }
 
 static bool check_reload(const Brood__ChildSpec *spec, const struct json_path *parent,
@@ -249,7 +244,7 @@ static bool check_reload(const Brood__ChildSpec *spec, const struct json_path *p
         return json_path_refuse_key(
             &at, "config_version", fault,
             "'config_version' requires 'reload.signal' or 'reload.commands'");
-    return check_size(reload->config_version, LIMIT_TEXT_BYTES, "config_version", &at, fault);
+    return true;
 }
 
 bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)

@@ -5,9 +5,6 @@
 #include "lib/model/schedule/cron.h"
 #include "lib/model/spec/spec_helpers.h"
 
-#define PERIOD_MIN_MS 1000 /* each due time is a log entry */
-#define PERIOD_MAX_MS (366 * DAY_MS)
-
 static bool check_cron(const Brood__Schedule *schedule, const struct json_path *at,
                        struct fault *fault)
 {
@@ -15,9 +12,7 @@ static bool check_cron(const Brood__Schedule *schedule, const struct json_path *
     char field[LIMIT_TEXT_BYTES];
     struct cron cron;
     json_path_format(&path, field, sizeof field);
-    if (!check_size(schedule->cron, LIMIT_TEXT_BYTES, "cron", at, fault) ||
-        !cron_parse(schedule->cron, &cron, field, fault))
-        return false;
+    if (!cron_parse(schedule->cron, &cron, field, fault)) return false;
     return time_zone_name_is_valid(schedule->time_zone) ||
            json_path_refuse_key(at, "time_zone", fault,
                                 "invalid time zone '%.64s': use a name such as 'Europe/Berlin'",
@@ -33,21 +28,11 @@ static bool check_interval(const Brood__Schedule *schedule, const struct json_pa
     return true;
 }
 
-static bool check_periods(const Brood__Schedule *schedule, const struct json_path *at,
-                          struct fault *fault)
-{
-    return (!schedule->has_every_ms ||
-            check_range(schedule->every_ms, PERIOD_MIN_MS, PERIOD_MAX_MS, "every_ms", at, fault)) &&
-           check_range(schedule->missed_deadline_ms, PERIOD_MIN_MS, PERIOD_MAX_MS,
-                       "missed_deadline_ms", at, fault);
-}
-
 bool check_schedule(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
 {
     const Brood__Schedule *schedule = spec->schedule;
     struct json_path path = json_path_key(at, "schedule");
     if (schedule == NULL) return true;
-    if (!check_periods(schedule, &path, fault)) return false;
     if (spec->has_restart && spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
         return json_path_refuse_key(at, "restart", fault,
                                     "'restart' must be 'temporary' for a job with a schedule; use "

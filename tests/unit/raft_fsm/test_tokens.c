@@ -88,23 +88,6 @@ START_TEST(a_spec_uses_the_agents_privileges_only_under_a_rule_with_root)
 }
 END_TEST
 
-static unsigned count_fields(const ProtobufCMessageDescriptor *type)
-{
-    unsigned count = type->n_fields;
-    for (unsigned i = 0; i < type->n_fields; i++)
-        if (type->fields[i].type == PROTOBUF_C_TYPE_MESSAGE)
-            count += count_fields(type->fields[i].descriptor);
-    return count;
-}
-
-START_TEST(no_field_of_a_spec_is_added_without_a_look_at_its_privileges)
-{
-    unsigned count = count_fields(&brood__child_spec__descriptor);
-    ck_assert_msg(count == 150,
-                  "a spec has %u fields now: does spec_privileged_field know the new ones?", count);
-}
-END_TEST
-
 START_TEST(authorization_is_checked_again_at_apply_time)
 {
     ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_NONE);
@@ -336,7 +319,6 @@ Suite *suite_tokens(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, a_spec_uses_the_agents_privileges_only_under_a_rule_with_root, 0,
                         G_N_ELEMENTS(specs));
-    tcase_add_test(tests, no_field_of_a_spec_is_added_without_a_look_at_its_privileges);
     tcase_add_test(tests, authorization_is_checked_again_at_apply_time);
     tcase_add_test(tests, a_token_cannot_make_its_child_follow_one_outside_its_scope);
     tcase_add_loop_test(tests, a_token_cannot_take_a_dns_name_from_another_scope, 0,

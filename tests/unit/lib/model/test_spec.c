@@ -262,8 +262,8 @@ START_TEST(list_and_map_sizes_are_limited)
         {"'ports':{", "'a%d':0", "}", "/ports", LIMIT_PORTS},
         {"'groups':[", "'a%d'", "]", "/groups", LIMIT_GROUPS},
         {"'meta':{", "'a%d':''", "}", "/meta", LIMIT_LABELS},
-        {"'placement':{'require':[", "'a%d'", "]}", "/placement/require", LIMIT_CONSTRAINTS},
-        {"'placement':{'prefer':[", "'a%d'", "]}", "/placement/prefer", LIMIT_CONSTRAINTS},
+        {"'placement':{'require':[", "'a%d'", "]}", "/placement/require", 32},
+        {"'placement':{'prefer':[", "'a%d'", "]}", "/placement/prefer", 32},
         {"'success_signals':[", "'SIGHUP'", "]", "/success_signals", 256},
         {"'success_exit_codes':[", "7", "]", "/success_exit_codes", 256},
     };

@@ -1,0 +1,162 @@
+"""Tests build-aux/apigen, and the documents that it generates from lib/model/schema/."""
+
+import copy
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+
+import jsonschema
+import pytest
+import yaml
+
+from tests.lib.harness import ROOT, expect, expect_equal, run
+from tests.lint import tree
+
+# The other fields that a valid file needs in order to have a field with this prefix.
+CONTEXT = {
+    "health.": {"health": {"port": 80}},
+    "schedule.": {"schedule": {"every_ms": 1000}},
+    "time_limit_ms": {"restart": "temporary"},
+    "hooks.": {"hooks": {"stop": [{"command": ["/bin/true"]}]}},
+    "max_": {"supervisor": "s", "max_restarts": 1},
+}
+SPEC = {"name": "a", "command": ["/bin/true"]}
+# Files in YAML's flow style, where SPEC stands for the required fields; and whether they are valid.
+SAMPLES = {
+    "{SPEC}": True,
+    "[{SPEC}, {supervisor: s, children: []}]": True,
+    "{spec: {SPEC}, state: running}": True,
+    "{items: [{spec: {SPEC}}]}": True,
+    "{SPEC, user: null, health: null, restart: null, env: null}": True,
+    "{SPEC, umask: 0022}": False,
+    "{SPEC, count: per_node, ready: {type: tcp, port: 80}}": True,
+    "{SPEC, secrets: {A: x, B: null, C: {from_env: X}, D: {from_file: x}, E: {set: true}}}": True,
+    "{SPEC, vars: {n: 2, r: transient}, count: '${n}', restart: '${r}', ports: {p: '${n}'}}": True,
+    "{vars: {n: a, b: true}, children: [{name: '${n}', command: [x], channel: '${b}'}]}": True,
+    "{SPEC, vars: {b: true}, start_first: '${b}'}": True,
+    "{SPEC, count: 2, env: {A: '${BROOD_SERVICE} ${BROOD_REPLICA}'}}": True,
+    "{name: a}": False,
+    "{command: [x]}": False,
+    "{name: A, command: [x]}": False,
+    "{name: a, command: /bin/true}": False,
+    "{SPEC, comand: [x]}": False,
+    "{SPEC, backoff: {initial: 1}}": False,
+    "{SPEC, hooks: {stop: [{command: [x], timeout: 1}]}}": False,
+    "{SPEC, secrets: {A: {from_vault: x}}}": False,
+    "{SPEC, shutdown_ms: 5s}": False,
+    "{SPEC, restart: always}": False,
+    "{SPEC, env: {A: 1}}": False,
+    "{SPEC, count: all}": False,
+    "{updates: {}, children: [{SPEC}]}": False,
+    "{children: [{SPEC, replicas: 2}]}": False,
+}
+
+
+@pytest.fixture
+def validator():
+    return jsonschema.Draft7Validator(json.loads(tree.read("docs/manifest.schema.json")))
+
+
+def apigen(action, root, directory):
+    """Runs the generator on the schema below `root`."""
+    protos = sorted(root.glob("lib/model/schema/*.proto"))
+    output = f"{directory}/descriptors.pb"
+    run(
+        "protoc-c", f"-I{root}", "--include_imports", "--include_source_info", "-o", output, *protos
+    )
+    command = [sys.executable, "-B", ROOT / "build-aux/apigen", action, output]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def test_the_generated_documents_are_up_to_date(directory):
+    done = apigen("check-docs", ROOT, directory)
+    expect(done.returncode == 0, done.stderr)
+
+
+EFFECTS = "(effects) = {change: LIVE, privileged: NEVER, level: 0}"
+NEW_FIELDS = {
+    "needs the option (effects)": "// Text.\noptional bool x = 99;",
+    "needs a comment": f"optional bool x = 99 [{EFFECTS}];",
+    "needs a (minimum)": f"// Text.\noptional int64 x = 99 [{EFFECTS}];",
+    "needs the option (max_items)": f"// Text.\nrepeated string x = 99 [{EFFECTS}];",
+    "in a unit of this field": 'optional int64 x_ms = 99 [(maximum) = "1 KiB"];',
+    "out of date: docs/openapi.yaml, docs/reference/spec.md, docs/manifest.schema.json": (
+        f"// Text.\noptional bool x = 99 [{EFFECTS}];"
+    ),
+}
+
+
+@pytest.mark.parametrize("error", NEW_FIELDS)
+def test_an_unfinished_addition_of_a_spec_field_is_rejected(directory, error):
+    root = pathlib.Path(directory)
+    spec = shutil.copytree(ROOT / "lib/model/schema", root / "lib/model/schema") / "spec.proto"
+    start = "message Backoff {\n"
+    spec.write_text(spec.read_text().replace(start, f"{start}{NEW_FIELDS[error]}\n"))
+    done = apigen("check-docs", root, directory)
+    expect(done.returncode == 1 and error in done.stderr, done.stderr)
+
+
+def ranges(schema, prefix=""):
+    """Yields (path, minimum, maximum) for the numeric fields of an object's JSON Schema."""
+    for name, inner in schema.get("properties", {}).items():
+        number = inner.get("anyOf", [inner])[0]
+        if "maximum" in number:
+            yield prefix + name, number["minimum"], number["maximum"]
+        yield from ranges(inner, f"{prefix}{name}.")
+
+
+def file_with(base, path, value):
+    """The text of a file that sets this field, and is otherwise valid."""
+    context = next((fields for prefix, fields in CONTEXT.items() if path.startswith(prefix)), {})
+    parent = document = copy.deepcopy(base | context)
+    *steps, last = path.split(".")
+    for step in steps:
+        parent = parent[step[:-2]][0] if step.endswith("[]") else parent.setdefault(step, {})
+    parent[last] = value
+    return json.dumps(document)
+
+
+def expect_verdict(options, validator, text, valid):
+    # The comment makes brood read its standard input as YAML.
+    done = subprocess.run(
+        [f"{options.build}/brood", "apply", "--check", "-f", "-"],
+        input=f"# sample\n{text}",
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    expect_equal(done.returncode, 0 if valid else 1, f"exit code for {text} {done.stderr}")
+    expect_equal(validator.is_valid(yaml.safe_load(text)), valid, f"validity of {text}")
+
+
+def test_brood_and_the_json_schema_accept_the_same_forms_of_files(options, validator):
+    for text, valid in SAMPLES.items():
+        expect_verdict(options, validator, text.replace("SPEC", json.dumps(SPEC)[1:-1]), valid)
+
+
+@pytest.mark.parametrize("definition", ["spec", "hook", "manifest"])
+def test_brood_enforces_the_ranges_of_the_json_schema(options, validator, definition):
+    base = {"children": [SPEC]} if definition == "manifest" else SPEC
+    prefix = "hooks.stop[]." if definition == "hook" else ""
+    fields = list(ranges(validator.schema["definitions"][definition], prefix))
+    expect(fields, "the definition has no ranges")
+    for path, low, high in fields:
+        for value in (low - 1, low, high, high + 1):
+            expect_verdict(options, validator, file_with(base, path, value), low <= value <= high)
+
+
+def test_the_example_manifests_conform_to_the_json_schema(validator):
+    validator.check_schema(validator.schema)
+    # The .yml files in examples/ are CI pipelines.
+    paths = tree.paths(".yaml", ".json", ".json.in")
+    files = {path: tree.read(path) for path in paths if path.startswith("examples/")}
+    expect(files, "no examples were found")
+    page = "docs/reference/spec.md"
+    files[page] = re.search(r"```yaml\n(.*?)```", tree.read(page), re.S)[1]
+    for path, text in files.items():
+        for document in yaml.safe_load_all(text):
+            error = jsonschema.exceptions.best_match(validator.iter_errors(document))
+            expect(error is None, f"{path}: {error}")
