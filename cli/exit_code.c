@@ -43,8 +43,53 @@ const char *exit_code_meaning(enum exit_code code)
         [EXIT_ROLLED_BACK] = "The rollout was rolled back",
         [EXIT_KILLED] = "Success, but a child did not stop in time and was killed",
         [EXIT_AWAITS_PROMOTION] = "The canaries have passed, and the rollout awaits promotion",
+        [EXIT_BLOCKED] = "The drain is blocked, and children still run on the node",
     };
     return meanings[code];
+}
+
+enum exit_code exit_code_of_outcome(Brood__Verdict__Outcome outcome)
+{
+    switch (outcome) {
+    case OUTCOME(SUCCEEDED): return EXIT_DONE;
+    case OUTCOME(NOT_FOUND): return EXIT_NOT_FOUND;
+    case OUTCOME(CONFLICT):
+    case OUTCOME(SUPERSEDED):
+    case OUTCOME(NOT_TRIED): return EXIT_CONFLICT;
+    case OUTCOME(UNPLACED): return EXIT_NOT_PLACED;
+    case OUTCOME(ROLLOUT_FAILED): return EXIT_ROLLOUT_FAILED;
+    case OUTCOME(PENDING):
+    case OUTCOME(TIMED_OUT): return EXIT_TIMED_OUT;
+    case OUTCOME(ROLLED_BACK): return EXIT_ROLLED_BACK;
+    case OUTCOME(KILLED): return EXIT_KILLED;
+    case OUTCOME(AWAITS_PROMOTION): return EXIT_AWAITS_PROMOTION;
+    case OUTCOME(BLOCKED): return EXIT_BLOCKED;
+    case OUTCOME(FAILED):
+    case OUTCOME(JOB_INTERRUPTED):
+    default: return EXIT_FAILED;
+    }
+}
+
+bool exit_code_is_reached(int code)
+{
+    return code == EXIT_DONE || code == EXIT_KILLED;
+}
+
+static int severity(int code)
+{
+    switch (code) {
+    case EXIT_DONE: return 0;
+    case EXIT_KILLED: return 1;
+    case EXIT_AWAITS_PROMOTION: return 2;
+    case EXIT_ROLLED_BACK: return 3;
+    case EXIT_ROLLOUT_FAILED: return 5;
+    default: return 4;
+    }
+}
+
+int exit_code_worse(int first, int second)
+{
+    return severity(second) > severity(first) ? second : first;
 }
 
 enum exit_code exit_code_of_problem(const char *code, unsigned status)

@@ -2,6 +2,7 @@
 #ifndef BROOD_CLI_EXIT_CODE_H
 #define BROOD_CLI_EXIT_CODE_H
 
+#include "lib/model/outcome.h"
 #include <stdbool.h>
 
 enum exit_code {
@@ -18,11 +19,18 @@ enum exit_code {
     EXIT_ROLLED_BACK = 10,
     EXIT_KILLED = 11, /* done, but a child did not end in time and was killed */
     EXIT_AWAITS_PROMOTION = 12,
+    EXIT_BLOCKED = 13,
     EXIT_CODES
 };
 
 /* What it means, for --help and the man page. Static. */
 const char *exit_code_meaning(enum exit_code code);
+
+enum exit_code exit_code_of_outcome(Brood__Verdict__Outcome outcome);
+/* Whether the requested state was reached: EXIT_DONE or EXIT_KILLED. */
+bool exit_code_is_reached(int code);
+/* The exit code of a command with two results. Of two equally bad ones, it is the first. */
+int exit_code_worse(int first, int second);
 
 /* The exit code for a problem document's code, such as "not_found"; where that is unknown or NULL,
  * for the HTTP status. */

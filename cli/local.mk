@@ -59,7 +59,6 @@ cli_libcli_a_SOURCES = \
 	cli/output/show.c cli/output/show.h \
 	cli/output/table.c cli/output/table.h \
 	cli/output/usage_text.c cli/output/usage_text.h \
-	cli/wait/drain_wait.c cli/wait/drain_wait.h \
 	cli/wait/job.c cli/wait/job.h \
 	cli/wait/log_follower.c cli/wait/log_follower.h \
 	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \

@@ -2,7 +2,6 @@
 #include "cli/command.h"
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
-#include "cli/pages.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
 #include <stdio.h>
@@ -67,19 +66,16 @@ void rollout_print_for_scripts(const cJSON *deployment)
     if (global_options.output == OUTPUT_NAME) puts(json_string_or_empty(deployment, "id"));
 }
 
-/* `rollback`: the user has asked for one, so that the end "rolled back" is no failure. A rollback
- * that is a deployment of its own ends as "succeeded" instead. */
-static bool is_returning(const cJSON *deployment, bool rollback)
+static enum goal goal_of(const char *action)
 {
-    return rollback &&
-           (json_true(deployment, "rolling_back") || json_is(deployment, "state", "rolled_back"));
+    return strcmp(action, "/rollback") == 0 ? GOAL_ROLLED_BACK : GOAL_DEPLOYED;
 }
 
 /* `deployments` is an array of them as they were after the request. Unless it `waits`, only prints
  * that state. */
-static int follow(struct api *api, const cJSON *deployments, bool rollback, bool waits)
+static int follow(struct api *api, const cJSON *deployments, enum goal goal, bool waits)
 {
-    int64_t deadline_ms = rollout_deadline(wait_options.timeout_ms);
+    int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
     g_autoptr(GString) ids = g_string_new(NULL);
     const cJSON *begun = NULL;
     cJSON_ArrayForEach(begun, deployments)
@@ -96,11 +92,12 @@ static int follow(struct api *api, const cJSON *deployments, bool rollback, bool
     api_learn_servers(api);
     for (begun = deployments->child; begun != NULL && worst != EXIT_NO_SERVER;
          begun = begun->next) {
-        g_autoptr(cJSON) ended = NULL;
-        worst =
-            rollout_worse(worst, rollout_await(api, json_string_or_empty(begun, "id"), deadline_ms,
-                                               is_returning(begun, rollback), &ended));
-        rollout_print_for_scripts(ended);
+        struct wait wait = {.goal = goal,
+                            .deployment = json_string_or_empty(begun, "id"),
+                            .deadline_ms = deadline_ms};
+        g_autoptr(cJSON) report = cJSON_CreateObject();
+        worst = exit_code_worse(worst, rollout_await(api, wait, report));
+        rollout_print_for_scripts(json_member(report, "result"));
     }
     return worst;
 }
@@ -113,7 +110,7 @@ int rollout_watch(struct api *api, char **ids)
         cJSON_AddStringToObject(deployment, "id", *ids);
         cJSON_AddItemToArray(deployments, deployment);
     }
-    return follow(api, deployments, false, true);
+    return follow(api, deployments, GOAL_DEPLOYED, true);
 }
 
 int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *body, bool waits)
@@ -131,55 +128,20 @@ int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *
             printf("%s %s %s\n", id, restores ? "restores the release of" : "rolls back", *ids);
         cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     }
-    return follow(api, deployments, strcmp(action, "/rollback") == 0, waits);
+    return follow(api, deployments, goal_of(action), waits);
 }
 
 /* ---------------------------------------------------------------- services */
 
-/* A deployment watches only the replicas that it changes, and there may have been none. */
-static int await_replicas(struct api *api, const struct resource *resource)
+static int follow_id(struct api *api, const char *id, enum goal goal)
 {
-    g_autofree char *path = resource_replicas_path(resource);
-    g_auto(api_response) list = {0};
-    if (!pages_get(api, path, 0, 0, &list)) return api_fail(&list);
-    struct wait wait = wait_for_option(WAIT_RUNNING, wait_options.timeout_ms);
-    const cJSON *replica = NULL;
-    cJSON_ArrayForEach(replica, pages_items(&list))
-    {
-        if (wait_stays_down(replica) || wait_judge(replica, WAIT_RUNNING) == WAIT_REACHED) continue;
-        g_auto(api_response) response = {0};
-        wait.first_fencing_token = 0;
-        if (!wait_child(api, name_of(replica), &wait, &response) && response.status != 404)
-            return api_fail(&response);
-    }
-    return EXIT_DONE;
-}
-
-static int verify_service(struct api *api, struct resource *resource)
-{
-    int exit_code = await_replicas(api, resource);
-    if (exit_code == EXIT_DONE) exit_code = resource_resolve(api, resource);
-    /* A rollback may have turned it into a plain child again. */
-    if (exit_code != EXIT_DONE || resource->service == NULL) return exit_code;
-    if (json_true(resource->service, "mixed")) {
-        g_autofree char *detail = service_mixed_detail(resource->service);
-        g_autofree char *advice = service_mixed_advice(resource->service);
-        return command_fail(EXIT_ROLLOUT_FAILED, "%s has %s\nNext: %s", resource->name, detail,
-                            advice);
-    }
-    if (output_is_for_people()) show_service_line(resource->service);
-    return EXIT_DONE;
-}
-
-static int follow_id(struct api *api, const char *id, bool rollback)
-{
-    g_autofree char *path = api_path("/v1/deployments/", id, "");
-    g_auto(api_response) response = {0};
-    wait_for_change(api, path, 0, 0, &response);
-    if (response.exit_code != EXIT_DONE) return rollout_fail_to_read(id, &response);
     g_autoptr(cJSON) deployments = cJSON_CreateArray();
+    g_auto(api_response) response = {.json = cJSON_CreateObject()};
+    g_autofree char *path = api_path("/v1/deployments/", id, "");
+    cJSON_AddStringToObject(response.json, "id", id);
+    if (wait_options.no_wait) wait_refresh(api, path, &response);
     cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
-    return follow(api, deployments, rollback, !wait_options.no_wait);
+    return follow(api, deployments, goal, !wait_options.no_wait);
 }
 
 int rollout_change(struct api *api, struct resource *resource, const char *method,
@@ -192,11 +154,19 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
     const char *id = json_string(response.json, "deployment");
     /* What is asked for may be under way already, for example because a command is repeated. */
     if (id == NULL) id = json_string(resource->service, "deployment");
+    struct wait wait = {.goal = goal_of(suffix),
+                        .name = resource->name,
+                        .since = response.index,
+                        .deadline_ms = wait_deadline(wait_options.timeout_ms)};
     int exit_code = EXIT_DONE;
-    if (id != NULL) exit_code = follow_id(api, id, strcmp(suffix, "/rollback") == 0);
+    if (id != NULL) exit_code = follow_id(api, id, wait.goal);
     else if (output_is_for_people()) printf("%s: unchanged\n", resource->name);
     else if (global_options.output == OUTPUT_JSON) show_json(response.json);
-    if (exit_code != EXIT_DONE || wait_options.no_wait || resource->service == NULL)
-        return exit_code;
-    return verify_service(api, resource);
+    if (!exit_code_is_reached(exit_code) || wait_options.no_wait) return exit_code;
+    exit_code = exit_code_worse(exit_code, wait_await(api, &wait));
+    g_autofree char *service = resource_path(resource, "");
+    if (exit_code_is_reached(exit_code) && output_is_for_people() && resource->service != NULL &&
+        api_get(api, service, &response))
+        show_service_line(response.json);
+    return exit_code;
 }

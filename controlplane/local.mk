@@ -48,6 +48,11 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/terms_planner.c controlplane/decide/terms_planner.h \
 	controlplane/decide/token_review.c controlplane/decide/token_review.h \
 	controlplane/decide/tolerance.c controlplane/decide/tolerance.h \
+	controlplane/decide/verdict/child_verdict.c \
+	controlplane/decide/verdict/deployment_verdict.c \
+	controlplane/decide/verdict/drain_verdict.c \
+	controlplane/decide/verdict/judges.h \
+	controlplane/decide/verdict/verdict.c controlplane/decide/verdict/verdict.h \
 	controlplane/decide/waiters.c controlplane/decide/waiters.h \
 	controlplane/decide/witness_reports.c controlplane/decide/witness_reports.h \
 	controlplane/peers/peer_connection.c \

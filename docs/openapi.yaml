@@ -430,9 +430,11 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
-          description: "With `dry_run`: the plan"
+          description: "With `wait`: it has been removed. With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "202":
           description: "The supervisor will be removed once its children are gone"
@@ -483,18 +485,9 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - name: wait
-          in: query
-          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
-          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
         required: true
         content:
@@ -533,18 +526,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
-        - name: wait
-          in: query
-          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
-          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
         required: true
         content:
@@ -611,27 +595,15 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
-        - name: wait
-          in: query
-          description: "With any value, or none: wait until all of the child’s processes are gone"
-          schema: {"type": "string"}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
-          description: "With `dry_run`: the plan"
+          description: "With `wait`: it has been removed. With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "202":
           description: "The child will be removed once all of its processes are gone"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "204":
-          description: "Removed (with `wait`)"
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -709,18 +681,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
-        - name: wait
-          in: query
-          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
-          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       responses:
         "200":
           description: "The child"
@@ -748,18 +711,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
-        - name: wait
-          in: query
-          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
-          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       responses:
         "200":
           description: "The child"
@@ -787,18 +741,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
-        - name: wait
-          in: query
-          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
-          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       responses:
         "200":
           description: "The child"
@@ -827,18 +772,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
-        - name: wait
-          in: query
-          description: "Wait until the child is `running`, has `completed` (409 if the job fails), or is `stopped` or has ended in any way"
-          schema: {"type": "string", "enum": ["running", "completed", "stopped"]}
-        - name: timeout_ms
-          in: query
-          description: "Timeout for `wait` (default 30000, plus the time that the child may take to stop)"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
-        - name: stable_ms
-          in: query
-          description: "With wait=running, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
-          schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
         required: false
         content:
@@ -899,7 +835,7 @@ paths:
       operationId: reloadChild
       tags: ["children"]
       summary: "Reload a child’s configuration"
-      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The response does not wait for the reload to finish: follow the child’s `reload.state` with a blocking query."
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -907,6 +843,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
           description: "The child"
@@ -935,6 +873,9 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
         required: true
         content:
@@ -1022,6 +963,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
           description: "The child"
@@ -1103,6 +1046,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: false
         content:
@@ -1312,6 +1257,8 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: true
         content:
@@ -1342,9 +1289,11 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
-          description: "With `dry_run`: the plan"
+          description: "With `wait`: it has been removed. With `dry_run`: the plan"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "202":
           description: "The service is removed. Each replica is listed until its processes are gone"
@@ -1395,6 +1344,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
       responses:
         "200":
           description: "The service"
@@ -1419,6 +1371,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
           description: "The service"
@@ -1442,6 +1396,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: false
         content:
@@ -1507,6 +1463,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
           description: "The service"
@@ -1534,6 +1492,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: true
         content:
@@ -1567,6 +1527,8 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: false
         content:
@@ -1717,6 +1679,33 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/names/{name}/outcome:
+    get:
+      operationId: getOutcome
+      tags: ["names"]
+      summary: "Get the outcome of a request to a child or service"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "reloaded", "deployed", "rolled_back"]}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/since"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/stable_ms"}
+        - {"name": "revision", "in": "query", "description": "The revision that the write gave the child; any other supersedes it", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+        - {"name": "run", "in": "query", "description": "With `completed`: the number of the run", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+        - {"name": "after_epoch", "in": "query", "description": "With `run`: also respond once the run has an attempt with a later epoch", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+      responses:
+        "200":
+          description: "The verdict"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}/check:
     post:
       operationId: checkFence
@@ -1844,13 +1833,13 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
-        - {"name": "wait", "in": "query", "description": "Respond when the deployment is no longer running, or after timeout_ms. Unless the deployment has succeeded, the response is 409 with the member `deployment`", "schema": {"type": "string", "enum": ["running"]}}
-        - {"name": "timeout_ms", "in": "query", "description": "Timeout for `wait` (default 300000)", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
         - name: if_index
           in: query
           description: "Reject the request if specs have changed after this index"
           schema: {"type": "integer", "format": "int64", "minimum": 0}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: true
         content:
@@ -1908,7 +1897,7 @@ paths:
       operationId: getDeployment
       tags: ["apply"]
       summary: "Get a deployment"
-      description: "To follow a deployment, repeat the request with `index` until the state is no longer `running`."
+      description: "To follow a deployment, repeat the request with `index` while `outcome` is `pending`."
       parameters:
         - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1928,6 +1917,30 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/deployments/{id}/outcome:
+    get:
+      operationId: getDeploymentOutcome
+      tags: ["apply"]
+      summary: "Get the outcome of a deployment"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      parameters:
+        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "deployed", "completed", "rolled_back"]}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/since"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The verdict"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments/{id}/pause:
     post:
@@ -1964,6 +1977,8 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
           description: "The deployment to follow"
@@ -2010,6 +2025,8 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
         "200":
           description: "The deployment to follow"
@@ -2033,6 +2050,8 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: false
         content:
@@ -2064,6 +2083,8 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: false
         content:
@@ -2431,6 +2452,8 @@ paths:
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
         required: false
         content:
@@ -2446,6 +2469,29 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/nodes/{name}/outcome:
+    get:
+      operationId: getDrainOutcome
+      tags: ["nodes"]
+      summary: "Get the outcome of a drain"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "drained"]}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/since"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The verdict"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/undrain:
     post:
@@ -3198,6 +3244,31 @@ components:
       in: query
       description: "Block until the result has changed after this revision. 409 `conflict` if the revision was lost in a recovery from an older backup (see `era` in `GET /v1/cluster`). 409 `ahead` if it is above the current revision, and thus from another cluster. 503 `unavailable` from a follower that has not reached it"
       schema: {"type": "integer", "format": "int64", "minimum": 0}
+    wait:
+      name: wait
+      in: query
+      description: "Respond once the outcome is known (docs/reference/outcomes.md). The value is `true` or empty, or names the goal. Unless `outcome` is `succeeded` or `killed`, the response is a problem document"
+      schema: {"type": "string", "example": "true"}
+    wait_for_process:
+      name: wait
+      in: query
+      description: "Respond once the outcome is known (docs/reference/outcomes.md). `true`, or no value, selects the usual goal of the request. Unless `outcome` is `succeeded` or `killed`, the response is a problem document"
+      schema: {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped"]}
+    timeout_ms:
+      name: timeout_ms
+      in: query
+      description: "Timeout for `wait`. The default depends on the goal"
+      schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+    stable_ms:
+      name: stable_ms
+      in: query
+      description: "With `wait`, if the spec has no `ready`: how long the child must have run (default 1000), so that an immediate exit does not count as success"
+      schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+    since:
+      name: since
+      in: query
+      description: "The index of the write. Default: earlier events, such as a kill, are not considered"
+      schema: {"type": "integer", "format": "int64", "minimum": 0}
     wait_ms:
       name: wait_ms
       in: query
@@ -3277,7 +3348,7 @@ components:
       description: "Timed out; the problem document includes the state and its reason"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Other:
-      description: "Any other problem: 401 (a bad certificate), 403 (a foreign Host or Origin), 405, 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (timeout; unknown_outcome: repeat the request)"
+      description: "Any other problem: 401 (a bad certificate), 403 (a foreign Host or Origin), 405, 409 (the outcome of a `wait`; an index that a recovery has lost), 413, 415, 429, 500, 503 (no_leader, unavailable), 504 (timeout; unknown_outcome: repeat the request)"
       content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
     Redirect:
       description: "With `redirect`, from a server that is not the leader"
@@ -3450,7 +3521,7 @@ components:
         used: {"type": "boolean", "description": "The blob is used by a generation that is running, or that a rollback may return to."}
     Child:
       type: "object"
-      required: ["spec", "generation", "desired", "running_generation", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "no_node_fits", "reload", "name", "meta", "revision", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at"]
+      required: ["spec", "generation", "desired", "running_generation", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "revision", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         generation: {"type": "integer", "format": "int64"}
@@ -3502,7 +3573,7 @@ components:
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
         handoff: {"type": "string", "enum": ["asked", "exported", null], "nullable": true, "description": "Progress of a hand-off: the process's state has been requested, or the state is exported and waiting for the next process."}
         handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or did not get its state."}
-        no_node_fits: {"type": "boolean", "description": "The child is pending because every node was refused; see reason."}
+        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
           description: "The newest reload in the current epoch."
@@ -3529,6 +3600,8 @@ components:
         run: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Run"}], "nullable": true, "description": "The newest run that was not skipped or missed."}
         failed_run: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Run"}], "nullable": true, "description": "The newest failed run of a job, until a later one succeeds or it is dismissed."}
         succeeded_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When a run last succeeded."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     ChildList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -3838,7 +3911,7 @@ components:
         reason: {"type": "string", "maxLength": 1024}
     Deployment:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "promoted"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "promoted", "outcome", "status_text", "killed"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -3892,6 +3965,9 @@ components:
         release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
         awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed."}
         promoted: {"type": "boolean"}
+        outcome: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "`pending` while it is running, or paused on request."}
+        status_text: {"type": "string", "description": "Its state for people, such as \"rolling back\"."}
+        killed: {"type": "string", "nullable": true, "description": "The first of its children that did not stop in time and was killed."}
     DeploymentList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4166,6 +4242,8 @@ components:
         ttl_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "For external names only."}
         service: {"type": "string", "nullable": true, "description": "For a replica: its service."}
         external: {"type": "boolean", "description": "The name is registered for a program that brood does not run."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     NameSpec:
       type: "object"
       description: "An external name (for something that brood does not run): the body of PUT /v1/names/{name}."
@@ -4202,6 +4280,8 @@ components:
         penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes."}
         set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. There are two causes. If several children failed only on this node and run elsewhere, the node is set aside until the penalty decays or someone sets `eligible`. If the node was lost repeatedly, it is set aside until its period ends or someone sets `eligible`; meanwhile it stays `eligible` for children that fit nowhere else."}
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node's drain, if it has one."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     NodeList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4228,6 +4308,10 @@ components:
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
         memory_capacity_bytes: {"type": "integer", "format": "int64", "nullable": true}
         history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
+    Outcome:
+      type: "string"
+      description: "`succeeded` and `killed` mean that the requested state was reached. `pending` is not final."
+      enum: ["pending", "succeeded", "killed", "failed", "job_interrupted", "not_found", "conflict", "superseded", "not_tried", "unplaced", "rollout_failed", "timed_out", "rolled_back", "awaits_promotion", "blocked"]
     Pace:
       type: "object"
       description: "Overrides these fields of the update policy for one deployment."
@@ -4285,6 +4369,8 @@ components:
         supervisor_action: {"type": "string", "enum": ["create", "update", "none"], "description": "What happens to the supervisor's own settings."}
         index: {"type": "integer", "format": "int64"}
         result: {"$ref": "#/components/schemas/Deployment"}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
       required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "warnings", "service", "count", "previous_count"]
@@ -4322,6 +4408,7 @@ components:
         deployment: {"$ref": "#/components/schemas/Deployment"}
         service: {"$ref": "#/components/schemas/Service"}
         oldest_index: {"type": "integer", "format": "int64"}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
     ProcessSpec:
       type: "object"
       description: "Attributes of the child's processes."
@@ -4573,8 +4660,9 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
+      required: ["state", "name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
       properties:
+        state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
@@ -4592,6 +4680,8 @@ components:
         ran_well: {"type": "boolean", "description": "Whether `revision` has run well, so that a later rollback may choose it."}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     ServiceList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4619,6 +4709,9 @@ components:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
         deployment: {"type": "string", "nullable": true, "description": "The deployment that carries it out, if any."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+        result: {"$ref": "#/components/schemas/Deployment"}
     StoredArtifact:
       required: ["url", "sha256", "blob", "text", "unpack", "to"]
       allOf: [{"$ref": "#/components/schemas/Artifact"}]
@@ -4835,6 +4928,18 @@ components:
         at: {"type": "string", "format": "date-time"}
         cpu_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "The average since the previous point."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
+    Verdict:
+      type: "object"
+      description: "Whether a write has achieved what it was meant to (docs/reference/outcomes.md)."
+      required: ["outcome", "detail", "notes", "on_timeout", "bounded", "epoch", "exit_status"]
+      properties:
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "A human-readable explanation; empty for `succeeded`."}
+        notes: {"type": "array", "items": {"type": "string"}, "description": "Further remarks for people, such as what a release has not verified."}
+        on_timeout: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "With `pending`: the outcome for a client that stops waiting now."}
+        bounded: {"type": "boolean", "description": "With `pending`: the current phase has a time limit of its own, so a default timeout should not run."}
+        epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`: the epoch of its last attempt, which selects its output."}
+        exit_status: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`, once it has ended: the exit code of its process, or 128 plus the number of the signal."}
     Witness:
       type: "object"
       description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot."

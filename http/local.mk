@@ -11,10 +11,10 @@ http_libhttp_a_SOURCES = \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
 	http/target.c http/target.h \
+	http/wait.c http/wait.h \
 	http/api/agents.c \
 	http/api/alarms.c http/api/alarms.h \
 	http/api/blobs.c \
-	http/api/child_wait.c http/api/child_wait.h \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c \
 	http/api/cluster_leases.c http/api/cluster_leases.h \

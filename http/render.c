@@ -232,7 +232,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
         MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;
     message.unkillable = child->unkillable;
-    MESSAGE_SET(&message, no_node_fits, child->no_node_fits);
+    MESSAGE_SET(&message, waiting_for, child_waiting_for(child));
     message.tried_nodes = child->rare->tried_nodes;
     message.n_tried_nodes = child->rare->n_tried_nodes;
     message.n_groups = groups->len;

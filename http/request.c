@@ -6,6 +6,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"
@@ -650,7 +651,7 @@ void request_write(struct request *request, Brood__Command *command, write_done 
     Brood__Command own = *command;
     command = &own;
     command->caller = &caller;
-    if (!may_write(request, command)) return;
+    if (!wait_check(request) || !may_write(request, command)) return;
     /* Each token has its own keys: it cannot use another token's key, or receive that token's
      * response. */
     g_autofree char *key = caller.token != NULL && request->idempotency_key != NULL

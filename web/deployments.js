@@ -166,17 +166,14 @@ function newCard(id) {
       part('p', 'reason'), part('ul', 'steps'), part('ul', 'failing'));
 }
 
-function stateOf(one) {
-  if (one.awaits_promotion) return 'awaits promotion';
-  if (one.state === 'running') return one.rolling_back ? 'rolling back' : 'rolling out';
-  return one.state === 'aborted' && one.superseded_by ? 'superseded' : one.state.replace('_', ' ');
-}
+const stateOf = (one) => (one.status_text === 'running' ? 'rolling out' : one.status_text);
 
 function titleOf(one, state) {
   const message = one.message?.split('\n')[0];
   const who = one.by && one.caller ? `${one.by} (${one.caller})` : one.by ?? one.caller;
   return [
     element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id), state,
+    one.killed && element('span', {class: 'tag'}, `${one.killed} was killed`),
     one.kind !== 'apply' && element('span', {class: 'tag'}, one.kind),
     message && element('span', {}, message),
     one.git_sha && element('span', {class: 'label', title: one.git_sha}, one.git_sha.slice(0, 8)),

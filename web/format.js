@@ -147,6 +147,8 @@ const levels = {
   missed: 'warn',
   updating: 'busy',
   degraded: 'warn',
+  down: 'bad',
+  'not tried': 'warn',
   mixed: 'warn',
 };
 export const stateLevel = (state) => levels[state] ?? 'quiet';

@@ -158,8 +158,8 @@ const isDrained = (node) => node?.state === 'drained' || node?.state === 'draini
 const undrain = ({name}) => ({kind: 'undrain', node: name, label: `Undrain ${name}`});
 
 function childProblem({subject: name}, {children, nodes}) {
-  const {state, no_node_fits, restart_at} = children.get(name) ?? {};
-  const drained = no_node_fits && nodes.find(isDrained);
+  const {state, waiting_for, restart_at} = children.get(name) ?? {};
+  const drained = ['node', 'data'].includes(waiting_for) && nodes.find(isDrained);
   let action = {kind: 'open', href: childAddress(name), label: 'Open'};
   if (state === 'failed') action = {kind: 'start', child: name, label: 'Start again'};
   else if (drained) action = undrain(drained);

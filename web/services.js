@@ -99,7 +99,7 @@ export class ServicesView {
 
   #fill(card, service, isSelected) {
     const part = (name) => card.querySelector(`.service-${name}`);
-    redraw(part('state'), stateOf(service), () => [stateElement(stateOf(service))]);
+    redraw(part('state'), service.state, () => [stateElement(service.state)]);
     setText(part('ready'), `${formatNumber(service.ready)}/${formatNumber(service.count)} ready`);
     setText(part('facts'), factsOf(service));
     const offered = Object.keys(actions).filter(
@@ -162,14 +162,6 @@ function newCard({name}) {
       part('div', 'head', element('a', {class: 'card-name', href: serviceAddress(name)}, name),
           part('span', 'state'), part('span', 'ready'), part('span', 'facts')),
       part('div', 'buttons'), part('p', 'error'), part('ol', 'revisions'));
-}
-
-function stateOf(service) {
-  if (service.mixed) return 'mixed';
-  if (service.deployment) return 'updating';
-  if (service.desired === 'stopped') return 'stopped';
-  if (service.spec.restart === 'temporary') return 'job'; // its replicas are meant to end
-  return service.ready < service.count ? 'degraded' : 'ready';
 }
 
 function factsOf(service) {

@@ -111,7 +111,7 @@ class Components:
         elif name.endswith("List") and item:
             self.lists[name] = item
             self.use_name(name_of(item), form)
-        elif name not in self.by_hand and f".brood.{name}" not in self.schema.enums:
+        elif name not in self.by_hand and all(e.name != name for e in self.schema.enums.values()):
             raise SchemaError(f"docs/openapi.yaml: no message has the schema name {name}")
 
     def use(self, message, form, is_returned, user=None):

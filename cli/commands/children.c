@@ -5,7 +5,6 @@
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
-#include "lib/model/manifest/replica.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -30,19 +29,18 @@ static const struct cli_option action_options[] = {
     {0},
 };
 
-/* What differs between start, stop, restart, move and rm. */
+/* What differs between start, stop, restart, move, rm and reload. */
 struct action {
     const char *method;
     const char *suffix;   /* of the path, after the name */
     const char *accepted; /* printed with --no-wait */
-    enum wait_goal goal;
+    enum goal goal;
 };
 
 /* An action that has been requested for one name. */
 struct pending {
     struct resource resource;
-    GPtrArray *children; /* the names to wait for: its own, or those of its replicas */
-    uint64_t index;      /* of the response */
+    struct api_response response;
     int exit_code;
 };
 
@@ -50,7 +48,7 @@ static void pending_clear(void *data)
 {
     struct pending *pending = data;
     resource_clear(&pending->resource);
-    g_ptr_array_unref(pending->children);
+    api_response_clear(&pending->response);
 }
 
 /* `response` holds the service or the child. */
@@ -59,30 +57,8 @@ static void print_for_scripts(const struct api_response *response, const char *n
 {
     if (global_options.output == OUTPUT_NAME) puts(name);
     if (global_options.output != OUTPUT_JSON) return;
-    if (action->goal == WAIT_REMOVED) printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
+    if (action->goal == GOAL_REMOVED) printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
     else if (response->size > 0) printf("%s\n", response->body);
-}
-
-/* Adds the names of the children that a request for `resource` concerns. With `running`, leaves out
- * surge replicas, which need not run for long. */
-static int list_children(struct api *api, const struct resource *resource, bool running,
-                         GPtrArray *names)
-{
-    if (resource->service == NULL) {
-        g_ptr_array_add(names, g_strdup(resource->name));
-        return EXIT_DONE;
-    }
-    g_autofree char *path = resource_replicas_path(resource);
-    g_auto(api_response) response = {0};
-    if (!pages_get(api, path, 0, 0, &response)) return api_fail(&response);
-    g_autoptr(GPtrArray) replicas = api_decode_items(&response, &brood__child__descriptor);
-    if (replicas == NULL) return api_fail(&response);
-    for (guint i = 0; i < replicas->len; i++) {
-        const Brood__Child *replica = replicas->pdata[i];
-        if (replica->name != NULL && !(running && g_str_has_suffix(replica->name, SURGE_SUFFIX)))
-            g_ptr_array_add(names, g_strdup(replica->name));
-    }
-    return EXIT_DONE;
 }
 
 static int send_action(struct api *api, struct pending *pending, const struct action *action,
@@ -91,44 +67,14 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     const struct resource *resource = &pending->resource;
     int exit_code = resource_resolve(api, &pending->resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (action->goal == WAIT_MOVED && resource->service != NULL) {
+    if (action->goal == GOAL_MOVED && resource->service != NULL) {
         return command_fail(EXIT_CONFLICT,
                             "'%s' is a service: move one of its replicas, or run 'brood rebalance'",
                             resource->name);
     }
     g_autofree char *path = resource_path(resource, action->suffix);
-    g_auto(api_response) response = {0};
     struct api_request request = {.method = action->method, .path = path, .body = body};
-    if (!api_send(api, &request, &response)) return api_fail(&response);
-    pending->index = response.index;
-    if (!wait_options.no_wait)
-        return list_children(api, resource, action->goal == WAIT_RUNNING, pending->children);
-    if (output_is_for_people()) printf("%s: %s\n", resource->name, action->accepted);
-    print_for_scripts(&response, resource->name, action);
-    return EXIT_DONE;
-}
-
-/* EXIT_KILLED if the stop needed SIGKILL: a script must not take a killed database for a saved one.
- */
-static int check_stop(struct api *api, const char *name, uint64_t since)
-{
-    g_autofree char *events = api_path("/v1/children/", name, "/events");
-    g_autofree char *path = g_strdup_printf("%s?after=%" G_GUINT64_FORMAT, events, since);
-    g_auto(api_response) response = {0};
-    int exit_code = EXIT_DONE;
-    const cJSON *event = NULL;
-    /* 404: the child was removed, and has no events after `since`. */
-    if (!api_get(api, path, &response) && response.status != 404) {
-        exit_code = api_fail(&response);
-        return command_fail(exit_code, "%s: cannot check whether a process was killed", name);
-    }
-    const cJSON *items = json_member(response.json, "items");
-    cJSON_ArrayForEach(event, items)
-    {
-        if (!json_is(event, "type", "killed")) continue;
-        exit_code = command_fail(EXIT_KILLED, "%s: %s", name, json_string(event, "reason"));
-    }
-    return exit_code;
+    return api_send(api, &request, &pending->response) ? EXIT_DONE : api_fail(&pending->response);
 }
 
 /* After a move of a bound child that is stopped. */
@@ -144,44 +90,43 @@ static void show_next_start(const char *name, const cJSON *binding)
                name, json_string_or_empty(binding, "node"), name);
 }
 
-static int await_child(struct api *api, const struct pending *pending, const char *name,
-                       const struct action *action, struct wait *wait)
+static void show_replicas(struct api *api, const struct resource *resource)
 {
-    bool is_replica = pending->resource.service != NULL;
-    g_auto(api_response) response = {0};
-    wait->first_fencing_token = 0;
-    /* A replica may have been removed meanwhile, for example after a scale-down. */
-    if (!wait_child(api, name, wait, &response))
-        return is_replica && response.status == 404 ? EXIT_DONE : api_fail(&response);
-    const cJSON *binding = json_member(response.json, "binding");
-    bool is_deferred =
-        action->goal == WAIT_MOVED && cJSON_IsObject(binding) && wait_stays_down(response.json);
-    if (output_is_for_people() && is_deferred) show_next_start(name, binding);
-    else if (output_is_for_people() && action->goal != WAIT_REMOVED)
-        show_state_line(name, response.json);
-    if (!is_replica) print_for_scripts(&response, name, action);
-    return check_stop(api, name, pending->index);
+    g_autofree char *path = resource_replicas_path(resource);
+    g_auto(api_response) list = {0};
+    const cJSON *replica = NULL;
+    if (!pages_get(api, path, 0, 0, &list)) return;
+    cJSON_ArrayForEach(replica, pages_items(&list)) show_state_line(name_of(replica), replica);
 }
 
-static int await_action(struct api *api, const struct pending *pending, const struct action *action,
-                        struct wait *wait)
+static void show_result(struct api *api, const struct pending *pending, const struct action *action)
 {
-    const struct resource *resource = &pending->resource;
-    int worst = EXIT_DONE;
-    for (guint i = 0; i < pending->children->len && worst != EXIT_NO_SERVER; i++) {
-        int exit_code = await_child(api, pending, pending->children->pdata[i], action, wait);
-        if (exit_code != EXIT_DONE && (worst == EXIT_DONE || worst == EXIT_KILLED))
-            worst = exit_code;
-    }
-    if (worst != EXIT_DONE && worst != EXIT_KILLED) return worst;
-    if (output_is_for_people() && action->goal == WAIT_REMOVED)
-        printf("%s: removed\n", resource->name);
-    if (resource->service == NULL || output_is_for_people()) return worst;
-    g_autofree char *path = resource_path(resource, "");
-    g_auto(api_response) response = {0};
-    if (action->goal != WAIT_REMOVED && !api_get(api, path, &response)) return api_fail(&response);
-    print_for_scripts(&response, resource->name, action);
-    return worst;
+    const char *name = pending->resource.name;
+    const cJSON *object = pending->response.json;
+    if (!output_is_for_people()) print_for_scripts(&pending->response, name, action);
+    else if (wait_options.no_wait) printf("%s: %s\n", name, action->accepted);
+    else if (action->goal == GOAL_REMOVED || action->goal == GOAL_RELOADED)
+        printf("%s: %s\n", name, goal_name(action->goal));
+    else if (pending->resource.service != NULL) show_replicas(api, &pending->resource);
+    else if (action->goal == GOAL_MOVED && json_is(object, "desired", "stopped"))
+        show_next_start(name, json_member(object, "binding"));
+    else show_state_line(name, object);
+}
+
+static int await_action(struct api *api, struct pending *pending, const struct action *action,
+                        int64_t deadline_ms)
+{
+    struct wait wait = {.goal = action->goal,
+                        .name = pending->resource.name,
+                        .since = pending->response.index,
+                        .deadline_ms = deadline_ms};
+    int exit_code = wait_options.no_wait ? EXIT_DONE : wait_await(api, &wait);
+    if (!exit_code_is_reached(exit_code)) return exit_code;
+    g_autofree char *path = resource_path(&pending->resource, "");
+    if (!wait_options.no_wait && action->goal != GOAL_REMOVED)
+        wait_refresh(api, path, &pending->response);
+    show_result(api, pending, action);
+    return exit_code;
 }
 
 /* Sends all requests before waiting, so that the children stop and start concurrently. */
@@ -191,19 +136,18 @@ static int send_and_await(struct api *api, char **names, int count, const struct
     int worst = EXIT_DONE;
     g_autoptr(GArray) all = g_array_new(FALSE, FALSE, sizeof(struct pending));
     g_array_set_clear_func(all, pending_clear);
+    if (!wait_options.no_wait && count > 0) api_learn_servers(api);
     for (int i = 0; i < count; i++) {
-        struct pending pending = {.resource.name = names[i],
-                                  .children = g_ptr_array_new_with_free_func(g_free)};
+        struct pending pending = {.resource.name = names[i]};
         pending.exit_code = send_action(api, &pending, action, body);
         if (worst == EXIT_DONE) worst = pending.exit_code;
         g_array_append_val(all, pending);
     }
-    struct wait wait = wait_for_option(action->goal, wait_options.timeout_ms);
-    for (guint i = 0; i < all->len && !wait_options.no_wait; i++) {
-        const struct pending *pending = &g_array_index(all, struct pending, i);
-        if (pending->exit_code != EXIT_DONE) continue;
-        int exit_code = await_action(api, pending, action, &wait);
-        if (worst == EXIT_DONE) worst = exit_code;
+    int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
+    for (guint i = 0; i < all->len; i++) {
+        struct pending *pending = &g_array_index(all, struct pending, i);
+        if (pending->exit_code == EXIT_DONE)
+            worst = exit_code_worse(worst, await_action(api, pending, action, deadline_ms));
     }
     return worst;
 }
@@ -211,7 +155,7 @@ static int send_and_await(struct api *api, char **names, int count, const struct
 static int run_start(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/start", .accepted = "start requested", .goal = WAIT_RUNNING};
+        .method = "POST", .suffix = "/start", .accepted = "start requested", .goal = GOAL_RUNNING};
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
@@ -229,7 +173,7 @@ const struct command start_command = {
 static int run_stop(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/stop", .accepted = "stop requested", .goal = WAIT_STOPPED};
+        .method = "POST", .suffix = "/stop", .accepted = "stop requested", .goal = GOAL_STOPPED};
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
@@ -250,7 +194,7 @@ static int restart_children(struct api *api, GPtrArray *names)
     static const struct action action = {.method = "POST",
                                          .suffix = "/restart",
                                          .accepted = "restart requested",
-                                         .goal = WAIT_RUNNING};
+                                         .goal = GOAL_RUNNING};
     return send_and_await(api, (char **)names->pdata, (int)names->len, &action, NULL);
 }
 
@@ -259,18 +203,19 @@ static int run_restart(const struct invocation *call)
     g_autoptr(GPtrArray) children = g_ptr_array_new();
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
-    for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++) {
+    for (int i = 0; i < call->count && exit_code_is_reached(exit_code); i++) {
         resource_autoclear struct resource resource = {.name = call->arguments[i]};
-        exit_code = resource_resolve(call->api, &resource);
-        if (exit_code != EXIT_DONE) break;
+        int own = resource_resolve(call->api, &resource);
+        if (own != EXIT_DONE) return own;
         if (resource.service == NULL) g_ptr_array_add(children, call->arguments[i]);
-        else exit_code = rollout_change(call->api, &resource, "POST", "/restart", body);
+        else own = rollout_change(call->api, &resource, "POST", "/restart", body);
+        exit_code = exit_code_worse(exit_code, own);
     }
-    if (exit_code != EXIT_DONE) return exit_code;
+    if (!exit_code_is_reached(exit_code)) return exit_code;
     if (pace_is_given() && (int)children->len == call->count)
         return command_fail(EXIT_USAGE,
                             "--rolling, --stable and --force can only be used with a service");
-    return restart_children(call->api, children);
+    return exit_code_worse(exit_code, restart_children(call->api, children));
 }
 
 const struct command restart_command = {
@@ -289,7 +234,7 @@ const struct command restart_command = {
 static int run_move(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "POST", .suffix = "/move", .accepted = "move requested", .goal = WAIT_MOVED};
+        .method = "POST", .suffix = "/move", .accepted = "move requested", .goal = GOAL_MOVED};
     if (call->count == 2 && options.node != NULL)
         return command_fail(EXIT_USAGE, "the NODE argument and --to cannot be used together");
     const char *node = call->count == 2 ? call->arguments[1] : options.node;
@@ -317,7 +262,7 @@ const struct command move_command = {
 static int run_remove(const struct invocation *call)
 {
     static const struct action action = {
-        .method = "DELETE", .suffix = "", .accepted = "removal requested", .goal = WAIT_REMOVED};
+        .method = "DELETE", .suffix = "", .accepted = "removal requested", .goal = GOAL_REMOVED};
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
@@ -367,9 +312,6 @@ const struct command signal_command = {
 
 /* ---------------------------------------------------------------- reload */
 
-#define RELOAD_TIMEOUT_MS 120000 /* longer than a hook's timeout */
-#define POLL_MAX_MS 10000
-
 static const struct cli_option reload_options[] = {
     {"no-wait", 0, OPTION_FLAG(&wait_options.no_wait), "Do not wait for completion"},
     {"timeout", 't', OPTION_DURATION(&wait_options.timeout_ms),
@@ -377,75 +319,15 @@ static const struct cli_option reload_options[] = {
     {0},
 };
 
-/* `response` holds the child, and is updated as the child changes. */
-static int await_reload(struct api *api, const char *name, int64_t end_ms,
-                        struct api_response *response)
-{
-    g_autofree char *child = api_path("/v1/children/", name, "");
-    while (json_is(json_member(response->json, "reload"), "state", "pending")) {
-        int64_t wait_ms = MIN(end_ms - monotonic_ms(), POLL_MAX_MS);
-        if (wait_ms <= 0)
-            return command_fail(EXIT_TIMED_OUT,
-                                "%s: timed out waiting for the reload, which is still pending",
-                                name);
-        g_autofree char *path =
-            g_strdup_printf("%s?index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GINT64_FORMAT, child,
-                            response->index, wait_ms);
-        struct api_request request = {.method = "GET", .path = path, .wait_ms = (uint64_t)wait_ms};
-        if (!api_send(api, &request, response)) return api_fail(response);
-    }
-    const cJSON *reload = json_member(response->json, "reload");
-    const char *reason = json_string(reload, "reason");
-    if (json_is(reload, "state", "done")) return EXIT_DONE;
-    return command_fail(EXIT_FAILED, "%s: %s", name,
-                        reason != NULL ? reason : "exited during the reload");
-}
-
-/* A replica that was not running got no reload request, and has no `reload` field. */
-static int await_replicas_reload(struct api *api, const struct resource *resource, int64_t limit_ms)
-{
-    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    int worst = list_children(api, resource, false, names);
-    for (guint i = 0; i < names->len && worst != EXIT_NO_SERVER; i++) {
-        g_autofree char *path = api_path("/v1/children/", names->pdata[i], "");
-        g_auto(api_response) response = {0};
-        int exit_code = EXIT_DONE;
-        if (!api_get(api, path, &response) && response.status != 404)
-            exit_code = api_fail(&response);
-        else if (cJSON_IsObject(json_member(response.json, "reload")))
-            exit_code = await_reload(api, names->pdata[i], monotonic_ms() + limit_ms, &response);
-        if (worst == EXIT_DONE) worst = exit_code;
-    }
-    return worst;
-}
-
-static int reload(struct api *api, const char *name)
-{
-    resource_autoclear struct resource resource = {.name = name};
-    int exit_code = resource_resolve(api, &resource);
-    if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *path = resource_path(&resource, "/reload");
-    g_auto(api_response) response = {0};
-    if (!api_send(api, &(struct api_request){.method = "POST", .path = path}, &response))
-        return api_fail(&response);
-    int64_t limit_ms = wait_options.timeout_ms >= 0 ? wait_options.timeout_ms : RELOAD_TIMEOUT_MS;
-    if (!wait_options.no_wait) {
-        exit_code = resource.service != NULL
-                        ? await_replicas_reload(api, &resource, limit_ms)
-                        : await_reload(api, name, monotonic_ms() + limit_ms, &response);
-    }
-    if (exit_code != EXIT_DONE) return exit_code;
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
-    else if (global_options.output == OUTPUT_NAME) printf("%s\n", name);
-    else printf("%s: %s\n", name, wait_options.no_wait ? "reload requested" : "reloaded");
-    return EXIT_DONE;
-}
-
 static int run_reload(const struct invocation *call)
 {
+    static const struct action action = {.method = "POST",
+                                         .suffix = "/reload",
+                                         .accepted = "reload requested",
+                                         .goal = GOAL_RELOADED};
     int exit_code = EXIT_DONE;
     for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++)
-        exit_code = reload(call->api, call->arguments[i]);
+        exit_code = send_and_await(call->api, call->arguments + i, 1, &action, NULL);
     return exit_code;
 }
 

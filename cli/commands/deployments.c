@@ -26,9 +26,9 @@ static const struct cli_option watch_options[] = {
 
 static void cell_rollout_state(struct table *table, const cJSON *deployment)
 {
-    int exit_code = rollout_exit_code(deployment, false);
-    bool goes_on = exit_code == ROLLOUT_GOES_ON || exit_code == EXIT_AWAITS_PROMOTION;
-    unsigned colour = exit_code == EXIT_DONE ? 32 : goes_on ? 33 : 31;
+    bool goes_on = json_is(deployment, "outcome", "pending") ||
+                   json_is(deployment, "outcome", "awaits_promotion");
+    unsigned colour = json_is(deployment, "outcome", "succeeded") ? 32 : goes_on ? 33 : 31;
     table_add_coloured(table, rollout_state(deployment), colour);
 }
 
@@ -108,7 +108,7 @@ const struct command deployments_watch_command = {
     .summary = "Follow a rollout until it finishes",
     .usage = "DEPLOYMENT... [OPTION...]",
     .description = "Follows a rollout until it finishes, with the same exit codes as\n"
-                   "'brood apply --wait'.",
+                   "'brood apply'.",
     .arguments = {1, UNLIMITED},
     .options = {watch_options},
     .run = run_deployments_watch,
@@ -139,7 +139,7 @@ const struct command deployments_resume_command = {
     .summary = "Resume a paused rollout",
     .usage = "DEPLOYMENT... [OPTION...]",
     .description = "Resumes a paused rollout and waits for it, with the same exit codes as\n"
-                   "'brood apply --wait'.",
+                   "'brood apply'.",
     .arguments = {1, UNLIMITED},
     .options = {rollout_wait_options},
     .run = run_deployments_resume,
@@ -183,10 +183,10 @@ const struct command promote_command = {
     .summary = "Approve the canary replicas and continue the rollout",
     .usage = "SERVICE|DEPLOYMENT [OPTION...]",
     .description = "Rolls out the new revision to the remaining replicas and waits, with the\n"
-                   "same exit codes as 'brood apply --wait'. If you specify a service, the whole\n"
+                   "same exit codes as 'brood apply'. If you specify a service, the whole\n"
                    "deployment that includes the service is promoted. To reject the canaries,\n"
                    "use 'brood rollback'.\n\n"
-                   "  brood apply -f deploy --canary 1 --wait   # exits with 12\n"
+                   "  brood apply -f deploy --canary 1   # exits with 12\n"
                    "  brood promote web",
     .arguments = {1, 1},
     .options = {rollout_wait_options},

@@ -5,6 +5,7 @@
 #include "cli/resource.h"
 #include "cli/wait/wait.h"
 #include "lib/base/error.h"
+#include "lib/base/message.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -147,7 +148,7 @@ static struct import_machine import_this_machine(const char *directory, bool may
 /* ---------------------------------------------------------------- --check: one start under another
  * name */
 
-#define POLL_MS 500          /* how soon an interrupt is noticed */
+#define POLL_MS 2000         /* how soon an interrupt is noticed; longer than stable_ms */
 #define STOP_MARGIN_MS 30000 /* beyond the child's own time to stop */
 
 static volatile sig_atomic_t interrupted;
@@ -233,27 +234,45 @@ static bool create(struct api *api, const struct draft *child, const char *name,
                     response);
 }
 
-/* The spec bounds the time that a start takes. */
+/* Puts the explanation of an outcome other than success into `response->error`. */
+static Brood__Verdict__Outcome await_goal(struct api *api, const char *name, enum goal goal,
+                                          int64_t timeout_ms, struct api_response *response)
+{
+    struct wait wait = {.goal = goal,
+                        .name = name,
+                        .since = response->index,
+                        .deadline_ms = wait_deadline(timeout_ms)};
+    message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, response);
+    if (verdict == NULL) return OUTCOME(FAILED);
+    if (verdict->outcome != OUTCOME(SUCCEEDED)) response->error = g_strdup(verdict->detail);
+    return verdict->outcome;
+}
+
+/* The spec bounds the time that a start takes. On success, `response` holds the child. */
 static bool await_ready(struct api *api, const char *name, struct api_response *response)
 {
-    int64_t place_deadline_ms = monotonic_ms() + WAIT_PLACE_MS;
-    for (struct wait_seen seen = {0};;) {
-        struct wait wait = wait_for(WAIT_RUNNING, POLL_MS + WAIT_STABLE_MS);
-        wait.seen = seen;
-        if (wait_child(api, name, &wait, response)) return true;
-        seen = wait.seen;
-        bool placing = response->exit_code == EXIT_NOT_PLACED && monotonic_ms() < place_deadline_ms;
-        if (interrupted || (response->exit_code != EXIT_TIMED_OUT && !placing)) return false;
+    g_autofree char *path = api_path("/v1/children/", name, "");
+    for (int64_t grace_end_ms = monotonic_ms() + OUTCOME_GRACE_MS;;) {
+        Brood__Verdict__Outcome outcome = await_goal(api, name, GOAL_RUNNING, POLL_MS, response);
+        if (outcome == OUTCOME(SUCCEEDED)) return api_get(api, path, response);
+        bool is_placing = outcome == OUTCOME(UNPLACED) && monotonic_ms() < grace_end_ms;
+        if (interrupted || (outcome != OUTCOME(TIMED_OUT) && !is_placing)) return false;
     }
 }
 
-static bool end(struct api *api, const char *name, enum wait_goal goal, int64_t timeout_ms,
+static bool end(struct api *api, const char *name, enum goal goal, int64_t timeout_ms,
                 struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/children/", name, goal == WAIT_STOPPED ? "/stop" : "");
-    struct api_request request = {.method = goal == WAIT_STOPPED ? "POST" : "DELETE", .path = path};
-    struct wait wait = wait_for(goal, timeout_ms);
-    return api_send(api, &request, response) && wait_child(api, name, &wait, response);
+    g_autofree char *path = api_path("/v1/children/", name, goal == GOAL_STOPPED ? "/stop" : "");
+    struct api_request request = {.method = goal == GOAL_STOPPED ? "POST" : "DELETE", .path = path};
+    return api_send(api, &request, response) &&
+           outcome_is_reached(await_goal(api, name, goal, timeout_ms, response));
+}
+
+static bool has_readiness_check(const cJSON *child)
+{
+    const cJSON *ready = json_member_at(child, "spec.ready");
+    return !json_is(ready, "type", "exec") || json_number(ready, "stable_ms") > 0;
 }
 
 static bool try_child(struct api *api, const struct draft *child)
@@ -265,14 +284,13 @@ static bool try_child(struct api *api, const struct draft *child)
     bool ready = create(api, child, name, &response) && await_ready(api, name, &response);
     int64_t ready_ms = monotonic_ms();
     const char *wrong = NULL;
-    bool has_readiness = ready && wait_has_readiness(response.json);
+    bool has_readiness = ready && has_readiness_check(response.json);
     if (!ready) wrong = interrupted ? "interrupted" : response.error;
     else if (!json_is(response.json, "state", "running"))
         wrong =
             "the process exited unexpectedly; it may be a job, or it may fork into the background";
-    else if (!end(api, name, WAIT_STOPPED, stop_ms, &response)) wrong = response.error;
-    else if (json_string(response.json, "failure") != NULL)
-        wrong = json_string(response.json, "reason");
+    else if (!end(api, name, GOAL_STOPPED, stop_ms, &response) || response.error != NULL)
+        wrong = response.error;
     bool good = wrong == NULL;
     if (good) {
         fprintf(stderr, "checked: %s: %s %d ms, stopped after %d ms\n", child->name,
@@ -281,7 +299,7 @@ static bool try_child(struct api *api, const struct draft *child)
     } else {
         fprintf(stderr, "failed: %s: %s\n", child->name, wrong);
     }
-    if (end(api, name, WAIT_REMOVED, stop_ms, &response) || response.status == 404) return good;
+    if (end(api, name, GOAL_REMOVED, stop_ms, &response) || response.status == 404) return good;
     fprintf(stderr, "failed: %s: cannot remove test child %s: %s\n", child->name, name,
             response.error);
     return false;

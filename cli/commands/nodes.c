@@ -2,8 +2,6 @@
  * the nodes; change, remove or empty one; spread the children evenly. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "cli/pages.h"
-#include "cli/wait/drain_wait.h"
 #include "cli/wait/wait.h"
 #include "lib/base/message.h"
 #include "lib/base/size_text.h"
@@ -90,55 +88,27 @@ static void print_node(const char *name, const struct api_response *response)
     else printf("%s: %s\n", name, state == NULL ? "accepted" : state);
 }
 
-/* Whether the drain stops the child until the node is undrained. */
-static bool is_left_with_data(const cJSON *child)
+/* `response` holds the response to the drain request. With --no-wait, prints only the notes. */
+static int await_drain(struct api *api, const char *name, struct api_response *response)
 {
-    const cJSON *binding = json_member(child, "binding");
-    return cJSON_IsObject(binding) && !json_true(binding, "rebind") && !wait_stays_down(child);
-}
-
-static void name_bound(const cJSON *children, const char *node)
-{
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, children)
-    {
-        if (is_left_with_data(child))
-            fprintf(stderr, "%s is bound to its data on %s: it is stopped instead of moved\n",
-                    name_of(child), node);
-    }
-}
-
-/* Reports the children in `moved` (those that ran on the node) that cannot be placed elsewhere. */
-static int name_unplaced(struct api *api, const cJSON *moved)
-{
-    int exit_code = EXIT_DONE;
-    const cJSON *child = NULL;
-    struct wait wait = wait_for(WAIT_RUNNING, WAIT_PLACE_MS); /* for all of them */
-    wait.stable_ms = 0;                                       /* being placed is enough */
-    cJSON_ArrayForEach(child, moved)
-    {
-        const char *name = name_of(child);
-        g_auto(api_response) response = {0};
-        if (json_is(json_member(child, "spec"), "restart", "temporary")) continue; /* not moved */
-        /* Those that are starting elsewhere are not waited for. */
-        if (wait_child(api, name, &wait, &response)) continue;
-        if (response.exit_code == EXIT_NOT_PLACED ||
-            (is_left_with_data(response.json) && json_is(response.json, "state", "backoff"))) {
-            exit_code = command_fail(EXIT_NOT_PLACED, "%s is not running on any node: %s", name,
-                                     json_string(response.json, "reason"));
-        }
-    }
+    struct wait wait = {.goal = GOAL_DRAINED,
+                        .name = name,
+                        .since = (uint64_t)json_number(response->json, "modify_index"),
+                        .deadline_ms = wait_deadline(options.no_wait ? 0 : options.timeout_ms)};
+    g_auto(api_response) failure = {0};
+    api_learn_servers(api);
+    message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &failure);
+    if (verdict == NULL && !options.no_wait) return api_fail(&failure);
+    g_autofree char *path = api_path("/v1/nodes/", name, "");
+    if (!options.no_wait) wait_refresh(api, path, response);
+    print_node(name, response);
+    int exit_code = options.no_wait ? EXIT_DONE : wait_report(verdict);
+    if (exit_code == EXIT_BLOCKED || exit_code == EXIT_TIMED_OUT)
+        fprintf(stderr,
+                "The drain remains active and continues once this is resolved. Run 'brood drain %s "
+                "--force' to drain without waiting, or 'brood undrain %s' to cancel the drain\n",
+                name, name);
     return exit_code;
-}
-
-static bool has_job(const cJSON *children)
-{
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, children)
-    {
-        if (json_is(json_member(child, "spec"), "restart", "temporary")) return true;
-    }
-    return false;
 }
 
 static int run_drain(const struct invocation *call)
@@ -149,26 +119,11 @@ static int run_drain(const struct invocation *call)
     if (options.deadline_ms >= 0) MESSAGE_SET(&drain, deadline_ms, options.deadline_ms);
     MESSAGE_SET(&drain, force, options.force);
     g_autofree char *body = json_encode_text(&drain.base, NULL);
-    g_autofree char *there = api_path("/v1/children?node=", name, "");
     g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
-    g_auto(api_response) children = {0}, response = {0};
+    g_auto(api_response) response = {0};
     struct api_request request = {.method = "POST", .path = path, .body = body};
-    if (!pages_get(api, there, 0, 0, &children)) return api_fail(&children);
     if (!api_send(api, &request, &response)) return api_fail(&response);
-    name_bound(pages_items(&children), name);
-    struct drained_jobs jobs = {0};
-    if (options.no_wait) drain_print_overrides(api, name, &children.index, &jobs);
-    else if (!drain_wait(api, name, children.index, options.timeout_ms, &jobs, &response))
-        return api_fail(&response);
-    print_node(name, &response);
-    fflush(stdout);
-    if (options.no_wait) return EXIT_DONE;
-    int exit_code = name_unplaced(api, pages_items(&children));
-    if (jobs.were_stopped) return command_fail(EXIT_FAILED, "the drain stopped a running job");
-    if (jobs.are_unknown && has_job(pages_items(&children)))
-        return command_fail(EXIT_FAILED, "cannot read the events to check whether the drain "
-                                         "stopped a job; run 'brood status'");
-    return exit_code;
+    return await_drain(api, name, &response);
 }
 
 const struct command drain_command = {
@@ -179,9 +134,11 @@ const struct command drain_command = {
                    "The replicas of a service move only as fast as its availability budget\n"
                    "allows. A child that is bound to its data is stopped, and starts again after\n"
                    "'brood undrain'. A running job is left to finish, unless --deadline expires\n"
-                   "first. Exits with code 1 if the drain stopped a job, 5 if a child cannot be\n"
-                   "placed on another node, and 4 if a replica cannot move because another\n"
-                   "replica has failed. In each case the drain remains in effect.",
+                   "first.\n\n"
+                   "The node is empty after exit code 0, 5 (a child now runs nowhere) and 11 (a\n"
+                   "child was killed). Code 13 means that the drain is blocked and children still\n"
+                   "run on the node. The code is 1 if the drain stopped a job. In each case the\n"
+                   "drain remains in effect.",
     .arguments = {1, 1},
     .options = {drain_options},
     .run = run_drain,

@@ -79,7 +79,7 @@ static bool is_over(const cJSON *child)
 {
     const char *state = json_string(child, "state");
     bool ended = g_strcmp0(state, "completed") == 0 || g_strcmp0(state, "failed") == 0;
-    return ended && !wait_stays_down(child);
+    return ended && json_is(child, "desired", "running");
 }
 
 /* `run` is imperative: it starts a child that had ended and that the write did not restart. */
@@ -173,17 +173,15 @@ static void print_result(const char *name, const struct api_response *response, 
     else if (waited) show_state_line(name, response->json);
 }
 
-/* `response` holds the response to the write on entry, and the child's latest state on return. */
-static int await_end(struct api *api, const char *name, struct api_response *response)
+static int await_start(struct api *api, const char *name, const struct api_response *written)
 {
-    struct job job = {.name = name,
-                      .run = (uint64_t)json_number(json_member(response->json, "run"), "number"),
-                      .create_index = (uint64_t)json_number(response->json, "create_index"),
-                      .timeout_ms = options.timeout_ms >= 0 ? options.timeout_ms : INT64_MAX,
-                      .shows_output = options.attach};
-    int exit_code = job_await(api, &job, response);
-    if (exit_code == EXIT_DONE && !options.attach) print_result(name, response, true);
-    return exit_code;
+    api_learn_servers(api);
+    return wait_await(api,
+                      &(struct wait){.goal = GOAL_RUNNING,
+                                     .name = name,
+                                     .since = written->index,
+                                     .revision = (uint64_t)json_number(written->json, "generation"),
+                                     .deadline_ms = wait_deadline(options.timeout_ms)});
 }
 
 static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
@@ -193,19 +191,15 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
     bool is_job = to_its_end || json_is(spec, "restart", "temporary");
-    bool good = begin(api, spec, is_job && !has_schedule(spec), &response);
-    if (good && waits && to_its_end) {
-        exit_code = await_end(api, name, &response);
-    } else {
-        if (good && waits) {
-            struct wait wait = wait_for_option(WAIT_RUNNING, options.timeout_ms);
-            wait.index = response.index;
-            wait.generation = (uint64_t)json_number(response.json, "generation");
-            good = wait_child(api, name, &wait, &response);
-        }
-        if (good) print_result(name, &response, waits);
-        else exit_code = api_fail(&response);
+    if (!begin(api, spec, is_job && !has_schedule(spec), &response)) return api_fail(&response);
+    if (waits) {
+        exit_code = to_its_end ? job_await(api, name, &response, options.timeout_ms, options.attach)
+                               : await_start(api, name, &response);
+        if (exit_code != EXIT_DONE || options.attach) return exit_code;
+        g_autofree char *path = api_path("/v1/children/", name, "");
+        wait_refresh(api, path, &response);
     }
+    print_result(name, &response, waits);
     return exit_code;
 }
 

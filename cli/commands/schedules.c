@@ -1,12 +1,13 @@
 /* trigger, pause, resume: requests to a job that has a schedule. */
 #include "cli/command.h"
 #include "cli/wait/job.h"
+#include "cli/wait/wait.h"
 #include <stdio.h>
 
 static struct {
     bool wait, attach;
     int64_t timeout_ms;
-} options = {.timeout_ms = INT64_MAX};
+} options = {.timeout_ms = -1};
 
 static const struct cli_option trigger_options[] = {
     {"wait", 'w', OPTION_FLAG(&options.wait), "Wait for the run, and exit with its exit code"},
@@ -34,18 +35,17 @@ static int run_trigger(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     if (!post(call, "/trigger", &response)) return api_fail(&response);
-    struct job job = {.name = call->arguments[0],
-                      .run = (uint64_t)json_number(json_member(response.json, "run"), "number"),
-                      .create_index = (uint64_t)json_number(response.json, "create_index"),
-                      .timeout_ms = options.timeout_ms,
-                      .shows_output = options.attach};
+    const char *name = call->arguments[0];
+    uint64_t run = (uint64_t)json_number(json_member(response.json, "run"), "number");
     if (options.wait || options.attach) {
-        int exit_code = job_await(call->api, &job, &response);
+        int exit_code = job_await(call->api, name, &response, options.timeout_ms, options.attach);
         if (exit_code != EXIT_DONE || options.attach) return exit_code;
+        g_autofree char *path = api_path("/v1/children/", name, "");
+        wait_refresh(call->api, path, &response);
     }
-    g_autofree char *outcome = g_strdup_printf("run %" G_GUINT64_FORMAT " %s", job.run,
+    g_autofree char *outcome = g_strdup_printf("run %" G_GUINT64_FORMAT " %s", run,
                                                options.wait ? "has succeeded" : "was triggered");
-    return print_outcome(job.name, &response, outcome);
+    return print_outcome(name, &response, outcome);
 }
 
 const struct command trigger_command = {

@@ -20,15 +20,9 @@ static void cell_ready(struct table *table, const cJSON *service)
                      json_true(service, "per_node") ? " (per node)" : "");
 }
 
-static void cell_service_state(struct table *table, const cJSON *service)
-{
-    const char *state = service_state(service);
-    table_add_coloured(table, state, state_colour(state));
-}
-
 static const struct column service_columns[] = {
     {"NAME", "name", cell_text},
-    {"STATE", NULL, cell_service_state},
+    {"STATE", "state", cell_state},
     {"READY", NULL, cell_ready},
     {"REVISION", "revision", cell_number},
     {"OUTDATED", "outdated", cell_positive},

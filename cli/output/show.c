@@ -34,6 +34,7 @@ static const struct {
     {"scheduled", 36},
     {"stopped", 36},
     /* Of services. */
+    {"down", 31},
     {"mixed", 31},
     {"degraded", 33},
     {"updating", 33},
@@ -384,16 +385,6 @@ void show_place(const cJSON *place)
 
 /* ---------------------------------------------------------------- a service */
 
-const char *service_state(const cJSON *service)
-{
-    if (json_true(service, "mixed")) return "mixed";
-    if (json_string(service, "deployment") != NULL) return "updating";
-    if (json_is(service, "desired", "stopped")) return "stopped";
-    /* Its replicas are meant to end. */
-    if (json_is(json_member(service, "spec"), "restart", "temporary")) return "job";
-    return json_number(service, "ready") < json_number(service, "count") ? "degraded" : "ready";
-}
-
 void show_service_line(const cJSON *service)
 {
     const char *name = json_string_or_empty(service, "name");
@@ -408,7 +399,7 @@ void show_service_line(const cJSON *service)
 void show_service(const cJSON *service)
 {
     field("name", "%s", json_string_or(service, "name", ""));
-    field("state", "%s", service_state(service));
+    field("state", "%s", json_string_or_empty(service, "state"));
     if (json_true(service, "mixed")) {
         g_autofree char *detail = service_mixed_detail(service);
         g_autofree char *advice = service_mixed_advice(service);

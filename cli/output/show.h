@@ -37,8 +37,6 @@ void show_child(const cJSON *child);
 void show_service_line(const cJSON *service);
 /* Prints all details of a service except its replicas. */
 void show_service(const cJSON *service);
-/* Pure. One word for a service: mixed, updating, stopped, job, degraded or ready. Static. */
-const char *service_state(const cJSON *service);
 /* One event on one line; pure: newly allocated, without the line's end. */
 char *event_line(const cJSON *event);
 

@@ -3,8 +3,7 @@
 #include "cli/wait/log_follower.h"
 #include "cli/wait/wait.h"
 #include "lib/base/error.h"
-#include "lib/model/spec/signals.h"
-#include "lib/model/spec/spec.h"
+#include "lib/base/message.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -18,17 +17,6 @@ bool job_parse_wait(const struct cli_option *option, const char *text, GError **
         return error_set(error, ERROR_INVALID,
                          "the value of --wait must be 'running' or 'completed'");
     return true;
-}
-
-int job_exit_code(const cJSON *run)
-{
-    if (json_is(run, "state", "pending") || json_is(run, "state", "running")) return -1;
-    const cJSON *exit = json_member(run, "exit");
-    int signal = signal_from_name(json_string(exit, "signal"));
-    if (signal != 0) return 128 + signal;
-    int code = (int)json_number(exit, "code");
-    if (code != 0 || json_is(run, "state", "succeeded")) return code;
-    return json_is(run, "state", "failed") ? EXIT_FAILED : EXIT_CONFLICT;
 }
 
 bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_response *response)
@@ -53,8 +41,10 @@ static uint64_t index_of_end(struct api *api, const char *path, uint64_t epoch)
 
 /* Prints the epoch's output to its end, or until the deadline. The server or the agent may not know
  * a new epoch yet, so "no output" counts only once the epoch is over. */
-static void show_output(struct api *api, const char *path, uint64_t epoch, int64_t deadline_ms)
+static void show_output(struct api *api, const struct wait *wait, uint64_t epoch)
 {
+    int64_t deadline_ms = wait->deadline_ms;
+    g_autofree char *path = api_path("/v1/children/", wait->name, "");
     g_autofree char *logs =
         g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, LOG_TAIL_ALL, epoch);
     struct log_follower follower = {0};
@@ -83,97 +73,19 @@ static void show_output(struct api *api, const char *path, uint64_t epoch, int64
 
 /* ---------------------------------------------------------------- its end */
 
-struct job_watch {
-    struct job job;
-    uint64_t epoch; /* whose output has been shown */
-    int64_t deadline_ms, place_deadline_ms;
-    bool is_stale; /* much may have happened since the child was read */
-};
-
-static int conclude(const struct job *job, const cJSON *run)
+int job_await(struct api *api, const char *name, const struct api_response *written,
+              int64_t timeout_ms, bool shows_output)
 {
-    int code = job_exit_code(run);
-    if (code <= EXIT_DONE) return code;
-    if (job->failure_code != 0) {
-        if (json_is(run, "state", "succeeded")) return EXIT_DONE;
-        code = job->failure_code;
-    }
-    const char *reason = json_string_or_empty(run, "reason");
-    return command_fail((enum exit_code)code, "run %.0f of %s %s%s%s", json_number(run, "number"),
-                        job->name, json_string_or_empty(run, "state"), *reason != '\0' ? ": " : "",
-                        reason);
-}
-
-/* Like the next two, returns -1 if the run is to be waited for. */
-static int check_deadlines(const struct job_watch *watch, const cJSON *child)
-{
-    int64_t now_ms = monotonic_ms();
-    bool unplaced = wait_is_unplaced(child) && now_ms >= watch->place_deadline_ms;
-    if (!unplaced && now_ms < watch->deadline_ms) return -1;
-    g_autofree char *state = wait_describe(watch->job.name, child);
-    return command_fail(unplaced ? EXIT_NOT_PLACED : EXIT_TIMED_OUT, "timed out: %s", state);
-}
-
-static int follow_run(struct api *api, struct job_watch *watch, const char *path, const cJSON *run)
-{
-    uint64_t epoch = (uint64_t)json_number(run, "epoch");
-    if (epoch > watch->epoch) {
-        watch->epoch = epoch;
-        watch->place_deadline_ms = INT64_MAX;
-        watch->is_stale = watch->job.shows_output;
-    }
-    if (!watch->is_stale) return conclude(&watch->job, run);
-    show_output(api, path, epoch, watch->deadline_ms);
-    return -1;
-}
-
-static int follow_child(struct api *api, struct job_watch *watch, const char *path,
-                        const cJSON *child)
-{
-    struct job *job = &watch->job;
-    const cJSON *run = json_member(child, "run");
-    uint64_t newest = (uint64_t)json_number(run, "number");
-    uint64_t create_index = (uint64_t)json_number(child, "create_index");
-    if (job->run == 0) {
-        if (json_number(child, "running_generation") != 0) return -1;
-        if (newest == 0) return command_fail(EXIT_CONFLICT, "%s has not run yet", job->name);
-        job->run = newest;
-        job->create_index = create_index;
-    }
-    if (create_index != job->create_index)
-        return command_fail(EXIT_NOT_FOUND, "%s was removed", job->name);
-    if (newest == job->run) return follow_run(api, watch, path, run);
-    g_auto(api_response) own = {0};
-    if (job_get_run(api, job->name, job->run, &own)) return follow_run(api, watch, path, own.json);
-    if (own.exit_code != EXIT_NO_SERVER) return api_fail(&own);
-    watch->is_stale = true;
-    return -1;
-}
-
-int job_await(struct api *api, const struct job *job, struct api_response *response)
-{
-    int64_t now_ms = monotonic_ms(), contact_ms = now_ms;
-    g_autofree char *path = api_path("/v1/children/", job->name, "");
-    struct job_watch watch = {
-        .job = *job, .deadline_ms = INT64_MAX, .place_deadline_ms = now_ms + WAIT_PLACE_MS};
-    if (job->timeout_ms != INT64_MAX) watch.deadline_ms = now_ms + job->timeout_ms;
-    int exit_code = -1;
+    struct wait wait = {.goal = GOAL_COMPLETED,
+                        .name = name,
+                        .since = written->index,
+                        .run = (uint64_t)json_number(json_member(written->json, "run"), "number"),
+                        .deadline_ms = wait_deadline(timeout_ms),
+                        .on_attempt = shows_output ? show_output : NULL};
+    g_auto(api_response) response = {0};
     api_learn_servers(api);
-    for (uint64_t index = 0; exit_code < 0; now_ms = monotonic_ms()) {
-        bool unplaced = index != 0 && wait_is_unplaced(response->json);
-        int64_t limit_ms =
-            unplaced ? MIN(watch.deadline_ms, watch.place_deadline_ms) : watch.deadline_ms;
-        if (!wait_for_change(api, path, index, limit_ms, response) || response->status == 404) {
-            if (response->exit_code != EXIT_NO_SERVER || now_ms - contact_ms >= LOG_RESUME_LIMIT_MS)
-                return api_fail(response);
-            g_usleep(LOG_RESUME_PAUSE_MS * 1000);
-            continue;
-        }
-        contact_ms = monotonic_ms();
-        watch.is_stale = false;
-        exit_code = follow_child(api, &watch, path, response->json);
-        if (exit_code < 0 && !watch.is_stale) exit_code = check_deadlines(&watch, response->json);
-        index = watch.is_stale ? 0 : response->index;
-    }
-    return exit_code;
+    message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &response);
+    if (verdict == NULL) return api_fail(&response);
+    int exit_code = wait_report(verdict);
+    return verdict->exit_status != 0 ? verdict->exit_status : exit_code;
 }

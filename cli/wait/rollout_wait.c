@@ -1,8 +1,9 @@
 #include "cli/wait/rollout_wait.h"
 #include "cli/command.h"
 #include "cli/output/table.h"
-#include "cli/wait/wait.h"
+#include "lib/base/message.h"
 #include "lib/model/advice.h"
+#include "lib/model/json/json.h"
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -10,64 +11,18 @@
 
 #define BAR_WIDTH 20
 #define POLL_MS 1000 /* a child's reason may change while its deployment does not */
-/* A rollout has a deadline of its own, but a pause has none, and a CI job must not hang. */
-#define PAUSE_LIMIT_MS (5 * 60 * 1000)
 #define NAMED_MAX 10 /* children that a timeout explains */
 
-/* ---------------------------------------------------------------- what it means */
-
-static bool only_lacks_nodes(const cJSON *failing)
-{
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, failing)
-    {
-        if (!json_true(child, "unplaced")) return false;
-    }
-    return cJSON_GetArraySize(failing) > 0;
-}
-
-static bool awaits_promotion(const cJSON *deployment)
-{
-    return json_is(deployment, "state", "paused") && json_true(deployment, "awaits_promotion") &&
-           cJSON_GetArraySize(json_member(deployment, "failing")) == 0;
-}
+/* ---------------------------------------------------------------- text */
 
 static bool rolls_itself_back(const cJSON *deployment)
 {
     return json_true(deployment, "rolling_back") || json_is(deployment, "state", "rolled_back");
 }
 
-int rollout_exit_code(const cJSON *deployment, bool returns)
-{
-    const cJSON *failing = json_member(deployment, "failing");
-    if (json_is(deployment, "state", "succeeded")) return EXIT_DONE;
-    if (json_is(deployment, "state", "rolled_back")) return returns ? EXIT_DONE : EXIT_ROLLED_BACK;
-    if (json_is(deployment, "state", "running")) return ROLLOUT_GOES_ON;
-    if (awaits_promotion(deployment)) return EXIT_AWAITS_PROMOTION;
-    if (json_is(deployment, "state", "paused") && cJSON_GetArraySize(failing) == 0)
-        return ROLLOUT_GOES_ON; /* by somebody who may resume it */
-    if (json_string(deployment, "superseded_by") != NULL) return EXIT_CONFLICT;
-    return only_lacks_nodes(failing) ? EXIT_NOT_PLACED : EXIT_ROLLOUT_FAILED;
-}
-
-int rollout_worse(int first, int second)
-{
-    if (second == EXIT_DONE || (second == EXIT_AWAITS_PROMOTION && first != EXIT_DONE))
-        return first;
-    bool yields = first == EXIT_DONE || first == EXIT_AWAITS_PROMOTION ||
-                  first == EXIT_ROLLED_BACK || second == EXIT_ROLLOUT_FAILED;
-    return yields ? second : first;
-}
-
 const char *rollout_state(const cJSON *deployment)
 {
-    if (json_string(deployment, "superseded_by") != NULL && json_is(deployment, "state", "aborted"))
-        return "superseded";
-    if (json_is(deployment, "state", "rolled_back")) return "rolled back";
-    if (json_is(deployment, "state", "running") && json_true(deployment, "rolling_back"))
-        return "rolling back";
-    if (awaits_promotion(deployment)) return "awaits promotion";
-    return json_string_or_empty(deployment, "state");
+    return json_string_or_empty(deployment, "status_text");
 }
 
 char *rollout_progress(const cJSON *deployment)
@@ -245,58 +200,56 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
 
 /* ---------------------------------------------------------------- the end */
 
-char *rollout_show_output(struct api *api, const char *name)
+static void show_output(struct api *api, const char *name)
 {
     g_autofree char *path = api_path("/v1/children/", name, "/logs?tail=20");
     g_autoptr(GString) text = g_string_new(NULL);
     g_auto(api_response) response = {0};
     if (!api_send(api, &(struct api_request){.method = "GET", .path = path, .once = true},
                   &response))
-        return g_strdup("");
+        return;
     append_output(text, response.body);
     fputs(text->str, stderr);
-    return g_utf8_make_valid(response.body, -1);
 }
 
 /* Prints what each child that is under way waits for, and what it has written. */
-static int time_out(struct api *api, const char *id, const cJSON *deployment)
+static void show_unfinished(struct api *api, const cJSON *deployment)
 {
-    unsigned under_way = 0, unplaced = 0;
+    unsigned shown = 0;
     const cJSON *child = NULL;
     cJSON_ArrayForEach(child, json_member(deployment, "children"))
     {
-        if (!is_under_way(child)) continue;
-        unplaced += json_true(child, "unplaced");
-        if (under_way++ >= NAMED_MAX) continue;
-        const char *name = step_subject(child);
-        g_autofree char *line = describe(name, "", child);
+        if (!is_under_way(child) || shown++ >= NAMED_MAX) continue;
+        g_autofree char *line = describe(step_subject(child), "", child);
         fprintf(stderr, "%s\n", line);
-        g_free(rollout_show_output(api, name));
+        show_output(api, step_subject(child));
     }
-    return command_fail(
-        unplaced > 0 && unplaced == under_way ? EXIT_NOT_PLACED : EXIT_TIMED_OUT,
-        "timed out, and %s is still %s; run 'brood deployments watch %s' or 'brood rollback %s'",
-        id, rollout_state(deployment), id, id);
 }
 
-static int conclude(struct api *api, const char *id, const cJSON *deployment, int exit_code)
+static int conclude(struct api *api, const char *id, const cJSON *deployment,
+                    const Brood__Verdict *verdict)
 {
-    g_autofree char *head = describe(id, rollout_state(deployment), deployment);
-    if (exit_code == EXIT_DONE) {
+    if (outcome_is_reached(verdict->outcome)) {
+        g_autofree char *head = describe(id, rollout_state(deployment), deployment);
         if (output_is_for_people()) puts(head);
-        return exit_code;
+        for (size_t i = 0; i < verdict->n_notes && output_is_for_people(); i++)
+            puts(verdict->notes[i]);
+        return wait_report(verdict);
     }
     g_autofree char *failures = rollout_failures(deployment);
+    g_autofree char *next = rollout_next_commands(deployment);
+    bool goes_on = json_is(deployment, "outcome", "pending");
     fflush(stdout);
     fputs(failures, stderr);
-    if (exit_code == ROLLOUT_GOES_ON) return time_out(api, id, deployment);
-    if (!json_is(deployment, "state", "paused"))
-        return command_fail((enum exit_code)exit_code, "%s", head);
-    g_autofree char *next = rollout_next_commands(deployment);
-    return command_fail((enum exit_code)exit_code, "%s\nNext: %s", head, next);
+    if (goes_on) show_unfinished(api, deployment);
+    int exit_code = wait_report(verdict);
+    if (json_is(deployment, "state", "paused")) fprintf(stderr, "Next: %s\n", next);
+    else if (goes_on)
+        fprintf(stderr, "Next: brood deployments watch %s, or brood rollback %s\n", id, id);
+    return exit_code;
 }
 
-int rollout_fail_to_read(const char *id, const struct api_response *response)
+static int fail_to_read(const char *id, const struct api_response *response)
 {
     if (response->exit_code == EXIT_NO_SERVER) {
         return command_fail(
@@ -314,34 +267,49 @@ int rollout_fail_to_read(const char *id, const struct api_response *response)
         id, response->error, id, id);
 }
 
-int rollout_await(struct api *api, const char *id, int64_t deadline_ms, bool returns,
-                  cJSON **deployment)
+/* Reads the deployment into `response` until it is no longer pending. If the time is up first, it
+ * sets the wait's deadline to that time. */
+static void watch(struct api *api, struct wait *wait, struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/deployments/", id, "");
+    g_autofree char *path = api_path("/v1/deployments/", wait->deployment, "");
     g_autoptr(GHashTable) states = texts_new(), reasons = texts_new(), sampled = texts_new();
     struct progress progress = {states, reasons, sampled, 0};
-    g_auto(api_response) response = {0};
-    int64_t moving_ms = monotonic_ms(), limit_ms = deadline_ms;
-    int exit_code = ROLLOUT_GOES_ON;
-    *deployment = NULL;
-    do {
-        wait_for_change(api, path, response.index, MIN(limit_ms, monotonic_ms() + POLL_MS),
-                        &response);
-        if (response.exit_code != EXIT_DONE) break;
-        cJSON_Delete(*deployment);
-        *deployment = g_steal_pointer(&response.json);
-        exit_code = rollout_exit_code(*deployment, returns);
+    for (int64_t end_ms = wait->deadline_ms;;) {
+        int64_t left_ms = end_ms - monotonic_ms();
+        struct api_request request = {.method = "GET",
+                                      .outlasts_outage = true,
+                                      .wait_ms = (uint64_t)CLAMP(left_ms, 1, POLL_MS)};
+        g_autofree char *query =
+            g_strdup_printf("%s?index=%" G_GUINT64_FORMAT "&wait_ms=%" G_GUINT64_FORMAT, path,
+                            response->index, request.wait_ms);
+        request.path = query;
+        if (!api_send(api, &request, response)) return;
+        bool goes_on = json_is(response->json, "outcome", "pending");
         if (output_is_for_people())
-            show_progress(&progress, id, *deployment, exit_code == ROLLOUT_GOES_ON);
-        if (!json_is(*deployment, "state", "paused")) moving_ms = monotonic_ms();
-        if (deadline_ms == INT64_MAX) limit_ms = moving_ms + PAUSE_LIMIT_MS;
-    } while (exit_code == ROLLOUT_GOES_ON && monotonic_ms() < limit_ms);
-    if (has_bar()) fputs("\r\033[K", stdout);
-    if (response.exit_code == EXIT_DONE) return conclude(api, id, *deployment, exit_code);
-    return rollout_fail_to_read(id, &response);
+            show_progress(&progress, wait->deployment, response->json, goes_on);
+        if (!goes_on) return;
+        /* The default timeout limits only a pause. */
+        if (wait->deadline_ms == INT64_MAX &&
+            (end_ms == INT64_MAX || json_is(response->json, "state", "running")))
+            end_ms = wait_deadline((int64_t)goal_timeout_ms(GOAL_DEPLOYED));
+        if (monotonic_ms() < end_ms) continue;
+        wait->deadline_ms = end_ms;
+        return;
+    }
 }
 
-int64_t rollout_deadline(int64_t timeout_ms)
+int rollout_await(struct api *api, struct wait wait, cJSON *report)
 {
-    return timeout_ms < 0 ? INT64_MAX : monotonic_ms() + timeout_ms;
+    static const char *const members[] = {"outcome", "detail", "notes"};
+    g_auto(api_response) response = {0};
+    watch(api, &wait, &response);
+    if (has_bar()) fputs("\r\033[K", stdout);
+    if (response.exit_code != EXIT_DONE) return fail_to_read(wait.deployment, &response);
+    const cJSON *deployment = json_put(report, "result", g_steal_pointer(&response.json));
+    message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &response);
+    if (verdict == NULL) return fail_to_read(wait.deployment, &response);
+    g_autoptr(cJSON) json = json_encode(&verdict->base);
+    for (size_t i = 0; i < G_N_ELEMENTS(members); i++)
+        json_put(report, members[i], cJSON_DetachItemFromObject(json, members[i]));
+    return conclude(api, wait.deployment, deployment, verdict);
 }

@@ -38,7 +38,7 @@ while [ "$(jq -r .state "$answer")" = running ]; do
     jq -r '"\(.id): \(.state), \(.done) of \(.total)"' "$answer"
 done
 jq -r '.failing[] | "\(.name): \(.reason)\n\(.log_tail)"' "$answer" >&2
-case $(jq -r .state "$answer") in
+case $(jq -r .outcome "$answer") in
 succeeded) ;;
 rolled_back) exit 10 ;;
 *) exit 1 ;;

@@ -1,12 +1,12 @@
 /* children.c — children: read, list, write, remove; start, stop, restart, move, signal. */
 #include "http/api/children.h"
 #include "controlplane/decide/scheduler.h"
-#include "http/api/child_wait.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
 #include "lib/model/limits.h"
@@ -33,13 +33,13 @@ void children_respond_not_found(struct request *request, const char *name)
     response_fault(request, &fault);
 }
 
-static void respond_current(struct request *request, unsigned status)
+static void respond_current(struct request *request)
 {
     const struct state *state = request_read_lock(request);
     struct child_view view = child_view_acquire(state, state_child(state, request->arguments[0]));
     request_read_unlock(request);
     if (view.child == NULL) children_respond_not_found(request, request->arguments[0]);
-    else response_child(request, status, view, render_child);
+    else response_child(request, MHD_HTTP_OK, view, render_child);
 }
 
 /* Per node: would it be placed there, or why not? */
@@ -64,7 +64,7 @@ void children_get(struct request *request)
     bool explained = false;
     if (!request_flag(request, "explain", &explained)) return;
     if (explained) explain(request);
-    else respond_current(request, MHD_HTTP_OK);
+    else respond_current(request);
 }
 
 /* ------------------------------------------------------------------ all */
@@ -195,9 +195,8 @@ void children_list(struct request *request)
 static void respond_written(struct request *request, unsigned status,
                             const struct apply_result *result)
 {
-    if (child_wait_is_requested(request)) {
-        child_wait_start(request, result->child, status, respond_current);
-    } else if (result->child == NULL) { /* a repeated request, whose child was removed since */
+    if (wait_begin(request, result, status, NULL)) return;
+    if (result->child == NULL) { /* a repeated request, whose child was removed since */
         response_problem(request, FAULT_NOT_FOUND, "", "child '%s' no longer exists",
                          request->arguments[0]);
     } else {
@@ -274,8 +273,7 @@ static void write_spec(struct request *request, bool begins_run)
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;
     put.has_begins_run = put.begins_run = begins_run;
     Brood__Condition condition;
-    if (!child_wait_parse(request) || !request_condition(request, &condition, &put.condition))
-        return;
+    if (!request_condition(request, &condition, &put.condition)) return;
     put.spec = decode_spec(request, request->arguments[0], NULL);
     if (put.spec == NULL) return;
     request_write(request, COMMAND(PUT_CHILD, .put_child = &put), put_done);
@@ -308,7 +306,6 @@ static void create_done(struct request *request, struct apply_result *result)
 /* POST /v1/supervisors/{name}/children */
 void children_create(struct request *request)
 {
-    if (!child_wait_parse(request)) return;
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;
     put.spec = decode_spec(request, NULL, request->arguments[0]);
     if (put.spec == NULL) return;
@@ -325,14 +322,6 @@ static void action_done(struct request *request, struct apply_result *result)
     respond_written(request, MHD_HTTP_OK, result);
 }
 
-static void delete_done(struct request *request, struct apply_result *result)
-{
-    if (!child_wait_is_requested(request))
-        response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, "delete");
-    else if (result->child == NULL) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else child_wait_start(request, NULL, MHD_HTTP_NO_CONTENT, response_empty);
-}
-
 /* `move` and `signal` may be NULL. */
 static void act(struct request *request, Brood__ChildRequest__Kind kind,
                 const Brood__MoveRequest *move, char *signal)
@@ -346,37 +335,31 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind,
     if (move != NULL && move->rebind) MESSAGE_SET(&command, rebind, true);
     command.signal = signal;
     request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
-                  kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? delete_done : action_done);
+                  kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? wait_for_removal : action_done);
 }
 
 void children_delete(struct request *request)
 {
-    if (child_wait_parse(request) && request_check_empty(request))
-        act(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL);
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL);
 }
 
 void children_start(struct request *request)
 {
-    if (child_wait_parse(request) && request_check_empty(request))
-        act(request, BROOD__CHILD_REQUEST__KIND__START, NULL, NULL);
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__START, NULL, NULL);
 }
 
 void children_stop(struct request *request)
 {
-    if (child_wait_parse(request) && request_check_empty(request))
-        act(request, BROOD__CHILD_REQUEST__KIND__STOP, NULL, NULL);
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__STOP, NULL, NULL);
 }
 
 void children_restart(struct request *request)
 {
-    if (child_wait_parse(request) && request_check_empty(request))
-        act(request, BROOD__CHILD_REQUEST__KIND__RESTART, NULL, NULL);
+    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RESTART, NULL, NULL);
 }
 
 void children_move(struct request *request)
 {
-    if (!child_wait_parse(request)) return;
-    child_wait_include_move(request);
     message_autofree Brood__MoveRequest *body =
         request_decode(request, &brood__move_request__descriptor);
     if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body, NULL);

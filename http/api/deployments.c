@@ -1,11 +1,13 @@
 /* deployments.c — /v1/deployments: list, read, pause, resume, promote, abort, roll back, restore.
  */
 #include "http/api/deployments.h"
+#include "controlplane/decide/verdict/verdict.h"
 #include "http/api/handlers.h"
 #include "http/api/logs.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -19,9 +21,11 @@
 
 /* ------------------------------------------------------------------ rendering */
 
-static Brood__Deployment *summary_of(const struct deployment *deployment)
+static Brood__Deployment *summary_of(const struct state *state, const struct deployment *deployment)
 {
     Brood__Deployment *message = message_copy(&deployment->head->base);
+    MESSAGE_SET(message, outcome, deployment_outcome(state, deployment));
+    message->status_text = g_strdup(deployment_status_text(message, message->outcome));
     message->has_done = message->has_total = true;
     bool returns = deployment_is_rollback(deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
@@ -47,7 +51,7 @@ static void explain_step(const struct state *state, const struct step *step,
 
 static Brood__Deployment *message_of(const struct state *state, const struct deployment *deployment)
 {
-    Brood__Deployment *message = summary_of(deployment);
+    Brood__Deployment *message = summary_of(state, deployment);
     message->n_children = deployment->step_count;
     message->children = g_new(Brood__DeploymentStep *, deployment->step_count);
     for (size_t i = 0; i < deployment->step_count; i++) {
@@ -67,20 +71,19 @@ static Brood__Deployment *message_of(const struct state *state, const struct dep
 /* ------------------------------------------------------------------ one deployment */
 
 struct showing {
-    char *id;
     deployment_shown shown;
-    Brood__ApplyResponse *applied; /* or NULL */
+    void *data; /* for `shown`; or NULL */
+    GDestroyNotify data_free;
     Brood__Deployment *message;
     size_t next_tail;  /* an index into its failing children */
-    uint64_t until_ms; /* the deadline for the wait, and then for reading output */
+    uint64_t until_ms; /* the deadline for reading output */
 };
 
 static void showing_free(void *data)
 {
     struct showing *showing = data;
     message_free(showing->message);
-    g_free(showing->id);
-    message_free(showing->applied);
+    if (showing->data != NULL) showing->data_free(showing->data);
     g_free(showing);
 }
 
@@ -114,7 +117,7 @@ static void read_next_tail(struct request *request)
         if (failing->node != NULL && logs_fetch_from_agent(request, failing->node, path, call))
             return;
     }
-    showing->shown(request, showing->message, showing->applied);
+    showing->shown(request, showing->message, showing->data);
 }
 
 static struct waiter_interest interest_in(const char *id)
@@ -130,43 +133,29 @@ static bool respond_not_found(struct request *request, const char *id)
     return response_problem(request, FAULT_NOT_FOUND, "", "deployment '%s' not found", id);
 }
 
-static void check_deployment(struct request *request, enum wake_reason reason)
+void deployment_show(struct request *request, uint64_t number, deployment_shown shown)
 {
-    struct showing *showing = request->data;
     const struct state *state = request_read_lock(request);
-    const struct deployment *deployment = state_deployment(state, deployment_number(showing->id));
-    bool waits =
-        deployment != NULL && deployment->head->state == DEPLOYMENT(RUNNING) && reason != WAKE_TIME;
-    if (deployment != NULL && !waits) showing->message = message_of(state, deployment);
+    const struct deployment *deployment = state_deployment(state, number);
+    Brood__Deployment *message = deployment != NULL ? message_of(state, deployment) : NULL;
     request_read_unlock(request);
-    if (waits) {
-        request->waiter.interest = interest_in(showing->id);
-        request->waiter.after = request->shown_index;
-        request->waiter.deadline_ms = showing->until_ms;
-        request_wait(request, check_deployment);
-    } else if (showing->message == NULL) {
-        respond_not_found(request, showing->id);
-    } else {
-        showing->until_ms = http_thread_now_ms(request->thread) + TAILS_MS;
-        read_next_tail(request);
+    if (message == NULL) {
+        g_autofree char *id = deployment_id(number);
+        respond_not_found(request, id);
+        return;
     }
-}
-
-void deployment_show(struct request *request, uint64_t number, uint64_t wait_ms,
-                     deployment_shown shown, Brood__ApplyResponse *applied)
-{
-    struct showing showing = {.id = deployment_id(number),
-                              .applied = applied,
-                              .shown = shown,
-                              .until_ms = http_thread_now_ms(request->thread) + wait_ms};
+    struct showing showing = {.shown = shown,
+                              .data = g_steal_pointer(&request->data),
+                              .data_free = request->data_free,
+                              .message = message,
+                              .until_ms = http_thread_now_ms(request->thread) + TAILS_MS};
     request_set_data(request, g_memdup2(&showing, sizeof showing), showing_free);
-    check_deployment(request, wait_ms > 0 ? WAKE_EVENT : WAKE_TIME);
+    read_next_tail(request);
 }
 
-static void respond(struct request *request, const Brood__Deployment *deployment,
-                    const Brood__ApplyResponse *applied)
+static void respond(struct request *request, Brood__Deployment *deployment, void *data)
 {
-    (void)applied;
+    (void)data;
     response_message(request, MHD_HTTP_OK, &deployment->base);
 }
 
@@ -185,7 +174,7 @@ bool deployment_interest(struct request *request, struct waiter_interest *intere
 void deployments_get(struct request *request)
 {
     uint64_t number;
-    if (read_number(request, &number)) deployment_show(request, number, 0, respond, NULL);
+    if (read_number(request, &number)) deployment_show(request, number, respond);
 }
 
 /* ------------------------------------------------------------------ the list */
@@ -226,7 +215,7 @@ static bool list_one(const struct deployment *deployment, void *data)
                            head->create_index, NULL))
         return true;
     if (!list_has_room(list)) return false;
-    message_autofree Brood__Deployment *message = summary_of(deployment);
+    message_autofree Brood__Deployment *message = summary_of(listing->state, deployment);
     list_add_message(list, head->id, &message->base);
     return true;
 }
@@ -256,7 +245,8 @@ void deployments_list(struct request *request)
 
 static void request_done(struct request *request, struct apply_result *result)
 {
-    deployment_show(request, result->deployment, 0, respond, NULL);
+    if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
+        deployment_show(request, result->deployment, respond);
 }
 
 /* `body` may be NULL. */

@@ -4,13 +4,12 @@
 
 #include "http/request.h"
 
-/* `applied` is the argument of deployment_show. Both are borrowed. It must respond. */
-typedef void (*deployment_shown)(struct request *request, const Brood__Deployment *deployment,
-                                 const Brood__ApplyResponse *applied);
-/* Waits for up to `wait_ms` until the deployment is not running, reads the last output of its
- * failing children from their nodes, and calls `shown`; or responds with 404. Takes ownership of
- * `applied`, which may be NULL, and uses request->data. */
-void deployment_show(struct request *request, uint64_t number, uint64_t wait_ms,
-                     deployment_shown shown, Brood__ApplyResponse *applied);
+/* It must respond. `data` is what request->data was when deployment_show was called. Both pointers
+ * are borrowed. */
+typedef void (*deployment_shown)(struct request *request, Brood__Deployment *deployment,
+                                 void *data);
+/* Reads the deployment, and the last output of its failing children from their nodes, and then
+ * calls `shown`; or responds with 404. */
+void deployment_show(struct request *request, uint64_t number, deployment_shown shown);
 
 #endif

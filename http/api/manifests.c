@@ -1,9 +1,9 @@
 /* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
 #include "http/api/children.h"
-#include "http/api/deployments.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -12,8 +12,6 @@
 #include "raft_fsm/store/deployments.h"
 
 #include <string.h>
-
-#define TIMEOUT_DEFAULT_MS 300000
 
 static Brood__JsonValue *diff_of(const Brood__PlanStep *step)
 {
@@ -48,27 +46,6 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     response->supervisor_action = g_strdup(result->supervisor_action);
     response->index = result->revision;
     return response;
-}
-
-/* A wait that times out returns 409 rather than 504, which `curl --retry` would repeat. */
-static void wait_done(struct request *request, const Brood__Deployment *deployment,
-                      const Brood__ApplyResponse *applied)
-{
-    size_t size;
-    g_autofree char *shown = json_encode_text(&deployment->base, &size);
-    if (deployment->state == DEPLOYMENT(SUCCEEDED)) {
-        Brood__ApplyResponse response = *applied;
-        response.result = JSON_VALUE(shown, size);
-        response_message(request, MHD_HTTP_OK, &response.base);
-        return;
-    }
-    struct fault fault;
-    fault_set(&fault, FAULT_CONFLICT, "", "the state of deployment %s is %s%s%s", deployment->id,
-              json_enum_name(&brood__deployment__state__descriptor, (int)deployment->state),
-              deployment->reason[0] != '\0' ? ": " : "", deployment->reason);
-    Brood__Problem problem = problem_from_fault(&fault);
-    problem.deployment = JSON_VALUE(shown, size);
-    response_problem_document(request, problem);
 }
 
 /* Any manifest can name another team's owner. */
@@ -114,30 +91,20 @@ static void apply_done(struct request *request, struct apply_result *result)
     request->shown_index = result->revision;
     message_autofree Brood__ApplyResponse *response = response_of(result);
     if (gate_is_preview(request)) warn_of_uncompared(response, request->data);
-    if (request_parameter(request, "wait") == NULL || result->deployment == 0)
+    if (!wait_begin(request, result, MHD_HTTP_OK, &response->base))
         response_message(request, MHD_HTTP_OK, &response->base);
-    else
-        deployment_show(request, result->deployment, request->number, wait_done,
-                        g_steal_pointer(&response));
 }
 
-/* Leaves ?timeout_ms in request->number. */
 static bool read_parameters(struct request *request, Brood__ApplyManifest *apply)
 {
-    const char *plan = request_parameter(request, "if_plan"),
-               *wait = request_parameter(request, "wait");
+    const char *plan = request_parameter(request, "if_plan");
     uint64_t stable_ms = 0;
-    request->number = TIMEOUT_DEFAULT_MS;
     if (!request_number(request, "if_index", 0, UINT64_MAX, &apply->if_index) ||
-        !request_number(request, "stable_ms", 0, LIMIT_DEADLINE_MS, &stable_ms) ||
-        !request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &request->number))
+        !request_number(request, "stable_ms", 0, LIMIT_DEADLINE_MS, &stable_ms))
         return false;
     if (plan != NULL && !g_ascii_string_to_unsigned(plan, 16, 0, UINT64_MAX, &apply->if_plan, NULL))
         return response_problem(request, FAULT_INVALID, "/if_plan",
                                 "query parameter 'if_plan' must be the plan_id of a dry run");
-    if (wait != NULL && strcmp(wait, "running") != 0)
-        return response_problem(request, FAULT_INVALID, "/wait",
-                                "query parameter 'wait' must be 'running' for this request");
     apply->has_if_index = request_parameter(request, "if_index") != NULL;
     apply->has_if_plan = plan != NULL;
     if (request_parameter(request, "stable_ms") != NULL)

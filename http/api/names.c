@@ -1,9 +1,9 @@
 /* names.c — look a name up, check a fencing token, register an external name. */
-#include "http/api/child_wait.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 
@@ -56,11 +56,17 @@ static bool is_external(struct request *request)
     return external;
 }
 
+static bool is_child(struct request *request)
+{
+    bool found = state_child(request_read_lock(request), request->arguments[0]) != NULL;
+    request_read_unlock(request);
+    return found;
+}
+
 void names_get(struct request *request)
 {
-    if (request->target.parameter_count > 0 && !child_wait_parse(request)) return;
-    if (child_wait_is_requested(request) && !is_external(request))
-        child_wait_start(request, NULL, MHD_HTTP_OK, respond_current);
+    if (!wait_check(request)) return;
+    if (request_parameter(request, "wait") != NULL && is_child(request)) wait_for_name(request);
     else respond_current(request, MHD_HTTP_OK);
 }
 

@@ -5,6 +5,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
@@ -92,7 +93,7 @@ static void change_done(struct request *request, struct apply_result *result)
     /* After a recovery, a witness that has no record in the state can be confirmed dead. */
     if (request->method == HTTP_DELETE || result->node == NULL)
         response_empty(request, MHD_HTTP_NO_CONTENT);
-    else nodes_get(request);
+    else if (!wait_begin(request, result, MHD_HTTP_OK, NULL)) nodes_get(request);
 }
 
 static void change(struct request *request, Brood__NodeChange *command)

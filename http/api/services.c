@@ -5,6 +5,7 @@
 #include "http/api/handlers.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"
@@ -137,6 +138,7 @@ static void submit(struct request *request, Brood__ServiceRequest command, write
 /* result->service is NULL after a repeated request whose service has been removed since. */
 static void action_done(struct request *request, struct apply_result *result)
 {
+    if (wait_begin(request, result, MHD_HTTP_OK, NULL)) return;
     const struct state *state = request_read_lock(request);
     message_autofree Brood__Service *service =
         result->service != NULL ? service_describe(state, result->service) : NULL;
@@ -166,15 +168,9 @@ void services_signal(struct request *request)
     if (signal != NULL) submit(request, SERVICE_REQUEST(SIGNAL, .signal = signal), action_done);
 }
 
-static void delete_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, "delete");
-}
-
 void services_delete(struct request *request)
 {
-    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(REMOVE, ), delete_done);
+    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(REMOVE, ), wait_for_removal);
 }
 
 /* ------------------------------------------------------------------ by a deployment */
@@ -187,6 +183,7 @@ static void deployment_made(struct request *request, struct apply_result *result
     response.name = (char *)request->arguments[0];
     response.action = (char *)(result->changed || id != NULL ? "update" : "none");
     response.deployment = id;
+    if (wait_begin(request, result, MHD_HTTP_OK, &response.base)) return;
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 

@@ -4,6 +4,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
@@ -127,12 +128,6 @@ void supervisors_put(struct request *request)
     message_free(put.spec);
 }
 
-static void delete_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, "delete");
-}
-
 void supervisors_delete(struct request *request)
 {
     Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
@@ -142,5 +137,6 @@ void supervisors_delete(struct request *request)
         !request_condition(request, &condition, &command.condition))
         return;
     command.name = (char *)request->arguments[0];
-    request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command), delete_done);
+    request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command),
+                  wait_for_removal);
 }

@@ -10,6 +10,7 @@
 #include "raft_fsm/child/start_elsewhere.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -210,11 +211,11 @@ static const char *hook_error(const Brood__ChildStatus *status)
 }
 
 /* A reload, a stop that needed SIGKILL and a failed hook of a stop get events of their own, because
- * the child's reason is soon overwritten or removed. */
-static void note_outcomes(struct state *state, const struct child_record *child,
+ * the child's reason is soon overwritten or removed. Returns whether the child was killed. */
+static bool note_outcomes(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status)
 {
-    if (status == NULL) return;
+    if (status == NULL) return false;
     if (status->reloaded_index > child->rare->reloaded_index) {
         const char *error = status->reload_trouble;
         state_note_child(state, child, error != NULL ? "reload_failed" : "reloaded",
@@ -222,12 +223,24 @@ static void note_outcomes(struct state *state, const struct child_record *child,
     }
     if (status->last_exit == NULL ||
         (child->has_exit && child->exit_at_ms == status->last_exit->at))
-        return;
+        return false;
     if (hook_error(status) != NULL)
         state_note_child(state, child, "hook_failed", hook_error(status));
-    if (status->stop_trouble == NULL) return;
+    if (status->stop_trouble == NULL) return false;
     state->kills += 1;
     state_note_child(state, child, "killed", status->stop_trouble);
+    const struct step *step = state_step(state, child->name);
+    if (step != NULL && step->state != STEP(WAITING) &&
+        step->change->deployment->head->killed == NULL)
+        deployment_edit(state, step->change->deployment)->head->killed = g_strdup(child->name);
+    return true;
+}
+
+static void record_kill(const struct state *state, struct child_record *next,
+                        const Brood__ChildStatus *status)
+{
+    next->rare->killed_index = state->revision;
+    string_set(&next->rare->killed_reason, status->stop_trouble);
 }
 
 static void release_stopped(struct child_record *next, const Brood__ChildStatus *status)
@@ -318,13 +331,14 @@ void child_release(struct state *state, const struct child_record *child, enum r
     g_assert(child->node != NULL && (why == RELEASE_ENDED) == (status != NULL));
     struct consequence consequence = {.limit = RESTARTS_KEPT};
     uint32_t ends;
-    note_outcomes(state, child, status);
+    bool was_killed = note_outcomes(state, child, status);
     if (child->removing) {
         release_removed(state, child, status);
         return;
     }
     bool was_wanted;
     struct child_record *next = without_node(state, child, why, status, &ends, &was_wanted);
+    if (was_killed) record_kill(state, next, status);
     if (next->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         release_stopped(next, status);
     } else if (next->rare->given_up != NULL) {
@@ -421,8 +435,9 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     if (unchanged && !hands_over && !prefetch_has_changes(child, status) &&
         !data_has_changes(child, status))
         return false;
-    note_outcomes(state, child, status);
+    bool was_killed = note_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
+    if (was_killed) record_kill(state, next, status);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     child_copy_status(next, status);

@@ -68,7 +68,7 @@ static void step_fail(struct state *state, struct step *step, const struct child
         failing->node = g_strdup(child->node != NULL ? child->node : child->previous_node);
         MESSAGE_SET(failing, epoch, child->epoch);
     }
-    if (child != NULL && child->state == BROOD__CHILD_STATE__PENDING && step->failures == 0)
+    if (child != NULL && child_is_unplaced(child) && step->failures == 0)
         MESSAGE_SET(failing, unplaced, true);
     if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
     head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);

@@ -7,6 +7,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/history.h"
+#include "raft_fsm/store/runs.h"
 #include <string.h>
 
 void string_set(char **string, const char *value)
@@ -425,8 +426,31 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
 
 bool child_is_unplaced(const struct child_record *child)
 {
-    return (child->state == BROOD__CHILD_STATE__PENDING && child->reason[0] != '\0') ||
-           child_awaits_data(child);
+    return child->no_node_fits || child_awaits_data(child);
+}
+
+Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
+{
+    const Brood__ChildRare *rare = child->rare;
+    if (child->state == BROOD__CHILD_STATE__UNKNOWN) return WAITING_FOR(CONTACT);
+    if (child->state == BROOD__CHILD_STATE__STOPPING) return WAITING_FOR(STOP);
+    if (child_awaits_data(child)) return WAITING_FOR(DATA);
+    if (child->no_node_fits) return WAITING_FOR(NODE);
+    if (rare->turn == TURN(WAITS)) return WAITING_FOR(SIBLING);
+    if (child->state == BROOD__CHILD_STATE__BACKOFF) return WAITING_FOR(BACKOFF);
+    if (child->state == BROOD__CHILD_STATE__PENDING || child->state == BROOD__CHILD_STATE__LOST)
+        return WAITING_FOR(PLACEMENT);
+    if (child->node == NULL && rare->schedule != NULL && !rare->schedule->paused &&
+        child->desired == BROOD__DESIRED__DESIRED_RUNNING)
+        return WAITING_FOR(SCHEDULE);
+    if (rare->handoff_index != 0) return WAITING_FOR(HANDOFF);
+    if (rare->move_waits || child->prefetch != NULL) {
+        if (child_is_left_to_finish(child)) return WAITING_FOR(RUN_END);
+        bool fetches = child->prefetch != NULL && !child->prefetch->done;
+        return fetches ? WAITING_FOR(ARTIFACTS) : WAITING_FOR(BUDGET);
+    }
+    return child->state == BROOD__CHILD_STATE__STARTING ? WAITING_FOR(READINESS)
+                                                        : WAITING_FOR(NOTHING);
 }
 
 bool child_wants_to_run(const struct child_record *child)

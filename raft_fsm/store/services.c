@@ -6,6 +6,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/history.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
@@ -259,6 +260,22 @@ struct service_counts state_service_counts(const struct state *state,
     return census.counts;
 }
 
+#define SERVICE_STATE(name) BROOD__SERVICE__STATE__##name
+
+/* `change` is that of its active deployment, or NULL. */
+static Brood__Service__State summarise(const Brood__Service *shown, const struct change *change,
+                                       bool is_stopped, bool is_job)
+{
+    bool is_down = shown->ready == 0 && shown->count > 0 && !is_stopped && !is_job;
+    if (change != NULL && (!is_down || change->deployment->head->state == DEPLOYMENT(RUNNING)))
+        return SERVICE_STATE(UPDATING);
+    if (is_down) return SERVICE_STATE(DOWN);
+    if (shown->mixed) return SERVICE_STATE(MIXED);
+    if (is_stopped) return SERVICE_STATE(STOPPED);
+    if (is_job) return SERVICE_STATE(JOB);
+    return shown->ready < shown->count ? SERVICE_STATE(DEGRADED) : SERVICE_STATE(READY);
+}
+
 Brood__Service *service_describe(const struct state *state, const struct service_record *service)
 {
     struct service_counts counts = state_service_counts(state, service);
@@ -282,6 +299,8 @@ Brood__Service *service_describe(const struct state *state, const struct service
     MESSAGE_SET(shown, ran_well, service->lineage.ran_well);
     MESSAGE_SET(shown, create_index, service->create_index);
     MESSAGE_SET(shown, modify_index, service->modify_index);
+    MESSAGE_SET(shown, state,
+                summarise(shown, change, service->stopped, spec_is_job(service->spec)));
     return shown;
 }
 

@@ -141,9 +141,11 @@ void child_unref(struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
-/* Whether it is pending for a known cause, and not just about to be placed; or waits for its data.
- */
+/* Whether no node fits it, or it waits for its data. */
 bool child_is_unplaced(const struct child_record *child);
+#define WAITING_FOR(what) BROOD__CHILD__WAITING_FOR__##what
+/* What has to happen before it can proceed: see docs/reference/outcomes.md. */
+Brood__Child__WaitingFor child_waiting_for(const struct child_record *child);
 /* The spec that its node is to run: the outgoing one during a prefetch. Borrowed. */
 struct spec *child_assigned_spec(const struct child_record *child);
 /* Unpacks `spec`, which is or was the child's, with the child's own name in it. A replica or a

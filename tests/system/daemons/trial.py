@@ -77,7 +77,7 @@ class Trial:
         )[1]
 
     def apply(self, path):
-        self.machine.do(f"brood apply -f {path}")
+        self.machine.do(f"brood apply --no-wait -f {path}")
         (self.name,) = (child["name"] for child in get("children")["items"])
 
     def child(self):

@@ -310,7 +310,7 @@ def try_way_out(trial, case):
         for field, value in trial.child()["spec"].items()
         if field not in case.runs_without
     }
-    trial.machine.do(f"brood rm {trial.name}; brood apply -f -", stdin=json.dumps(spec))
+    trial.machine.do(f"brood rm {trial.name}; brood apply --no-wait -f -", stdin=json.dumps(spec))
     expect_equal(live(trial, Case(case.probe), {}), "runs", f"without {case.runs_without}")
 
 

@@ -147,7 +147,9 @@ def compare_units(machine):
         written = imported(f"{name}.service")
         loaded = imported(f"--running {name}")
         assert written == loaded, f"the file gives {written}, systemctl show {loaded}"
-        machine.do(f"systemctl stop {name} && brood import {name}.service | brood apply -f -")
+        machine.do(
+            f"systemctl stop {name} && brood import {name}.service | brood apply --no-wait -f -"
+        )
         got = shown()
         assert got == expected, (
             f"{name}: only under systemd {set(expected) - set(got)}, "

@@ -81,7 +81,7 @@ class Trial:
         trap = f'trap "test -e {self.slow_flag} || exit 0" TERM; while '
         expect(recipe.count("while ") == 1, "the recipe has no loop")
         recipe = recipe.replace("192.0.2.10", ADDRESS).replace("while ", trap)
-        done = cluster.run("apply", "-f", "-", stdin=recipe + "shutdown_ms: 2000\n")
+        done = cluster.run("apply", "--no-wait", "-f", "-", stdin=recipe + "shutdown_ms: 2000\n")
         expect(done.returncode == 0, f"brood apply: {done.stderr}")
 
     def settle(self, after):

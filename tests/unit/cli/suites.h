@@ -11,8 +11,6 @@ Suite *yaml_suite(void);
 Suite *manifest_file_suite(void);
 Suite *options_suite(void);
 Suite *exit_code_suite(void);
-Suite *wait_suite(void);
-Suite *job_suite(void);
 Suite *notifier_suite(void);
 Suite *release_suite(void);
 Suite *services_suite(void);

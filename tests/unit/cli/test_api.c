@@ -237,12 +237,11 @@ START_TEST(a_job_s_output_is_shown_whole)
     char shown[64] = "";
     struct api *api = open_api(true);
     struct api_response response = {0};
-    struct job job = {.name = "late", .timeout_ms = INT64_MAX, .shows_output = true};
     FILE *file = tmpfile();
     int before = dup(STDOUT_FILENO);
     fflush(stdout);
     dup2(fileno(file), STDOUT_FILENO);
-    int exit_code = job_await(api, &job, &response);
+    int exit_code = job_await(api, "late", &response, -1, true);
     dup2(before, STDOUT_FILENO);
     close(before);
     rewind(file);

@@ -11,8 +11,6 @@ int main(void)
     srunner_add_suite(runner, options_suite());
     srunner_add_suite(runner, status_suite());
     srunner_add_suite(runner, exit_code_suite());
-    srunner_add_suite(runner, wait_suite());
-    srunner_add_suite(runner, job_suite());
     srunner_add_suite(runner, notifier_suite());
     srunner_add_suite(runner, release_suite());
     srunner_add_suite(runner, services_suite());

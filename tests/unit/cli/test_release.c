@@ -90,27 +90,10 @@ START_TEST(replicas_are_shown_together_and_no_value_leaves_its_line)
 }
 END_TEST
 
-static const struct {
-    const char *deployment;
-    int exit_code;
-} ends[] = {
-    {"{'state':'succeeded'}", EXIT_DONE},
-    {"{'state':'running','rolling_back':true,'failing':[{}]}", ROLLOUT_GOES_ON},
-    {"{'state':'paused','failing':[]}", ROLLOUT_GOES_ON},
-    {"{'state':'paused','failing':[{}]}", EXIT_ROLLOUT_FAILED},
-    {"{'state':'rolled_back','failing':[{'unplaced':true}]}", EXIT_ROLLED_BACK},
-    {"{'state':'failed','failing':[{'unplaced':true}]}", EXIT_NOT_PLACED},
-    {"{'state':'failed','failing':[{'unplaced':true},{}]}", EXIT_ROLLOUT_FAILED},
-    {"{'state':'failed','rolling_back':true}", EXIT_ROLLOUT_FAILED},
-    {"{'state':'aborted'}", EXIT_ROLLOUT_FAILED},
-    {"{'state':'aborted','superseded_by':'d-9'}", EXIT_CONFLICT},
-    {"{'state':'of a later release'}", EXIT_ROLLOUT_FAILED},
-};
-
-START_TEST(only_a_rollout_that_succeeded_exits_with_0)
+START_TEST(only_the_outcome_succeeded_exits_with_0)
 {
-    g_autoptr(cJSON) deployment = parse(ends[_i].deployment);
-    ck_assert_int_eq(rollout_exit_code(deployment, false), ends[_i].exit_code);
+    for (unsigned i = 0; i <= brood__verdict__outcome__descriptor.n_values; i++)
+        ck_assert_int_eq(exit_code_of_outcome(i) == EXIT_DONE, i == OUTCOME(SUCCEEDED));
 }
 END_TEST
 
@@ -132,7 +115,7 @@ Suite *release_suite(void)
                         G_N_ELEMENTS(fillings));
     tcase_add_test(all, escaped_text_survives_variable_expansion);
     tcase_add_test(all, replicas_are_shown_together_and_no_value_leaves_its_line);
-    tcase_add_loop_test(all, only_a_rollout_that_succeeded_exits_with_0, 0, G_N_ELEMENTS(ends));
+    tcase_add_test(all, only_the_outcome_succeeded_exits_with_0);
     tcase_add_test(all, a_child_s_output_cannot_drive_the_terminal);
     suite_add_tcase(suite, all);
     return suite;

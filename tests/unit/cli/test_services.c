@@ -146,11 +146,10 @@ START_TEST(canaries_that_await_promotion_are_neither_success_nor_failure)
 {
     g_autoptr(cJSON) paused = parse("{'id':'d-4','state':'paused','awaits_promotion':true}");
     g_autofree char *next = rollout_next_commands(paused);
-    ck_assert_int_eq(rollout_exit_code(paused, false), EXIT_AWAITS_PROMOTION);
     ck_assert_str_eq(next, "brood promote d-4, or brood rollback d-4");
-    ck_assert_int_eq(rollout_worse(EXIT_DONE, EXIT_AWAITS_PROMOTION), EXIT_AWAITS_PROMOTION);
-    ck_assert_int_eq(rollout_worse(EXIT_AWAITS_PROMOTION, EXIT_ROLLED_BACK), EXIT_ROLLED_BACK);
-    ck_assert_int_eq(rollout_worse(EXIT_ROLLED_BACK, EXIT_AWAITS_PROMOTION), EXIT_ROLLED_BACK);
+    ck_assert_int_eq(exit_code_worse(EXIT_DONE, EXIT_AWAITS_PROMOTION), EXIT_AWAITS_PROMOTION);
+    ck_assert_int_eq(exit_code_worse(EXIT_AWAITS_PROMOTION, EXIT_ROLLED_BACK), EXIT_ROLLED_BACK);
+    ck_assert_int_eq(exit_code_worse(EXIT_ROLLED_BACK, EXIT_AWAITS_PROMOTION), EXIT_ROLLED_BACK);
 }
 END_TEST
 

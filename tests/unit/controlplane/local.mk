@@ -16,6 +16,11 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
 tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/controlplane/test_verdict
+tests_unit_controlplane_test_verdict_SOURCES = tests/unit/controlplane/test_verdict.c \
+	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/rollout_rig.c tests/unit/raft_fsm/service_rig.c
+tests_unit_controlplane_test_verdict_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/controlplane/test_tenants
 tests_unit_controlplane_test_tenants_SOURCES = \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h \

@@ -148,7 +148,7 @@ START_TEST(a_wait_that_cannot_succeed_fails_with_the_reason)
     ck_assert_str_eq(text_of(response->json, "child/spec/name"),
                      "web"); /* it is there all the same */
     ck_assert_ptr_nonnull(strstr(text_of(response->json, "detail"), "no node"));
-    expect(204, "DELETE", "/v1/children/web?wait", NULL);
+    expect(200, "DELETE", "/v1/children/web?wait", NULL);
     join_node();
     epoch = start_child("web");
     expect_problem("timeout", NULL, "POST", "/v1/children/web/stop?wait=stopped&timeout_ms=100",
@@ -156,7 +156,7 @@ START_TEST(a_wait_that_cannot_succeed_fails_with_the_reason)
     async = send_async("DELETE", "/v1/children/web?wait&timeout_ms=600000", NULL);
     wait_for_waiting(1);
     report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
-    ck_assert_uint_eq(async_wait(async)->status, 204);
+    ck_assert_uint_eq(async_wait(async)->status, 200);
     epoch = start_child("bad");
     async = send_async("GET", "/v1/names/bad?wait=running&timeout_ms=600000", NULL);
     ck_assert_uint_eq(async_wait(async)->status, 200);

@@ -71,7 +71,7 @@ def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     drain(0, "n2")
     cluster.apply([{"name": "web", "count": 3, "command": ["/bin/sleep", "1000"]}])
     cluster.wait_all_running(3)
-    said = drain(5, "n1")
+    said = drain(13, "n1")
     expect(all(word in said for word in ("to become ready", "no node fits", "--force")), said)
     expect_equal(nodes(), ["n1", "n1"], "the nodes of the replicas that still run")
     cluster.run("undrain", "n2")
@@ -122,7 +122,7 @@ def test_an_unplaceable_child_is_pending_with_a_reason_until_a_node_fits(cluster
     child = wait_until(
         "it says why", lambda: (lambda c: c if c["reason"] else None)(cluster.child("picky"))
     )
-    expect_equal((child["state"], child["no_node_fits"]), ("pending", True), "its state")
+    expect_equal((child["state"], child["waiting_for"]), ("pending", "node"), "its state")
     expect(
         "disk" in child["reason"] and "3" in child["reason"],
         f"the reason names neither the constraint nor the nodes: {child['reason']!r}",
@@ -137,7 +137,7 @@ def test_an_unplaceable_child_is_pending_with_a_reason_until_a_node_fits(cluster
     expect("disk" in answer.text, f"the answer does not say why: {answer}")
     cluster.api("PATCH", "/v1/nodes/n2", {"labels": {"disk": "ssd"}})
     child = cluster.wait_state("picky", "running")
-    expect_equal((child["node"], child["no_node_fits"]), ("n2", False), "the node that fits")
+    expect_equal((child["node"], child["waiting_for"]), ("n2", "nothing"), "the node that fits")
     cluster.put(cluster.witness_spec("other", "beat=250", placement={"require": ["disk != ssd"]}))
     expect(cluster.child("other")["node"] != "n2", "`disk != ssd` was put on an ssd")
     cluster.api("PATCH", "/v1/nodes/n1", {"eligible": False})
@@ -218,7 +218,7 @@ def test_an_apply_is_all_or_nothing(cluster):
     )
     expect_equal(problem["code"], "limit", "code of start_child past max_children")
     # A child makes room when it goes.
-    cluster.api("DELETE", "/v1/children/good-0?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/good-0?wait=stopped", status=200)
     cluster.api(
         "POST",
         "/v1/supervisors/small/children",

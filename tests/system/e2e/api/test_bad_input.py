@@ -796,4 +796,4 @@ def test_stalled_clients_do_not_block_other_requests(cluster):
     finally:
         for connection in stalled:
             connection.close()
-    cluster.api("DELETE", "/v1/children/quick?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/quick?wait=stopped", status=200)

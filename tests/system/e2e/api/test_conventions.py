@@ -237,7 +237,7 @@ def test_wait_stopped_awaits_a_job_and_rejects_a_permanent_child(cluster):
     for server in both(cluster):
         ended = cluster.api("PUT", "/v1/children/job?wait=stopped", job, status=201, server=server)
         expect_equal(ended["state"], "completed", "state after ?wait=stopped")
-        cluster.api("DELETE", "/v1/children/job?wait=stopped", status=204, server=server)
+        cluster.api("DELETE", "/v1/children/job?wait=stopped", status=200, server=server)
     for_ever = cluster.api("PUT", "/v1/children/job?wait=stopped", {"command": SLEEP}, status=409)
     expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
 
@@ -294,7 +294,7 @@ def test_a_child_that_is_moved_during_its_back_off_is_waited_for(cluster):
             f"after the move: {after}",
         )
         os.remove(good)
-        cluster.api("DELETE", "/v1/children/c?wait", status=204)
+        cluster.api("DELETE", "/v1/children/c?wait", status=200)
 
 
 @pytest.mark.timeout(90)

@@ -103,7 +103,7 @@ def exercise(api, operation_id, status, body=None, **given):
         if name == "cursor":
             values = [api(operation.id, 200, limit=1).json["next_cursor"]]
         for value in [] if name in trial or name in operation.usual else values:
-            extra = {"index": {"wait_ms": 0}}.get(name, {})
+            extra = {"index": {"wait_ms": 0}, "wait": {"timeout_ms": 0}}.get(name, {})
             api(
                 operation.id,
                 307 if name == "redirect" else SUCCESS,
@@ -342,7 +342,7 @@ def removals(api):
     exercise(api, "pushBlob", 200)
     exercise(api, "copyBlob", 204)
     api("deleteBlob", 409)
-    exercise(api, "deleteChild", 204, wait="stopped")
+    exercise(api, "deleteChild", 200, wait="stopped")
     exercise(api, "deleteBlob", 204)
     api("pushBlob", 404, b"")
 

@@ -160,7 +160,7 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
 def test_events_are_the_same_on_every_server_and_resume(cluster):
     for i in range(5):
         cluster.put({"name": f"e-{i}", "command": SLEEP})
-    cluster.api("DELETE", "/v1/children/e-0?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/e-0?wait=stopped", status=200)
     index = cluster.get("/v1/children").index
     for server in (1, 2, 3):
         wait_until(

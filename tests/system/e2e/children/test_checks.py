@@ -508,7 +508,7 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
             ),
             f"the reason of '{name}'",
         )
-        cluster.api("DELETE", f"/v1/children/{name}?wait=stopped", status=(204,))
+        cluster.api("DELETE", f"/v1/children/{name}?wait=stopped", status=200)
     wait_until(
         "nothing of a check is left", lambda: not any(process_alive(pid) for pid in started())
     )

@@ -141,7 +141,7 @@ def test_following_logs_continues_across_moves_until_the_child_is_removed(cluste
             ]
         )
         all_hear(fences[-1])
-        cluster.api("DELETE", "/v1/children/talker?wait", status=(200, 204), timeout=DEADLINE_S)
+        cluster.api("DELETE", "/v1/children/talker?wait", status=200, timeout=DEADLINE_S)
         wait_until("all answers end", lambda: all(follower.ended for follower in followers))
         for server, follower in enumerate(followers, 1):
             expect(not follower.cut, f"the answer of server {server} was cut")
@@ -292,7 +292,7 @@ def test_logs_have_timestamps_and_exclude_a_removed_child_of_the_same_name(clust
         wait_until(f"{text} is told", lambda: text in cluster.get("/v1/children/job/logs").text)
 
     run("first")
-    cluster.api("DELETE", "/v1/children/job?wait", status=(200, 204), timeout=DEADLINE_S)
+    cluster.api("DELETE", "/v1/children/job?wait", status=200, timeout=DEADLINE_S)
     run("second")
     expect_equal(
         cluster.get("/v1/children/job/logs").text, "second\n", "the output of the second one"

@@ -123,7 +123,7 @@ def test_a_crash_looper_backs_off_with_a_reason_and_disturbs_nobody(cluster):
         "its restarts are delayed", lambda: cluster.child("looper")["restarts"] - restarts < 30, 3
     )
     expect_equal(cluster.child("steady")["pid"], steady["pid"], "the pid of the steady one")
-    cluster.api("DELETE", "/v1/children/looper?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/looper?wait=stopped", status=200)
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -239,7 +239,7 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     )
 
     pid = cluster.child("web")["pid"]
-    cluster.api("DELETE", "/v1/children/web?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/web?wait=stopped", status=200)
     expect(not process_alive(pid), "deleted, but its process lives")
     cluster.api("GET", "/v1/children/web", status=404)
     cluster.api("GET", "/v1/names/web", status=404)
@@ -271,7 +271,7 @@ def test_a_stop_kills_a_child_and_grandchildren_that_ignore_sigterm(cluster):
         lambda: any(line[1] == child["fence"] for line in cluster.starts("stubborn")),
     )
     began = time.monotonic()
-    cluster.api("DELETE", "/v1/children/stubborn?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/stubborn?wait=stopped", status=200)
     took = time.monotonic() - began
     # If shutdown_ms were ignored, it would take the default of 5 s.
     expect(0.4 < took < 5, f"it took {took:.1f} s to end, with shutdown_ms 500")

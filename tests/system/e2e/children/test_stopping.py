@@ -2,12 +2,9 @@
 killed are reported."""
 
 import concurrent.futures
-import http.client
-import http.server
 import os
 import pathlib
 import sys
-import threading
 import time
 
 import pytest
@@ -46,38 +43,6 @@ def test_a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
         cluster.api("POST", f"/v1/children/{name}/stop?wait=stopped", {})
         expect(os.path.exists(note), f"{name}: the work was not saved")
         expect_equal(cluster.child(name)["reason"], "stop requested", "reason")
-
-
-class ProxyWithoutEvents(http.server.BaseHTTPRequestHandler):
-    """Passes requests on to `server.upstream`, but makes those for events invalid."""
-
-    def do_GET(self):
-        upstream = http.client.HTTPConnection(self.server.upstream)
-        upstream.request(self.command, self.path.replace("/events?", "/events?limit=0&"))
-        response = upstream.getresponse()
-        self.send_response_only(response.status)
-        for name, value in response.getheaders():
-            if name.lower() not in ("connection", "transfer-encoding"):
-                self.send_header(name, value)
-        self.end_headers()
-        self.wfile.write(response.read())
-        upstream.close()
-
-    do_POST = do_GET
-
-
-@pytest.mark.cluster(servers=1, agents=1)
-def test_a_stop_fails_if_it_cannot_check_for_a_kill(cluster):
-    put_working(cluster, "slow", worker(cluster, "slow", 60)[0], shutdown_ms=100)
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), ProxyWithoutEvents) as proxy:
-        proxy.upstream = cluster.address()
-        threading.Thread(target=proxy.serve_forever, args=(0.02,), daemon=True).start()
-        done = cluster.run("stop", "slow", "--server", f"http://127.0.0.1:{proxy.server_port}")
-        proxy.shutdown()
-    expect(
-        done.returncode == 1 and "cannot check whether a process was killed" in done.stderr,
-        f"brood stop exits with {done.returncode}: {done.stderr}",
-    )
 
 
 @pytest.mark.timeout(90)

@@ -247,7 +247,7 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
         return os.path.join(cluster.directory, name)
 
     def refused(wanted, path, *words):
-        done = cluster.run("apply", "-f", path)
+        done = cluster.run("apply", "--no-wait", "-f", path)
         expect_equal(done.returncode, wanted, f"exit code of apply -f {path}: {done}")
         expect(all(word in done.stderr for word in words), f"{words} are not in: {done.stderr}")
 
@@ -436,11 +436,10 @@ def test_a_drain_names_the_child_that_fits_nowhere_else(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_apply_wait_reports_unchecked_unfinished_and_stopped_children(cluster):
-    """That a child without a readiness check works, that a job succeeds, that a stopped child
-    runs."""
+def test_apply_wait_reports_unchecked_and_stopped_children(cluster):
+    """That a child without a readiness check works, and that a stopped child runs."""
     sleep = {"command": ["/bin/sleep", "100000"]}
-    children = [dict(sleep, name="job", restart="temporary"), dict(sleep, name="off")]
+    children = [dict(sleep, name="web"), dict(sleep, name="off")]
     cluster.put(children[1])
     check(cluster, DONE, "stop", "off")
     said = check(
@@ -453,13 +452,8 @@ def test_apply_wait_reports_unchecked_unfinished_and_stopped_children(cluster):
         "-f",
         write_json(cluster, "both.json", {"children": children}),
     )
-    results = {
-        step["name"]: [step["results"][0][field] for field in ("state", "has_readiness", "goes_on")]
-        for step in json.loads(said)["plan"]
-    }
-    expect_equal(
-        results, {"job": ["running", False, True], "off": ["stopped", False, False]}, "the results"
-    )
+    notes = " ".join(json.loads(said)["notes"])
+    expect("off remains stopped" in notes and "readiness is unknown): 1" in notes, notes)
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -56,7 +56,7 @@ def test_status_says_what_is_wrong_and_what_to_do(cluster):
         "status beside a child that crashes",
     )
     expect("brood logs crash" in status["problems"][0]["advice"], f"its advice: {status}")
-    cluster.api("DELETE", "/v1/children/crash?wait=stopped", status=204)
+    cluster.api("DELETE", "/v1/children/crash?wait=stopped", status=200)
 
     refused = cluster.run("nodes", "rm", "n2")
     expect_equal(refused.returncode, CONFLICT, f"removing a node that lives: {refused.stderr}")
@@ -132,6 +132,7 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
         DONE,
         "run 'brood ps'",
         "apply",
+        "--no-wait",
         "-f",
         "-",
         stdin="name: front\ncommand: [sleep, '1000']\ncount: 2",

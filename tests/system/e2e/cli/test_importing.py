@@ -73,7 +73,9 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     )
     expect_equal(cluster.children(), [], "children after the check")
 
-    done = cluster.run("apply", "-f", "-", stdin=cluster.run("import", "--strict", good).stdout)
+    done = cluster.run(
+        "apply", "--no-wait", "-f", "-", stdin=cluster.run("import", "--strict", good).stdout
+    )
     expect_equal(done.returncode, 0, done.stderr)
     wait_until(
         "its shell has replaced the variable", lambda: marks.read_text().endswith("\ngood a b\n")
@@ -97,7 +99,7 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     (folder / "once.conf").write_text(
         f"[program:once]\ncommand=sh -c 'echo once >>{marks}'\nautorestart=false\n"
     )
-    cluster.run("apply", "-f", "-", stdin=cluster.run("import", str(folder)).stdout)
+    cluster.run("apply", "--no-wait", "-f", "-", stdin=cluster.run("import", str(folder)).stdout)
     cluster.wait_state("sv", "running")
     cluster.wait_state("once", "completed")
     expect_equal(marks.read_text().count("once"), 1, "runs of the job")

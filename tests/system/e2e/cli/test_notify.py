@@ -76,7 +76,7 @@ def example_manifest(cluster, kind, options, **secrets):
 
 def start_example(cluster, kind, options, **secrets):
     done = cluster.run(
-        "apply", "-f", "-", stdin=example_manifest(cluster, kind, options, **secrets)
+        "apply", "--no-wait", "-f", "-", stdin=example_manifest(cluster, kind, options, **secrets)
     )
     expect_equal(done.returncode, 0, done.stderr)
     cluster.wait_state(f"notify-{kind}", "running")

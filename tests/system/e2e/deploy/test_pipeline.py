@@ -631,10 +631,8 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
             check(
                 cluster, ROLLOUT_FAILED, "apply", "--wait", "-o", "json", "-f", "-", stdin=crasher
             )
-        )["children"]
+        )["result"]["failing"]
         expect(
-            not child["ok"]
-            and "exited with code 3" in child["reason"]
-            and "oops" in child["last_output"],
+            "exited with code 3" in child["reason"] and "oops" in child["log_tail"],
             f"the crasher: {child}",
         )

@@ -218,9 +218,9 @@ def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(clu
             )
         ),
     )
-    (child,) = json.loads(done.stdout)["children"]
+    (child,) = json.loads(done.stdout)["result"]["failing"]
     expect(
-        done.returncode == 10 and not child["ok"] and "no database" in child["last_output"],
+        done.returncode == 10 and "no database" in child["log_tail"],
         f"a surge replica that fails: {done}",
     )
 

@@ -37,8 +37,8 @@ ALLOWED = {
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
         GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
-        GET groups/{group}""",
-    "read operate admin": "GET blobs",
+        GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
+    "read operate admin": "GET blobs, GET nodes/{name}/outcome",
     "elsewhere here admin": "PUT blobs/{sha256}",
     "operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
@@ -331,7 +331,7 @@ def check_reads(cluster, shop):
     expect_equal(listed("/v1/supervisors"), ["shop"], "its supervisors")
     expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
     expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
-    cluster.api("DELETE", "/v1/children/teller?wait", status=204)
+    cluster.api("DELETE", "/v1/children/teller?wait", status=200)
     cluster.api("GET", "/v1/children/teller/events", status=404, headers=shop)
     events = cluster.get("/v1/events?follow=false", headers=shop).text
     expect(

@@ -137,7 +137,7 @@ def test_no_user_inherits_the_data_directory_of_another(cluster):
             wanted in f"{child['state']} {child['reason']}",
             f"'{script}' as {user}: {child['state']}, {child['reason']}",
         )
-        cluster.api("DELETE", f"/v1/children/{name}?wait", status=204, headers=caller)
+        cluster.api("DELETE", f"/v1/children/{name}?wait", status=200, headers=caller)
 
     job("db", None, "echo confidential >rows")
     job("db", "nobody", "cat rows", "files of another user")

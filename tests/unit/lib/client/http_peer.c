@@ -120,11 +120,11 @@ static enum MHD_Result handle_request(struct MHD_Connection *connection, const c
     if (strcmp(url, "/v1/children/late/logs") == 0) return respond_late_output(connection);
     if (strcmp(url, "/v1/children/late") == 0)
         return respond(connection, 200,
-                       late_requests < 4
-                           ? "{\"node\":\"n1\",\"epoch\":5,"
-                             "\"run\":{\"number\":1,\"state\":\"running\",\"epoch\":5}}"
-                           : "{\"epoch\":5,"
-                             "\"run\":{\"number\":1,\"state\":\"succeeded\",\"epoch\":5}}");
+                       late_requests < 4 ? "{\"node\":\"n1\",\"epoch\":5}" : "{\"epoch\":5}");
+    if (strcmp(url, "/v1/names/late/outcome") == 0)
+        return respond(connection, 200,
+                       "{\"outcome\":\"succeeded\",\"detail\":\"\",\"epoch\":5,"
+                       "\"on_timeout\":\"timed_out\",\"bounded\":false}");
     const char *type = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Content-Type");
     g_autofree char *echo =
         g_strdup_printf("%s %s [%s] %s", method, url, type == NULL ? "" : type, upload->body->str);

@@ -1,0 +1,252 @@
+/* child_verdict.c — the verdict on a request to a child, or to all replicas of a service. */
+#include "controlplane/decide/verdict/judges.h"
+#include "lib/base/message.h"
+#include "lib/model/advice.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/signals.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/runs.h"
+#include <string.h>
+
+static bool is_at_rest(const struct child_record *child)
+{
+    return child->node == NULL &&
+           (child->state == CHILD_STATE(STOPPED) || child->state == CHILD_STATE(COMPLETED) ||
+            child->state == CHILD_STATE(SCHEDULED) || child->state == CHILD_STATE(FAILED));
+}
+
+static bool stays_down(const struct child_record *child)
+{
+    return child->desired == BROOD__DESIRED__DESIRED_STOPPED;
+}
+
+/* shutdown_ms limits a stop, and the readiness check limits a start. Nothing limits a series of
+ * attempts, so only the first one counts. */
+static bool is_in_bounded_phase(const struct child_record *child)
+{
+    if (child->state == CHILD_STATE(STOPPING)) return child->want_down && !child->unkillable;
+    return child->state == CHILD_STATE(STARTING) && child->pid > 0 && child->incarnation <= 1 &&
+           child->rare->streak == 0 && child->rare->exhausted == 0 && !child_awaits_data(child);
+}
+
+/* Records a finding that the child's state and reason explain. */
+static void find(struct judgement *judgement, const struct child_record *child,
+                 Brood__Verdict__Outcome outcome)
+{
+    judgement->verdict->bounded |= outcome == OUTCOME(PENDING) && is_in_bounded_phase(child);
+    judgement_find(judgement, outcome, outcome == OUTCOME(UNPLACED) ? OUTCOME_GRACE_MS : 0,
+                   "%s is %s%s%s", child->name,
+                   json_enum_name(&brood__child_state__descriptor, (int)child->state),
+                   child->reason[0] != '\0' ? ": " : "", child->reason);
+}
+
+static void find_waiting(struct judgement *judgement, const struct child_record *child)
+{
+    find(judgement, child, child_is_unplaced(child) ? OUTCOME(UNPLACED) : OUTCOME(PENDING));
+}
+
+/* ------------------------------------------------------------------ one child */
+
+static void judge_stopped(struct judgement *judgement, const struct child_record *child)
+{
+    if (is_at_rest(child)) return;
+    bool runs_on = !stays_down(child) && child->spec->restart == BROOD__RESTART_POLICY__PERMANENT &&
+                   child->state == CHILD_STATE(RUNNING) && !child->want_down;
+    find(judgement, child, runs_on ? OUTCOME(CONFLICT) : OUTCOME(PENDING));
+}
+
+/* For a child that is meant to run, and does not. */
+static void judge_absent(struct judgement *judgement, const struct child_record *child,
+                         enum goal goal)
+{
+    /* It has used up its restart limit, or can start nowhere. A look-up or a move did not cause
+     * that, and waits for the next attempt. */
+    bool gives_up = child->state == CHILD_STATE(BACKOFF) && child->rare->exhausted > 0 &&
+                    goal != GOAL_READY && goal != GOAL_MOVED;
+    bool is_in_turn = child->node != NULL || child->rare->turn != TURN(NONE);
+    if (!is_in_turn && child->state == CHILD_STATE(COMPLETED)) {
+        if (goal == GOAL_READY && child->modify_index <= judgement->expected->since)
+            find(judgement, child, OUTCOME(CONFLICT));
+    } else if (!is_in_turn && (is_at_rest(child) || gives_up)) {
+        find(judgement, child, OUTCOME(FAILED));
+    } else {
+        find_waiting(judgement, child);
+    }
+}
+
+static void judge_running(struct judgement *judgement, const struct child_record *child,
+                          enum goal goal)
+{
+    if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
+        judge_stopped(judgement, child); /* its data is being copied; the move only chose a node */
+    } else if (stays_down(child)) {
+        judgement_find(judgement, OUTCOME(CONFLICT), 0,
+                       "%s is %s; run 'brood start %s' to start it", child->name,
+                       child->node == NULL ? "stopped" : "being stopped", child->name);
+    } else if (child->spec->scheduled && goal != GOAL_MOVED) {
+        return; /* its schedule is what runs */
+    } else if (child->prefetch != NULL && goal != GOAL_READY) {
+        find(judgement, child, child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
+    } else if (child->state != CHILD_STATE(RUNNING)) {
+        judge_absent(judgement, child, goal);
+    } else if (child->want_down || child->rare->handoff_index != 0 ||
+               (goal == GOAL_MOVED && child->rare->move_waits)) {
+        find(judgement, child, OUTCOME(PENDING));
+    } else if (!child->spec->has_readiness && !goal_is_of_deployment(goal)) {
+        judgement->processes += child_fencing_token(child);
+        judgement->started_at_ms = MAX(judgement->started_at_ms, child->started_at_ms);
+    }
+}
+
+static void judge_run(struct judgement *judgement, const struct child_record *child)
+{
+    uint64_t number = judgement->expected->run;
+    const Brood__Run *run = child_run(child, number);
+    if (run == NULL) {
+        judgement_find(judgement, OUTCOME(NOT_FOUND), 0,
+                       "run %" G_GUINT64_FORMAT " of '%s' is not kept", number, child->name);
+        return;
+    }
+    if (run->has_epoch) MESSAGE_SET(judgement->verdict, epoch, run->epoch);
+    if (run_is_open(run)) {
+        if (run->attempts == 0) find_waiting(judgement, child);
+        else find(judgement, child, OUTCOME(PENDING)); /* a retry waits for its node to return */
+        return;
+    }
+    if (run->exit != NULL) {
+        int signal = signal_from_name(run->exit->signal);
+        MESSAGE_SET(judgement->verdict, exit_status, signal != 0 ? 128 + signal : run->exit->code);
+    }
+    if (run->state == RUN(SUCCEEDED)) return;
+    judgement_find(judgement, run->state == RUN(FAILED) ? OUTCOME(FAILED) : OUTCOME(CONFLICT), 0,
+                   "run %" G_GUINT64_FORMAT " of '%s' %s%s%s", number, child->name,
+                   json_enum_name(&brood__run__state__descriptor, (int)run->state),
+                   run->reason[0] != '\0' ? ": " : "", run->reason);
+}
+
+static void judge_completed(struct judgement *judgement, const struct child_record *child)
+{
+    if (judgement->expected->run != 0) judge_run(judgement, child);
+    else if (child->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
+        judgement_find(judgement, OUTCOME(CONFLICT), 0,
+                       "%s: a permanent child never completes; set 'restart' to 'temporary'",
+                       child->name);
+    else if (!is_at_rest(child)) find_waiting(judgement, child);
+    else if (child->state == CHILD_STATE(FAILED)) find(judgement, child, OUTCOME(FAILED));
+    else if (child->state != CHILD_STATE(COMPLETED)) find(judgement, child, OUTCOME(CONFLICT));
+}
+
+static void judge_reloaded(struct judgement *judgement, const struct child_record *child)
+{
+    const Brood__ChildRare *rare = child->rare;
+    if (rare->reload_index == 0)
+        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: exited during the reload", child->name);
+    else if (rare->reloaded_index < rare->reload_index)
+        judgement_find(judgement, OUTCOME(PENDING), 0, "%s: the reload is still pending",
+                       child->name);
+    else if (rare->reload_error != NULL)
+        judgement_find(judgement, OUTCOME(FAILED), 0, "%s: %s", child->name, rare->reload_error);
+}
+
+static bool reports_kills(enum goal goal)
+{
+    return goal == GOAL_RUNNING || goal == GOAL_MOVED || goal == GOAL_STOPPED ||
+           goal == GOAL_REMOVED;
+}
+
+void judge_child(struct judgement *judgement, const struct child_record *child, enum goal goal)
+{
+    if (goal == GOAL_STOPPED) judge_stopped(judgement, child);
+    else if (goal == GOAL_COMPLETED) judge_completed(judgement, child);
+    else if (goal == GOAL_RELOADED) judge_reloaded(judgement, child);
+    else if (goal == GOAL_REMOVED) find(judgement, child, OUTCOME(PENDING));
+    else if (!goal_is_of_deployment(goal) || !(stays_down(child) || spec_is_job(child->spec)))
+        judge_running(judgement, child, goal);
+    if (reports_kills(goal) && child->rare->killed_index > judgement->expected->since)
+        judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", child->name,
+                       child->rare->killed_reason);
+}
+
+/* ------------------------------------------------------------------ a name */
+
+static bool judge_replica(const struct child_record *replica, void *data)
+{
+    struct judgement *judgement = data;
+    const struct expectation *expected = judgement->expected;
+    bool is_concerned = !replica->removing && !replica->rare->surge;
+    if (expected->goal == GOAL_STOPPED) is_concerned = true;
+    if (expected->goal == GOAL_REMOVED) is_concerned = replica->create_index <= expected->since;
+    if (expected->goal == GOAL_RELOADED) is_concerned = replica->rare->reload_index != 0;
+    if (is_concerned && access_child(expected->token, BROOD__RULE__RIGHT__READ, replica, NULL))
+        judge_child(judgement, replica, expected->goal);
+    return true;
+}
+
+/* Events do not name a child's service, so a removed replica is recognised by its name. */
+static bool is_about(const struct state *state, const struct event *event, const char *name)
+{
+    if (!g_str_has_prefix(event->name, name)) return false;
+    const char *rest = event->name + strlen(name);
+    return *rest == '\0' ||
+           (*rest == '-' && state_child(state, event->name) == NULL &&
+            (replica_index(name, event->name) >= 0 || g_strcmp0(rest + 1, event->node) == 0));
+}
+
+static void judge_removal(struct judgement *judgement, const struct child_record *child)
+{
+    const struct expectation *expected = judgement->expected;
+    if (child != NULL && child->create_index <= expected->since)
+        judge_child(judgement, child, GOAL_REMOVED);
+    state_each_replica(judgement->state, expected->name, NULL, judge_replica, judgement);
+    if (!outcome_is_reached(judgement->verdict->outcome)) return;
+    /* Only events remain of a removed child. */
+    const struct events *ring = state_events(judgement->state);
+    for (uint64_t at = events_after(ring, expected->since); at < events_end_position(ring); at++) {
+        const struct event *event = events_at(ring, at);
+        if (strcmp(event->type, "killed") == 0 &&
+            is_about(judgement->state, event, expected->name) &&
+            access_event(judgement->state, expected->token, event))
+            judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", event->name, event->reason);
+    }
+}
+
+/* A deployment watches only the replicas that it changes, and there may have been none. */
+static void judge_service(struct judgement *judgement, const struct service_record *record)
+{
+    state_each_replica(judgement->state, record->name, NULL, judge_replica, judgement);
+    if (!goal_is_of_deployment(judgement->expected->goal)) return;
+    message_autofree Brood__Service *service = service_describe(judgement->state, record);
+    if (!service->mixed) return;
+    g_autofree char *what = advice_describe_mixed_service(service);
+    g_autofree char *advice = advice_for_mixed_service(service);
+    judgement_find(judgement, OUTCOME(ROLLOUT_FAILED), 0, "%s has %s; %s", record->name, what,
+                   advice);
+}
+
+/* A newer spec does not affect the run of a job that has begun. */
+static bool is_superseded(const struct expectation *expected, const struct child_record *child)
+{
+    if (expected->revision == 0 || expected->goal == GOAL_STOPPED) return false;
+    return child->generation != expected->revision &&
+           !(expected->goal == GOAL_COMPLETED && expected->run != 0 && spec_is_job(child->spec));
+}
+
+void judge_name(struct judgement *judgement)
+{
+    const struct expectation *expected = judgement->expected;
+    const struct service_record *service = state_service(judgement->state, expected->name);
+    const struct child_record *child = state_child(judgement->state, expected->name);
+    if (expected->goal == GOAL_REMOVED) judge_removal(judgement, child);
+    else if (service != NULL && expected->goal != GOAL_READY) judge_service(judgement, service);
+    else if (child == NULL && expected->goal == GOAL_ROLLED_BACK)
+        return; /* its creation was undone */
+    else if (child == NULL ||
+             (child->create_index > expected->since && !goal_is_of_deployment(expected->goal)))
+        judgement_find(judgement, OUTCOME(NOT_FOUND), 0, "'%s' was removed, or does not exist",
+                       expected->name);
+    else if (is_superseded(expected, child))
+        judgement_find(judgement, OUTCOME(SUPERSEDED), 0,
+                       "another request changed %s while this one was waiting", child->name);
+    else judge_child(judgement, child, expected->goal);
+}

@@ -1,0 +1,158 @@
+/* deployment_verdict.c — the verdict on a deployment. */
+#include "controlplane/decide/verdict/judges.h"
+#include "lib/model/json/json.h"
+#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/workload.h"
+
+/* A stopped workload accepts a new revision without running it, so that revision may be broken. A
+ * first revision is exempt, because only its own manifest can have created it stopped. */
+static bool is_untried(const struct state *state, const struct change *change)
+{
+    struct workload workload;
+    if (change->target == NULL || change->target->scheduled ||
+        !state_workload(state, change->name, &workload) || workload.newest.lineage.ran_well ||
+        workload.newest.number == 1 || !spec_is_same_release(workload.newest.spec, change->target))
+        return false;
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        if (child->has_run || child->desired == BROOD__DESIRED__DESIRED_RUNNING) return false;
+    }
+    return children->len > 0;
+}
+
+/* The name of the first such workload, or NULL. */
+static const char *first_untried(const struct state *state, const struct deployment *deployment)
+{
+    if (deployment->head->kind != DEPLOYMENT_KIND(APPLY)) return NULL;
+    for (size_t i = 0; i < deployment->change_count; i++)
+        if (is_untried(state, &deployment->changes[i])) return deployment->changes[i].name;
+    return NULL;
+}
+
+Brood__Verdict__Outcome deployment_outcome(const struct state *state,
+                                           const struct deployment *deployment)
+{
+    const Brood__Deployment *head = deployment->head;
+    if (head->state == DEPLOYMENT(RUNNING)) return OUTCOME(PENDING);
+    if (head->state == DEPLOYMENT(ROLLED_BACK)) return OUTCOME(ROLLED_BACK);
+    if (head->state == DEPLOYMENT(SUCCEEDED)) {
+        if (first_untried(state, deployment) != NULL) return OUTCOME(NOT_TRIED);
+        return head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
+    }
+    if (head->state == DEPLOYMENT(PAUSED) && head->n_failing == 0)
+        return head->awaits_promotion ? OUTCOME(AWAITS_PROMOTION) : OUTCOME(PENDING);
+    if (head->superseded_by != NULL) return OUTCOME(SUPERSEDED);
+    for (size_t i = 0; i < head->n_failing; i++)
+        if (!head->failing[i]->unplaced) return OUTCOME(ROLLOUT_FAILED);
+    return head->n_failing > 0 ? OUTCOME(UNPLACED) : OUTCOME(ROLLOUT_FAILED);
+}
+
+const char *deployment_status_text(const Brood__Deployment *head, Brood__Verdict__Outcome outcome)
+{
+    if (outcome == OUTCOME(SUPERSEDED)) return "superseded";
+    if (outcome == OUTCOME(AWAITS_PROMOTION)) return "awaits promotion";
+    if (outcome == OUTCOME(NOT_TRIED)) return "not tried";
+    if (head->state == DEPLOYMENT(ROLLED_BACK)) return "rolled back";
+    if (head->state == DEPLOYMENT(RUNNING) && head->rolling_back) return "rolling back";
+    return json_enum_name(&brood__deployment__state__descriptor, (int)head->state);
+}
+
+/* Whether all steps in progress wait for a node. */
+static bool only_lacks_nodes(const struct state *state, const struct deployment *deployment)
+{
+    if (deployment->by_state[STEP(WATCHING)] > 0) return false;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        if (deployment->steps[i].state != STEP(STARTING)) continue;
+        g_autofree char *name = step_subject(&deployment->steps[i]);
+        const struct child_record *child = state_child(state, name);
+        if (child == NULL || !child_is_unplaced(child)) return false;
+    }
+    return deployment->by_state[STEP(STARTING)] > 0;
+}
+
+/* For g_free. */
+static char *explain(const struct state *state, const struct deployment *deployment,
+                     Brood__Verdict__Outcome outcome)
+{
+    const Brood__Deployment *head = deployment->head;
+    if (outcome == OUTCOME(KILLED))
+        return g_strdup_printf("%s is complete, but %s did not stop in time and was killed",
+                               head->id, head->killed);
+    if (outcome == OUTCOME(NOT_TRIED)) {
+        const char *name = first_untried(state, deployment);
+        return g_strdup_printf("%s was updated, but the new revision has not run because it is "
+                               "stopped; run 'brood start %s'",
+                               name, name);
+    }
+    return g_strdup_printf("%s: %s%s%s", head->id, deployment_status_text(head, outcome),
+                           head->reason[0] != '\0' ? ": " : "", head->reason);
+}
+
+/* Notes what a successful apply has not verified, and judges its jobs if they are waited for. */
+static void review_entries(struct judgement *judgement, const struct deployment *deployment)
+{
+    unsigned unchecked = 0, jobs = 0;
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (change->target == NULL || change->target->scheduled) continue;
+        const struct service_record *service = state_service(judgement->state, change->name);
+        g_autoptr(GPtrArray) children = workload_children(judgement->state, change->name);
+        for (guint k = 0; k < children->len; k++) {
+            const struct child_record *child = children->pdata[k];
+            if (!access_child(judgement->expected->token, BROOD__RULE__RIGHT__READ, child, NULL))
+                continue;
+            bool is_job = spec_is_job(child->spec), runs = child->state == CHILD_STATE(RUNNING);
+            bool is_whole = service != NULL && service->stopped;
+            const char *name = is_whole ? service->name : child->name;
+            jobs += runs && is_job;
+            unchecked += runs && !is_job && !child->spec->has_readiness;
+            if (is_job && judgement->expected->goal == GOAL_COMPLETED)
+                judge_child(judgement, child, GOAL_COMPLETED);
+            if (child->state == CHILD_STATE(STOPPED) && (k == 0 || !is_whole))
+                judgement_note(judgement, "%s remains stopped; run 'brood start %s' to start it",
+                               name, name);
+            if (child->state == CHILD_STATE(COMPLETED) &&
+                child->modify_index < judgement->expected->since)
+                judgement_note(judgement, "%s is unchanged, and was not run again", child->name);
+        }
+    }
+    if (unchecked > 0)
+        judgement_note(judgement,
+                       "children without a 'ready' check (running, but readiness is unknown): %u",
+                       unchecked);
+    if (jobs > 0)
+        judgement_note(judgement, "jobs still running: %u (--wait=completed waits for them)", jobs);
+}
+
+void judge_deployment(struct judgement *judgement)
+{
+    const struct state *state = judgement->state;
+    const struct expectation *expected = judgement->expected;
+    Brood__Verdict *verdict = judgement->verdict;
+    const struct deployment *deployment = state_deployment(state, expected->deployment);
+    if (deployment == NULL) {
+        judgement_find(judgement, OUTCOME(NOT_FOUND), 0,
+                       "deployment 'd-%" G_GUINT64_FORMAT "' not found", expected->deployment);
+        return;
+    }
+    const Brood__Deployment *head = deployment->head;
+    Brood__Verdict__Outcome outcome = deployment_outcome(state, deployment);
+    if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
+        outcome = head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
+    /* A request to one service can join a deployment that also changes others. */
+    bool is_visible = access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ,
+                                        expected->deployment, NULL);
+    g_autofree char *detail = is_visible ? explain(state, deployment, outcome)
+                                         : g_strconcat("see deployment ", head->id, NULL);
+    judgement_find(judgement, outcome, 0, "%s", detail);
+    verdict->bounded = head->state == DEPLOYMENT(RUNNING); /* by its deadline_ms */
+    if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, deployment))
+        verdict->on_timeout = OUTCOME(UNPLACED);
+    if (!outcome_is_reached(outcome) || head->kind != DEPLOYMENT_KIND(APPLY) || head->rolling_back)
+        return;
+    review_entries(judgement, deployment);
+    if (verdict->outcome == OUTCOME(FAILED) || verdict->outcome == OUTCOME(CONFLICT))
+        verdict->outcome = OUTCOME(ROLLOUT_FAILED); /* a job is part of its release */
+}

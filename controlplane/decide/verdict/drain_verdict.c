@@ -1,0 +1,145 @@
+/* drain_verdict.c — the verdict on a drain. Only `pending`, `blocked` and `superseded` leave
+ * children on the node. */
+#include "controlplane/decide/verdict/judges.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/runs.h"
+#include <string.h>
+
+static bool is_on_its_way(const struct child_record *child)
+{
+    return (child->state == CHILD_STATE(STARTING) && !child_awaits_data(child)) ||
+           child->state == CHILD_STATE(STOPPING) || child->rare->handoff_index != 0;
+}
+
+static bool find_moving(const struct child_record *child, void *found)
+{
+    *(bool *)found = is_on_its_way(child);
+    return !*(bool *)found;
+}
+
+/* Returns whether the child stays down until its node is undrained, and notes that. */
+static bool note_if_bound(struct judgement *judgement, const struct child_record *child)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    if (binding == NULL || binding->rebind || !child_wants_to_run(child)) return false;
+    judgement_note(judgement, "%s is bound to its data on %s: it is stopped instead of moved",
+                   child->name, binding->node);
+    return true;
+}
+
+/* ------------------------------------------------------------------ children remain */
+
+/* Returns what the child's move waits for, for g_free, and sets whether that needs an operator. */
+static char *describe_wait(const struct state *state, const struct child_record *child,
+                           bool *is_stuck)
+{
+    const char *awaited = child->rare->move_waits_for;
+    const struct child_record *peer = awaited != NULL ? state_child(state, awaited) : NULL;
+    *is_stuck = false;
+    if (child->state == CHILD_STATE(UNKNOWN))
+        return g_strdup_printf("waiting for node %s to reconnect", child->node);
+    if (child_is_left_to_finish(child))
+        return g_strdup_printf("waiting for job %s to finish", child->name);
+    if (peer == NULL) {
+        *is_stuck = awaited == NULL;
+        return g_strdup_printf("%s cannot move: %s", child->name, child->reason);
+    }
+    /* With a budget above 1, any other replica that becomes ready also lets it move. */
+    bool others_move = false;
+    if (child->spec->service != NULL)
+        state_each_replica(state, child->spec->service, NULL, find_moving, &others_move);
+    *is_stuck = !others_move && (child_is_unplaced(peer) || peer->state == CHILD_STATE(FAILED));
+    g_autofree char *condition = child_condition(peer);
+    return g_strdup_printf("%s is waiting for %s to become ready (%s is %s)", child->name,
+                           peer->name, peer->name, condition);
+}
+
+static void judge_remaining(struct judgement *judgement, const struct node_record *node)
+{
+    g_autoptr(GPtrArray) children = state_assigned(judgement->state, node->name, 0);
+    g_autoptr(GHashTable) peers = g_hash_table_new(g_str_hash, g_str_equal);
+    bool moves = false, waits = false;
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        char *peer = child->rare->move_waits_for;
+        note_if_bound(judgement, child);
+        moves = moves || is_on_its_way(child);
+        if (!child->rare->move_waits || (peer != NULL && !g_hash_table_add(peers, peer))) continue;
+        bool is_stuck;
+        g_autofree char *wait = describe_wait(judgement->state, child, &is_stuck);
+        judgement_note(judgement, "%s", wait);
+        waits = true;
+        if (!is_stuck || node->drain_until_ms != 0)
+            judgement_find(judgement, OUTCOME(PENDING), 0, "%s", wait);
+        else
+            judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                           "the drain is blocked: %s", wait);
+    }
+    if (moves || !waits)
+        judgement_find(judgement, OUTCOME(PENDING), 0, "children still on %s: %u", node->name,
+                       children->len);
+    judgement->verdict->bounded = node->drain_until_ms > judgement->wall_ms;
+}
+
+/* ------------------------------------------------------------------ the node is empty */
+
+/* A child that is already starting elsewhere is not waited for. */
+static bool judge_evicted(const struct child_record *child, void *data)
+{
+    struct judgement *judgement = data;
+    uint64_t since = judgement->expected->since;
+    if (g_strcmp0(child->previous_node, judgement->expected->name) != 0) return true;
+    if (child->rare->killed_index > since)
+        judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", child->name,
+                       child->rare->killed_reason);
+    if (child->node != NULL) return true;
+    if (spec_is_job(child->spec)) {
+        if (child->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED &&
+            child->modify_index > since && !child->spec->scheduled)
+            judgement_find(judgement, OUTCOME(JOB_INTERRUPTED), 0,
+                           "the drain stopped the running job %s", child->name);
+    } else if (child_waiting_for(child) == WAITING_FOR(PLACEMENT)) {
+        judgement_find(judgement, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
+    } else if (note_if_bound(judgement, child) || child_is_unplaced(child)) {
+        judgement_note(judgement, "%s is not running on any node: %s", child->name, child->reason);
+        judgement_find(judgement, OUTCOME(UNPLACED), OUTCOME_GRACE_MS,
+                       "%s is empty, but %s is not running on any node", child->previous_node,
+                       child->name);
+    }
+    return true;
+}
+
+/* A job that was retried or has expired no longer shows that it was interrupted. */
+static void review_events(struct judgement *judgement, bool is_empty)
+{
+    const struct expectation *expected = judgement->expected;
+    const struct events *ring = state_events(judgement->state);
+    uint64_t at = events_after(ring, MAX(expected->since, 1) - 1);
+    for (; at < events_end_position(ring); at++) {
+        const struct event *event = events_at(ring, at);
+        if (event->topic != BROOD__EVENT__TOPIC__NODE || strcmp(event->name, expected->name) != 0)
+            continue;
+        bool interrupts = strcmp(event->type, "job_interrupted") == 0;
+        if (interrupts || strcmp(event->type, "budget_overridden") == 0)
+            judgement_note(judgement, "%s: %s", event->name, event->reason);
+        if (interrupts && is_empty)
+            judgement_find(judgement, OUTCOME(JOB_INTERRUPTED), 0,
+                           "the drain stopped a running job");
+    }
+}
+
+void judge_drain(struct judgement *judgement)
+{
+    const char *name = judgement->expected->name;
+    const struct node_record *node = state_node(judgement->state, name);
+    if (node == NULL) {
+        judgement_find(judgement, OUTCOME(NOT_FOUND), 0, "node '%s' not found", name);
+    } else if (!node->draining && !node_is_gone(node)) {
+        judgement_find(judgement, OUTCOME(SUPERSEDED), 0, "the drain of %s was cancelled", name);
+    } else {
+        bool is_empty = state_node_child_count(judgement->state, name) == 0;
+        review_events(judgement, is_empty);
+        if (is_empty) state_each_child(judgement->state, NULL, judge_evicted, judgement);
+        else judge_remaining(judgement, node);
+    }
+}

@@ -1,0 +1,365 @@
+#include "http/wait.h"
+
+#include "controlplane/decide/verdict/verdict.h"
+#include "http/api/deployments.h"
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/reading.h"
+#include "http/response.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/runs.h"
+
+#include <string.h>
+
+/* A process that exits sooner has failed to start, for example because of a wrong setting. */
+#define STABLE_DEFAULT_MS 1000
+/* A verdict on n children is repeated at this interval. Once for each event would cost n². */
+#define RECHECK_MS 100
+
+struct wait {
+    struct expectation expected;
+    struct observation seen;
+    Brood__Verdict *verdict; /* the latest */
+    uint64_t timeout_ms, deadline_ms, limit_ms;
+    uint64_t after_epoch; /* also respond once the run has a later epoch */
+    bool is_query;        /* the response is the verdict itself, even if it is pending */
+    unsigned status;
+    char *body; /* the JSON of a successful response; NULL: the object that was waited for */
+};
+
+static void wait_free(void *data)
+{
+    struct wait *wait = data;
+    message_free(wait->verdict);
+    g_free(wait->body);
+    g_free(wait);
+}
+
+/* ------------------------------------------------------------------ parameters */
+
+static bool is_of_process(enum goal goal)
+{
+    return goal == GOAL_RUNNING || goal == GOAL_MOVED || goal == GOAL_COMPLETED ||
+           goal == GOAL_STOPPED;
+}
+
+/* Whether ?wait may name `goal` instead of the route's own. */
+static bool is_alternative(const struct route *route, enum goal goal)
+{
+    if (route->handle == outcome_of_name) return goal < GOAL_DRAINED;
+    if (route->handle == outcome_of_deployment && goal == GOAL_ROLLED_BACK) return true;
+    if (route->goal == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && route->scope != SCOPE_CHILD;
+    return is_of_process(route->goal) && is_of_process(goal);
+}
+
+/* GOAL_NONE if the value is invalid for the route. */
+static enum goal parse_goal(const struct route *route, const char *value)
+{
+    enum goal own = route->goal;
+    if (value == NULL || *value == '\0' || strcmp(value, "true") == 0 ||
+        strcmp(value, goal_name(own)) == 0)
+        return own;
+    if (strcmp(value, "running") == 0 && (own == GOAL_MOVED || goal_is_of_deployment(own)))
+        return own;
+    if (strcmp(value, "stopped") == 0 && route->method == HTTP_DELETE) return own;
+    for (enum goal goal = GOAL_RUNNING; goal < GOALS; goal++)
+        if (strcmp(value, goal_name(goal)) == 0 && is_alternative(route, goal)) return goal;
+    return GOAL_NONE;
+}
+
+static bool parse(struct request *request, struct wait *wait)
+{
+    enum goal goal = parse_goal(request->route, request_parameter(request, "wait"));
+    *wait = (struct wait){.expected = {.goal = goal, .name = request->arguments[0]},
+                          .timeout_ms = goal_timeout_ms(goal),
+                          .after_epoch = UINT64_MAX,
+                          .status = MHD_HTTP_OK};
+    if (goal == GOAL_NONE)
+        return response_problem(request, FAULT_INVALID, "/wait",
+                                "query parameter 'wait' has an invalid value; omit the value, or "
+                                "use '%s'",
+                                goal_name(request->route->goal));
+    if (goal != GOAL_READY) wait->expected.stable_ms = STABLE_DEFAULT_MS;
+    /* The stable_ms of a deployment is part of its policy. */
+    return request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms) &&
+           (goal_is_of_deployment(request->route->goal) ||
+            request_number(request, "stable_ms", 0, LIMIT_WAIT_MS, &wait->expected.stable_ms));
+}
+
+bool wait_check(struct request *request)
+{
+    struct wait wait;
+    return request->route->goal == GOAL_NONE || request->target.parameter_count == 0 ||
+           parse(request, &wait);
+}
+
+/* ------------------------------------------------------------------ the response */
+
+/* The object that was waited for. */
+struct awaited {
+    const char *member; /* its name in a problem document */
+    char *json;         /* NULL: it no longer exists */
+};
+
+/* With the read lock held, so that the response shows the state that was judged. */
+static struct awaited render_awaited(struct request *request, const struct state *state,
+                                     const struct wait *wait)
+{
+    const struct expectation *expected = &wait->expected;
+    size_t size;
+    if (expected->goal == GOAL_DRAINED) {
+        const struct node_record *node = state_node(state, expected->name);
+        return (struct awaited){"node",
+                                node != NULL ? render_node(state, node, NULL, -1, &size) : NULL};
+    }
+    if (expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
+        return (struct awaited){0};
+    const struct service_record *record = state_service(state, expected->name);
+    if (record != NULL) {
+        message_autofree Brood__Service *service = service_describe(state, record);
+        request->etag = service->modify_index;
+        return (struct awaited){"service", json_encode_text(&service->base, &size)};
+    }
+    const struct child_record *child = state_child(state, expected->name);
+    if (child == NULL) return (struct awaited){0};
+    const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
+    bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);
+    request->etag = child->modify_index;
+    return (struct awaited){"child",
+                            (is_name ? render_name_text : render_child_text)(child, node, &size)};
+}
+
+/* `curl --retry` repeats a 504, which must not begin another deployment or run. */
+static enum fault_code fault_code_of(const struct request *request, Brood__Verdict__Outcome outcome)
+{
+    enum goal goal = request->route->goal;
+    if (outcome == OUTCOME(NOT_FOUND)) return FAULT_NOT_FOUND;
+    bool may_repeat = !goal_is_of_deployment(goal) && goal != GOAL_COMPLETED;
+    return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
+}
+
+static char *outcome_json(Brood__Verdict__Outcome outcome)
+{
+    return g_strdup_printf("\"%s\"",
+                           json_enum_name(&brood__verdict__outcome__descriptor, (int)outcome));
+}
+
+static void respond_failure(struct request *request, const Brood__Verdict *verdict,
+                            struct awaited awaited)
+{
+    struct fault fault;
+    fault_set(&fault, fault_code_of(request, verdict->outcome), "", "%s%s",
+              verdict->outcome == OUTCOME(TIMED_OUT) ? "timed out: " : "", verdict->detail);
+    Brood__Problem problem = problem_from_fault(&fault);
+    g_autofree char *outcome = outcome_json(verdict->outcome);
+    problem.outcome = JSON_VALUE(outcome, strlen(outcome));
+    Brood__JsonValue *value =
+        awaited.json != NULL ? JSON_VALUE(awaited.json, strlen(awaited.json)) : NULL;
+    if (g_strcmp0(awaited.member, "child") == 0) problem.child = value;
+    else if (g_strcmp0(awaited.member, "service") == 0) problem.service = value;
+    else if (g_strcmp0(awaited.member, "node") == 0) problem.node = value;
+    else problem.deployment = value;
+    response_problem_document(request, problem);
+}
+
+/* Responds with the JSON object `body`, extended by the outcome and by `result` unless that is
+ * NULL. */
+static void respond_success(struct request *request, const struct wait *wait, const char *body,
+                            const char *result)
+{
+    g_autoptr(cJSON) sentence = cJSON_CreateString(wait->verdict->detail);
+    g_autofree char *detail = cJSON_PrintUnformatted(sentence);
+    g_autofree char *outcome = outcome_json(wait->verdict->outcome);
+    char *text = g_strdup_printf("%.*s,\"outcome\":%s,\"detail\":%s%s%s}", (int)strlen(body) - 1,
+                                 body, outcome, detail, result != NULL ? ",\"result\":" : "",
+                                 result != NULL ? result : "");
+    response_json(request, wait->status, text, strlen(text));
+}
+
+static void respond_with_deployment(struct request *request, Brood__Deployment *deployment,
+                                    void *data)
+{
+    const struct wait *wait = data;
+    bool is_reached = outcome_is_reached(wait->verdict->outcome);
+    if (is_reached && wait->body == NULL) {
+        deployment->outcome = wait->verdict->outcome; /* a requested rollback has succeeded */
+        response_message(request, wait->status, &deployment->base);
+        return;
+    }
+    g_autofree char *json = json_encode_text(&deployment->base, NULL);
+    if (is_reached) respond_success(request, wait, wait->body, json);
+    else respond_failure(request, wait->verdict, (struct awaited){"deployment", json});
+}
+
+/* Releases the read lock. */
+static void respond(struct request *request, const struct state *state, struct wait *wait)
+{
+    const struct expectation *expected = &wait->expected;
+    Brood__Verdict *verdict = wait->verdict;
+    if (verdict->outcome == OUTCOME(PENDING)) verdict->outcome = verdict->on_timeout;
+    if (expected->name == NULL ||
+        (expected->deployment != 0 &&
+         access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ, expected->deployment,
+                           NULL))) {
+        request_read_unlock(request);
+        deployment_show(request, expected->deployment, respond_with_deployment);
+        return;
+    }
+    struct awaited awaited = render_awaited(request, state, wait);
+    request_read_unlock(request);
+    if (!outcome_is_reached(verdict->outcome)) respond_failure(request, verdict, awaited);
+    else respond_success(request, wait, wait->body != NULL ? wait->body : awaited.json, NULL);
+    g_free(awaited.json);
+}
+
+/* ------------------------------------------------------------------ waiting */
+
+static void check(struct request *request, enum wake_reason reason)
+{
+    (void)reason;
+    struct wait *wait = request->data;
+    struct expectation *expected = &wait->expected;
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    bool was_bounded = wait->verdict != NULL && wait->verdict->bounded;
+    message_free(wait->verdict);
+    expected->token = request->caller.rules;
+    const struct state *state = request_read_lock(request);
+    const Brood__Verdict *verdict = wait->verdict =
+        verdict_judge(state, expected, &wait->seen, now_ms, clock_wall_ms());
+    if (was_bounded || verdict->bounded)
+        wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
+    bool is_over = verdict->outcome != OUTCOME(PENDING) || now_ms >= wait->deadline_ms ||
+                   verdict->epoch > wait->after_epoch;
+    if (is_over && !wait->is_query) {
+        respond(request, state, wait);
+        return;
+    }
+    bool is_one_child = expected->deployment == 0 && expected->goal < GOAL_DRAINED &&
+                        state_revision(state) >= expected->since &&
+                        state_child(state, expected->name) != NULL;
+    request_read_unlock(request);
+    if (is_over) {
+        response_message(request, MHD_HTTP_OK, &verdict->base);
+        return;
+    }
+    struct waiter *waiter = &request->waiter;
+    waiter->interest = (struct waiter_interest){
+        .kind = is_one_child ? WAITER_CHILD : WAITER_TIME, .name = expected->name, .state = -1};
+    waiter->after = request->shown_index;
+    waiter->deadline_ms = MIN(wait->deadline_ms, wait->seen.due_ms);
+    if (!is_one_child) waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + RECHECK_MS);
+    request_wait(request, check);
+}
+
+static void start(struct request *request, struct wait *wait)
+{
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    bool is_strict = request_parameter(request, "timeout_ms") != NULL;
+    wait->limit_ms = now_ms + (is_strict ? wait->timeout_ms : LIMIT_WAIT_MS);
+    wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
+    request_clear_data(request);
+    request_set_data(request, g_memdup2(wait, sizeof *wait), wait_free);
+    check(request, WAKE_EVENT);
+}
+
+static void expect_child(const struct route *route, const struct child_record *written,
+                         struct expectation *expected)
+{
+    const Brood__Run *run = child_newest_run(written);
+    if (run != NULL &&
+        (route->goal == GOAL_COMPLETED || (run_is_open(run) && written->prefetch == NULL)))
+        expected->run = run->number;
+    if (route->right == RIGHT_DEPLOY) expected->revision = written->generation;
+}
+
+bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,
+                const ProtobufCMessage *body)
+{
+    struct wait wait;
+    if (request->dry_run || request_parameter(request, "wait") == NULL) return false;
+    if (!parse(request, &wait)) return true;
+    struct expectation *expected = &wait.expected;
+    expected->since = result->revision;
+    if (!goal_is_of_deployment(request->route->goal)) {
+        if (result->child != NULL) expect_child(request->route, result->child, expected);
+    } else if (request->route->scope != SCOPE_CHILD) {
+        if (result->deployment == 0) return false;
+        expected->deployment = result->deployment;
+        expected->name = NULL;
+    } else {
+        /* What is asked for may be in progress already, for example if a request is repeated. */
+        const struct change *change = state_change(request_read_lock(request), expected->name);
+        expected->deployment = result->deployment != 0 || change == NULL
+                                   ? result->deployment
+                                   : change->deployment->head->create_index;
+        request_read_unlock(request);
+    }
+    wait.status = status;
+    if (body != NULL) wait.body = json_encode_text(body, NULL);
+    start(request, &wait);
+    return true;
+}
+
+void wait_for_removal(struct request *request, struct apply_result *result)
+{
+    Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
+    response.name = (char *)request->arguments[0];
+    response.action = (char *)"delete";
+    request->shown_index = result->revision;
+    if (!wait_begin(request, result, MHD_HTTP_OK, &response.base))
+        response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
+                         &response.base);
+}
+
+void wait_for_name(struct request *request)
+{
+    struct wait wait;
+    if (!parse(request, &wait)) return;
+    wait.expected.since = request_revision(request);
+    start(request, &wait);
+}
+
+/* ------------------------------------------------------------------ GET …/outcome */
+
+static void query(struct request *request, uint64_t deployment)
+{
+    struct wait wait;
+    if (!parse(request, &wait)) return;
+    struct expectation *expected = &wait.expected;
+    wait.is_query = true;
+    expected->deployment = deployment;
+    if (deployment != 0) expected->name = NULL;
+    expected->since = deployment != 0 ? 0 : request_revision(request);
+    if (request_parameter(request, "wait") == NULL) wait.timeout_ms = 0;
+    if (request_number(request, "since", 0, UINT64_MAX, &expected->since) &&
+        request_number(request, "revision", 0, UINT64_MAX, &expected->revision) &&
+        request_number(request, "run", 0, UINT64_MAX, &expected->run) &&
+        request_number(request, "after_epoch", 0, UINT64_MAX, &wait.after_epoch) &&
+        !reading_refuses_lost(request, expected->since, "/since"))
+        start(request, &wait);
+}
+
+void outcome_of_name(struct request *request)
+{
+    query(request, 0);
+}
+
+void outcome_of_node(struct request *request)
+{
+    query(request, 0);
+}
+
+void outcome_of_deployment(struct request *request)
+{
+    uint64_t number = deployment_number(request->arguments[0]);
+    bool exists = state_deployment(request_read_lock(request), number) != NULL;
+    request_read_unlock(request);
+    if (exists) query(request, number);
+    else
+        response_problem(request, FAULT_NOT_FOUND, "", "deployment '%s' not found",
+                         request->arguments[0]);
+}

@@ -1,0 +1,25 @@
+/* wait.h — ?wait: holds a response until the outcome of the request is known
+ * (docs/reference/outcomes.md). A route supports it by naming its `goal`. HTTP thread only. */
+#ifndef BROOD_HTTP_WAIT_H
+#define BROOD_HTTP_WAIT_H
+
+#include "http/request.h"
+
+/* Validates the parameters; request_write does so before it writes. Returns false after responding
+ * with a problem. */
+bool wait_check(struct request *request);
+
+/* For a write_done callback. Returns false if the request does not wait, or is a dry run; the
+ * caller then responds. Otherwise it replaces request->data, and responds later: with `status`, a
+ * copy of `body` and the outcome, or with a problem. A NULL `body` stands for the object that was
+ * waited for, as it is by then. */
+bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,
+                const ProtobufCMessage *body);
+
+/* A write_done callback for a DELETE that takes time: responds with 202, or waits. */
+void wait_for_removal(struct request *request, struct apply_result *result);
+
+/* For a look-up with ?wait: responds with the Name once the child runs, or with a problem. */
+void wait_for_name(struct request *request);
+
+#endif

@@ -1,0 +1,39 @@
+/* outcome.h — what a request can wait for, and for how long. Shared by the servers, which decide
+ * the outcome, and their clients. Pure. */
+#ifndef BROOD_MODEL_OUTCOME_H
+#define BROOD_MODEL_OUTCOME_H
+
+#include "lib/model/schema/api.pb-c.h"
+#include <stdbool.h>
+
+#define OUTCOME(name) BROOD__VERDICT__OUTCOME__##name
+
+/* How long `unplaced` and `blocked` must last to become final, because a node may be joining. */
+#define OUTCOME_GRACE_MS 5000
+
+enum goal {
+    GOAL_NONE,
+    GOAL_RUNNING, /* or completed, with the newest spec */
+    GOAL_READY,   /* for a look-up: running, with any spec */
+    GOAL_MOVED,
+    GOAL_COMPLETED,
+    GOAL_STOPPED,
+    GOAL_REMOVED,
+    GOAL_RELOADED,
+    GOAL_DEPLOYED,
+    GOAL_ROLLED_BACK, /* as GOAL_DEPLOYED, but a rollback is the desired end */
+    GOAL_DRAINED,
+    GOAL_SUPERVISOR_REMOVED,
+    GOALS
+};
+
+/* The value of ?wait, such as "running". Static. */
+const char *goal_name(enum goal goal);
+/* The default timeout. Time in which the verdict is `bounded` does not count towards it. */
+uint64_t goal_timeout_ms(enum goal goal);
+bool goal_is_of_deployment(enum goal goal);
+
+/* Whether the requested state was reached: `succeeded` or `killed`. */
+bool outcome_is_reached(Brood__Verdict__Outcome outcome);
+
+#endif

@@ -1,0 +1,98 @@
+"""Every slow write accepts ?wait, and curl and the command line get the same outcome."""
+
+import concurrent.futures
+import json
+import pathlib
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal
+
+SLEEP = {"command": ["/bin/sleep", "100000"]}
+
+
+def waited(cluster, method, path, body=None, status=200, outcome="succeeded"):
+    response = cluster.api(method, f"/v1/{path}?wait", body, status=status, timeout=60)
+    expect_equal(response["outcome"], outcome, f"the outcome of {method} {path}")
+    return response
+
+
+def manifest(version, canary=0, **fields):
+    entry = SLEEP | {"name": "web", "count": 2, "env": {"V": version}} | fields
+    return {"supervisor": "shop", "children": [entry], "update": {"stable_ms": 0, "canary": canary}}
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster):
+    def versions():
+        return [child["spec"]["env"]["V"] for child in cluster.children("state=running")]
+
+    waited(cluster, "POST", "apply", manifest("1", reload={"signal": "SIGCONT"}))
+    waited(cluster, "POST", "services/web/reload")
+    expect_equal(cluster.child("web-1")["reload"]["state"], "done", "the reload")
+    canary = waited(cluster, "POST", "apply", manifest("2", 1), 409, "awaits_promotion")
+    waited(cluster, "POST", f"deployments/{canary['deployment']['id']}/promote")
+    expect_equal(versions(), ["2"] * 2, "after the promotion")
+    waited(cluster, "POST", "services/web/rollback")
+    waited(cluster, "POST", "services/web/scale", {"count": 3})
+    expect_equal(versions(), ["1"] * 3, "after the rollback and scaling")
+    changed = waited(cluster, "PATCH", "services/web", {"secrets": {"KEY": "sesame"}})
+    expect_equal(changed["result"]["state"], "succeeded", "the deployment of a secret")
+    expect_equal(waited(cluster, "POST", "nodes/n1/drain")["children"], 0, "children on n1")
+    expect_equal(waited(cluster, "POST", "services/web/stop")["state"], "stopped", "after stop")
+    for _ in range(2):
+        waited(cluster, "POST", "apply", manifest("3"), 409, "not_tried")
+    expect_equal(waited(cluster, "POST", "services/web/start")["state"], "ready", "after start")
+    waited(cluster, "POST", "nodes/n2/drain", None, 409, "blocked")
+    waited(cluster, "DELETE", "supervisors/shop")
+    expect_equal(cluster.children(), [], "after the removal")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_killed_replica_is_reported_to_both_clients(cluster):
+    waited(cluster, "POST", "apply", manifest("1", stop_signal="SIGCONT", shutdown_ms=100))
+    waited(cluster, "POST", "services/web/restart", outcome="killed")
+    expect_equal(cluster.run("restart", "web").returncode, 11, "the exit code of restart")
+    waited(cluster, "DELETE", "services/web", outcome="killed")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_run_is_waited_for_and_an_invalid_wait_writes_nothing(cluster):
+    job = {"restart": "temporary", "command": ["/bin/false"]}
+    cluster.api("POST", "/v1/children/job/runs?wait=drained", job, status=400)
+    expect_equal(cluster.children(), [], "after the refusal")
+    waited(cluster, "POST", "children/job/runs", job, 409, "failed")
+    nightly = {"command": ["/bin/true"], "schedule": {"cron": "17 4 29 2 *"}}
+    created = waited(cluster, "PUT", "children/nightly", nightly, 201)
+    expect_equal(created["waiting_for"], "schedule", "what it waits for")
+    triggered = waited(cluster, "POST", "children/nightly/trigger")
+    expect_equal(triggered["run"]["state"], "succeeded", "the triggered run")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_apply_says_that_a_job_was_not_run_only_if_that_is_true(cluster):
+    gate = pathlib.Path(cluster.directory, "gate")
+    job = {"name": "migrate", "restart": "temporary", "command": ["/usr/bin/test", "-e", str(gate)]}
+    text = json.dumps({"children": [job], "update": {"stable_ms": 0}})
+    expect(cluster.run("apply", "-f", "-", stdin=text).returncode != 0, "a failed job succeeded")
+    gate.touch()
+    for is_skipped in (False, True):
+        done = cluster.run("apply", "-f", "-", stdin=text)
+        expect_equal((done.returncode, "not run again" in done.stdout), (0, is_skipped), str(done))
+
+
+@pytest.mark.cluster(agents=1, restart=False)
+def test_a_command_keeps_waiting_when_the_leader_is_killed(cluster):
+    gate = pathlib.Path(cluster.directory, "gate")
+    ready = {"type": "command", "command": ["/usr/bin/test", "-e", str(gate)], "timeout_ms": 600000}
+    cluster.put(SLEEP | {"name": "db", "ready": ready}, wait=None)
+    waited(cluster, "POST", "children/db/stop")
+    leader = cluster.wait_leader()
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        start = threads.submit(cluster.run, "start", "db", server=leader, timeout=60)
+        cluster.wait_state("db", "starting")
+        cluster.kill(f"server-{leader}")
+        cluster.wait_leader(leader)
+        expect(not start.done(), "the command ended before the child was ready")
+        gate.touch()
+    expect_equal(start.result().returncode, 0, f"the exit code of {start.result()}")
