@@ -167,7 +167,7 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/uncordon", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_uncordon),
     ROUTE(POST, NODE "/drain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_drain,
           WAITS(DRAINED)),
-    ROUTE(GET, NODE "/outcome", READ, ALL, .where = ON_LEADER_OR_STALE, .handle = outcome_of_node,
+    ROUTE(GET, NODE "/outcome", READ, ALL, .where = ON_LEADER_OR_STALE, .handle = outcome_of_name,
           .goal = GOAL_DRAINED, .parameters = {WAIT, "since"}),
     ROUTE(POST, NODE "/undrain", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_undrain),
     ROUTE(POST, NODE "/revoke", ADMIN, ALL, .where = ON_LEADER, .handle = nodes_revoke,

@@ -11,6 +11,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/runs.h"
 
 #include <string.h>
@@ -50,7 +51,7 @@ static bool is_of_process(enum goal goal)
 /* Whether ?wait may name `goal` instead of the route's own. */
 static bool is_alternative(const struct route *route, enum goal goal)
 {
-    if (route->handle == outcome_of_name) return goal < GOAL_DRAINED;
+    if (route->handle == outcome_of_name) return route->goal != GOAL_DRAINED && goal < GOAL_DRAINED;
     if (route->handle == outcome_of_deployment && goal == GOAL_ROLLED_BACK) return true;
     if (route->goal == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && route->scope != SCOPE_CHILD;
     return is_of_process(route->goal) && is_of_process(goal);
@@ -345,12 +346,9 @@ static void query(struct request *request, uint64_t deployment)
 
 void outcome_of_name(struct request *request)
 {
-    query(request, 0);
-}
-
-void outcome_of_node(struct request *request)
-{
-    query(request, 0);
+    struct fault fault;
+    if (name_check(request->arguments[0], "", &fault)) query(request, 0);
+    else response_fault(request, &fault);
 }
 
 void outcome_of_deployment(struct request *request)

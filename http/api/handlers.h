@@ -79,6 +79,6 @@ route_handler logs_get;
 /* health.c, metrics.c, dashboard.c */
 route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_openapi;
 /* wait.c */
-route_handler outcome_of_name, outcome_of_node, outcome_of_deployment;
+route_handler outcome_of_name, outcome_of_deployment;
 
 #endif

@@ -286,8 +286,9 @@ def services(api):
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
     for name in ("updateService", "restartService"):
         follow(api, exercise(api, name, 200))
-    for name in ("reloadService", "signalService", "stopService"):
+    for name in ("reloadService", "signalService"):
         exercise(api, name, 200)
+    exercise(api, "stopService", 200, wait="true")
     for name in ("reloadService", "signalService"):
         api(name, 409)
     exercise(api, "startService", 200)
