@@ -5,6 +5,7 @@
 void resource_clear(struct resource *resource)
 {
     g_clear_pointer(&resource->service, cJSON_Delete);
+    g_clear_pointer(&resource->single, cJSON_Delete);
 }
 
 static bool get_service(struct api *api, const struct resource *resource,
@@ -19,9 +20,16 @@ int resource_resolve(struct api *api, struct resource *resource)
 {
     g_auto(api_response) response = {0};
     resource_clear(resource);
-    if (get_service(api, resource, &response)) resource->service = g_steal_pointer(&response.json);
-    else if (response.status != 404) return api_fail(&response);
+    if (!get_service(api, resource, &response))
+        return response.status == 404 ? EXIT_DONE : api_fail(&response);
+    if (json_true(response.json, "single")) resource->single = g_steal_pointer(&response.json);
+    else resource->service = g_steal_pointer(&response.json);
     return EXIT_DONE;
+}
+
+const cJSON *resource_workload(const struct resource *resource)
+{
+    return resource->service != NULL ? resource->service : resource->single;
 }
 
 char *resource_path(const struct resource *resource, const char *suffix)
@@ -33,12 +41,14 @@ char *resource_path(const struct resource *resource, const char *suffix)
 int resource_get(struct api *api, struct resource *resource, struct api_response *response)
 {
     resource_clear(resource);
-    if (get_service(api, resource, response)) {
+    if (!get_service(api, resource, response)) {
+        if (response->status != 404) return api_fail(response);
+    } else if (!json_true(response->json, "single")) {
         resource->service = cJSON_Duplicate(response->json, true);
         return EXIT_DONE;
     }
     g_autofree char *path = resource_path(resource, "");
-    return response->status == 404 && api_get(api, path, response) ? EXIT_DONE : api_fail(response);
+    return api_get(api, path, response) ? EXIT_DONE : api_fail(response);
 }
 
 char *resource_replicas_path(const struct resource *resource)

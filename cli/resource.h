@@ -9,6 +9,7 @@
 struct resource {
     const char *name; /* borrowed */
     cJSON *service;   /* as it was when the name was resolved; NULL: the name is not a service's */
+    cJSON *single;    /* the same for a workload without a count */
     bool stale;       /* set by the caller: any server may answer, even without a leader */
 };
 void resource_clear(struct resource *resource);
@@ -20,6 +21,8 @@ int resource_resolve(struct api *api, struct resource *resource);
 
 /* "/v1/services/NAME" or "/v1/children/NAME", followed by `suffix`. For g_free. */
 char *resource_path(const struct resource *resource, const char *suffix);
+/* The workload that the resolved name means, with or without a count; or NULL. Borrowed. */
+const cJSON *resource_workload(const struct resource *resource);
 /* Resolves the name, and gets the service or the child. Returns the exit code, as above. */
 int resource_get(struct api *api, struct resource *resource, struct api_response *response);
 

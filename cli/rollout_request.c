@@ -147,13 +147,14 @@ static int follow_id(struct api *api, const char *id, enum goal goal)
 int rollout_change(struct api *api, struct resource *resource, const char *method,
                    const char *suffix, const cJSON *body)
 {
-    g_autofree char *path = resource_path(resource, suffix), *text = cJSON_PrintUnformatted(body);
+    g_autofree char *path = api_path("/v1/services/", resource->name, suffix),
+                    *text = cJSON_PrintUnformatted(body);
     g_auto(api_response) response = {0};
     struct api_request request = {.method = method, .path = path, .body = text};
     if (!api_send(api, &request, &response)) return api_fail(&response);
     const char *id = json_string(response.json, "deployment");
     /* What is asked for may be under way already, for example because a command is repeated. */
-    if (id == NULL) id = json_string(resource->service, "deployment");
+    if (id == NULL) id = json_string(resource_workload(resource), "deployment");
     struct wait wait = {.goal = goal_of(suffix),
                         .name = resource->name,
                         .since = response.index,
@@ -164,8 +165,8 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
     else if (global_options.output == OUTPUT_JSON) show_json(response.json);
     if (!exit_code_is_reached(exit_code) || wait_options.no_wait) return exit_code;
     exit_code = exit_code_worse(exit_code, wait_await(api, &wait));
-    g_autofree char *service = resource_path(resource, "");
-    if (exit_code_is_reached(exit_code) && output_is_for_people() && resource->service != NULL &&
+    g_autofree char *service = api_path("/v1/services/", resource->name, "");
+    if (exit_code_is_reached(exit_code) && output_is_for_people() &&
         api_get(api, service, &response))
         show_service_line(response.json);
     return exit_code;

@@ -518,7 +518,7 @@ paths:
       operationId: putChild
       tags: ["children"]
       summary: "Create or change a child"
-      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. A job finishes its run first. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, continues its generation numbers, and starts when the old process has ended. `?dry_run` shows what would happen."
+      description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. A job finishes its run first. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, continues its revision numbers, and starts when the old process has ended. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -537,7 +537,7 @@ paths:
             example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent"}
       responses:
         "200":
-          description: "Updated or unchanged; compare the generation. With `dry_run`: a PlanStep"
+          description: "Updated or unchanged; compare the revision. With `dry_run`: a PlanStep"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/PlanStep"}}}}
         "201":
           description: "Created"
@@ -1033,41 +1033,6 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/children/{name}/rollback:
-    post:
-      operationId: rollbackChild
-      tags: ["children"]
-      summary: "Return a child to an earlier generation"
-      description: "Creates a new generation from the earlier spec. Secrets that have changed since then keep their current values."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      requestBody:
-        required: false
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/RollbackRequest"}
-            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
-      responses:
-        "200":
-          description: "`deployment` is the id of the deployment that performs the change; null if there is nothing to do, and in a dry run"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "No earlier generation ran well, or the child is a replica"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
       operationId: getLogs
@@ -1129,33 +1094,6 @@ paths:
           description: "The child has never run"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/children/{name}/generations:
-    get:
-      operationId: listGenerations
-      tags: ["children"]
-      summary: "List the specs that a child has had"
-      description: "Returns the current generation and up to 20 earlier ones, as long as their differences fit in 16 KiB. The generation that a rollback would return to is always kept. A replica has only its current generation; see the revisions of its service."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/consistent"}
-        - {"$ref": "#/components/parameters/min_index"}
-        - {"$ref": "#/components/parameters/index"}
-        - {"$ref": "#/components/parameters/wait_ms"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "generation", "in": "query", "description": "Return only the generation with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
-      responses:
-        "200":
-          description: "Newest first. With `generation`: one Generation"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/GenerationList"}, "x-schema-with": {"generation": {"$ref": "#/components/schemas/Generation"}}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/events:
     get:
@@ -1223,7 +1161,7 @@ paths:
       operationId: getService
       tags: ["services"]
       summary: "Get a service"
-      description: "A manifest entry with `count` creates a service (docs/guides/services.md). `GET /v1/children?service=NAME` lists its replicas. A blocking query also returns when a replica changes."
+      description: "A manifest entry with `count` creates a service (docs/guides/services.md). `GET /v1/children?service=NAME` lists its replicas. This path and those below it also serve a workload without `count`. A blocking query also returns when a replica changes."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1283,7 +1221,9 @@ paths:
       operationId: deleteService
       tags: ["services"]
       summary: "Remove a service and its replicas"
+      description: "For 24 hours, `POST /v1/services/{name}/rollback` restores a deployed workload with its secrets."
       parameters:
+        - {"name": "purge", "in": "query", "description": "Also erase its specs and secrets from the stored deployments, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1320,11 +1260,11 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "generation", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "revision", "in": "query", "description": "Return only the revision with this number", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
       responses:
         "200":
-          description: "Newest first. With `generation`: one Generation"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/GenerationList"}, "x-schema-with": {"generation": {"$ref": "#/components/schemas/Generation"}}}}
+          description: "Newest first. With `revision`: one Revision"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RevisionList"}, "x-schema-with": {"revision": {"$ref": "#/components/schemas/Revision"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2219,7 +2159,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "A retained generation uses the blob"
+          description: "A retained revision uses the blob"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -2967,7 +2907,7 @@ paths:
       operationId: resealSecrets
       tags: ["cluster"]
       summary: "Seal all stored secrets with the servers’ first key"
-      description: "Covers the specs of children and services, their earlier generations, and deployments. No generation changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
+      description: "Covers the specs of children and services, their earlier revisions, and deployments. No revision changes, and no child is restarted. One request re-seals about 512 KiB; repeat it while `complete` is false and the counts fall. A secret that the leader cannot decrypt is left unchanged. Returns 409 `conflict` unless all servers have the same first key. `dry_run` only reports which keys are in use."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3447,7 +3387,7 @@ components:
       type: "object"
       properties:
         spec: {"$ref": "#/components/schemas/ChildSpec"}
-        generation: {"type": "integer", "format": "int64"}
+        revision: {"type": "integer", "format": "int64"}
         epoch: {"type": "integer", "format": "int64"}
         want: {"type": "string", "enum": ["up", "down"]}
         index: {"type": "integer", "format": "int64"}
@@ -3460,7 +3400,7 @@ components:
         ordered: {"type": "boolean", "nullable": true, "description": "The servers restart the child together with its siblings."}
         streak: {"type": "integer", "format": "int64", "nullable": true, "description": "Consecutive crashes before this epoch. The back-off continues from there."}
         ends: {"type": "integer", "format": "int64", "nullable": true}
-        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next generation. They are fetched while this one keeps running."}
+        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next revision. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
         handoff: {"type": "integer", "format": "int64", "nullable": true, "description": "When this number changes, the agent requests the process's state."}
@@ -3518,15 +3458,15 @@ components:
         pushed_at: {"type": "string", "format": "date-time"}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
-        used: {"type": "boolean", "description": "The blob is used by a generation that is running, or that a rollback may return to."}
+        used: {"type": "boolean", "description": "The blob is used by a revision that is running, or that a rollback may return to."}
     Child:
       type: "object"
-      required: ["spec", "generation", "desired", "running_generation", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "revision", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        generation: {"type": "integer", "format": "int64"}
+        revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
         desired: {"type": "string", "enum": ["running", "stopped"]}
-        running_generation: {"type": "integer", "format": "int64", "nullable": true, "description": "An older generation that keeps running until its node has the new artifacts, or until the job has finished."}
+        running_revision: {"type": "integer", "format": "int64", "nullable": true, "description": "An older revision that keeps running until its node has the new artifacts, or until the job has finished."}
         schedule:
           type: "object"
           description: "The progress of its schedule; null if it has none."
@@ -3585,7 +3525,7 @@ components:
           nullable: true
         name: {"type": "string", "description": "The same as spec.name."}
         meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The same as spec.meta."}
-        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "For a replica: the revision of its service that it has."}
+        deployed: {"type": "boolean", "description": "It is a manifest entry without `count`, so it has an update policy, and its removal can be undone."}
         move_waits: {"type": "boolean", "description": "The replica will move once the availability budget of its service allows it, or a drain is waiting for the job to finish."}
         move_waits_for: {"type": "string", "nullable": true, "description": "The peer that has to become ready first; null while the replica's node is silent."}
         binding:
@@ -3949,19 +3889,19 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "action", "state", "reason", "generation", "unplaced", "service", "surge"]
+            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge"]
             properties:
               name: {"type": "string"}
               action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}
               state: {"type": "string", "enum": ["waiting", "starting", "watching", "done", "failed", "skipped"]}
               reason: {"type": "string"}
-              generation: {"type": "integer", "format": "int64", "nullable": true}
+              revision: {"type": "integer", "format": "int64", "nullable": true}
               unplaced: {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed."}
               service: {"type": "string", "nullable": true, "description": "For a replica."}
               surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
           description: "The children that the deployment changes or watches."
         supersedes: {"type": "string", "nullable": true}
-        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets"], "description": "What caused the deployment."}
+        kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove"], "description": "What caused the deployment."}
         release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
         awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed."}
         promoted: {"type": "boolean"}
@@ -3987,7 +3927,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -4020,23 +3960,6 @@ components:
       properties:
         current: {"type": "boolean"}
         fence: {"type": "integer", "format": "int64", "description": "The newest fencing token."}
-    Generation:
-      type: "object"
-      description: "A spec that a child has or had, or a revision of a service."
-      required: ["generation", "at", "deployment", "spec", "ran_well", "returns_to"]
-      properties:
-        generation: {"type": "integer", "format": "int64"}
-        at: {"type": "string", "format": "date-time", "nullable": true}
-        deployment: {"type": "string", "nullable": true}
-        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
-        ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it."}
-        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "The earlier generation that a rollback created this generation from."}
-    GenerationList:
-      type: "object"
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Generation"}}
-        next_cursor: {"type": "string", "nullable": true}
     Group:
       type: "object"
       required: ["name", "members", "running"]
@@ -4373,14 +4296,14 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "generation", "moves", "reason", "warnings", "service", "count", "previous_count"]
+      required: ["name", "action", "restarts", "reloads", "changes", "revision", "moves", "reason", "warnings", "service", "count", "previous_count"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
         restarts: {"type": "boolean"}
         reloads: {"type": "boolean"}
         changes: {"type": "array", "items": {"type": "string"}, "description": "The spec fields that change. For a service also count, update, start_first, and replicas if some are missing or outdated."}
-        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "The child's generation, or the service's revision, after the change."}
+        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "The workload's revision after the change."}
         moves: {"type": "boolean", "description": "The child moves because its placement excludes its current node, or because its new memory limit does not fit there."}
         reason: {"type": "string", "nullable": true, "description": "Why the child moves, or why it stays on a node that its placement excludes."}
         warnings: {"type": "array", "items": {"type": "string"}, "description": "Warnings about what the spec requires and the cluster lacks: a label, a node, enough memory, or the child of same_node_as."}
@@ -4496,11 +4419,28 @@ components:
       properties:
         max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "x-default": 5, "description": "The number of restarts that are allowed within the period."}
         within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "x-default": 60000, "description": "The length of the period."}
+    Revision:
+      type: "object"
+      description: "A spec that a child has or had, or a revision of a service."
+      required: ["revision", "at", "deployment", "spec", "ran_well", "returns_to"]
+      properties:
+        revision: {"type": "integer", "format": "int64"}
+        at: {"type": "string", "format": "date-time", "nullable": true}
+        deployment: {"type": "string", "nullable": true}
+        spec: {"$ref": "#/components/schemas/StoredChildSpec"}
+        ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it."}
+        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "The earlier revision that a rollback created this revision from."}
+    RevisionList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Revision"}}
+        next_cursor: {"type": "string", "nullable": true}
     RollbackRequest:
       type: "object"
       additionalProperties: false
       properties:
-        revision: {"type": "integer", "format": "int64", "minimum": 1, "description": "A revision of the service, or a generation of the child. Default: the previous one that ran well."}
+        revision: {"type": "integer", "format": "int64", "minimum": 1, "description": "The revision to return to. Default: the previous one that ran well."}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
     Route:
@@ -4530,7 +4470,7 @@ components:
     Run:
       type: "object"
       description: "One execution of a non-permanent child, or due times that did not start one."
-      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "generation", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
@@ -4540,7 +4480,7 @@ components:
         last_due_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The last of those due times."}
         create_index: {"type": "integer", "format": "int64"}
         attempts: {"type": "integer", "format": "int64", "description": "How many times the run was assigned to a node."}
-        generation: {"type": "integer", "format": "int64", "nullable": true, "description": "The generation of the last attempt. node, epoch and exit also refer to the last attempt."}
+        revision: {"type": "integer", "format": "int64", "nullable": true, "description": "The revision of the last attempt. node, epoch and exit also refer to the last attempt."}
         node: {"type": "string", "nullable": true}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "Selects its output in the child's logs."}
         exit:
@@ -4604,7 +4544,7 @@ components:
       properties:
         key: {"type": "string", "nullable": true, "description": "The id of a key; null for secrets that are unencrypted."}
         secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value."}
-        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any generation or deployment."}
+        names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any revision or deployment."}
         name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children."}
     Self:
       type: "object"
@@ -4660,7 +4600,7 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index"]
+      required: ["state", "name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -4682,6 +4622,8 @@ components:
         modify_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+        single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
+        deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
     ServiceList:
       type: "object"
       required: ["items", "next_cursor"]

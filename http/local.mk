@@ -21,7 +21,6 @@ http_libhttp_a_SOURCES = \
 	http/api/dashboard.c \
 	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \
-	http/api/generations.c \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \
@@ -33,6 +32,7 @@ http_libhttp_a_SOURCES = \
 	http/api/nodes.c \
 	http/api/peer_limits.h \
 	http/api/problems.c http/api/problems.h \
+	http/api/revisions.c \
 	http/api/runs.c \
 	http/api/secrets.c \
 	http/api/services.c http/api/services.h \

@@ -203,8 +203,8 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.name = spec->name;
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
-    MESSAGE_SET(&message, generation, child->generation);
-    if (child->spec->service != NULL) MESSAGE_SET(&message, revision, child->lineage.revision);
+    MESSAGE_SET(&message, revision, child_revision(child));
+    MESSAGE_SET(&message, deployed, child->deployed);
     message.desired =
         (char *)(child->desired == BROOD__DESIRED__DESIRED_RUNNING ? "running" : "stopped");
     MESSAGE_SET(&message, state, child->state);
@@ -226,8 +226,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.n_limits_in_force = child->rare->n_limits_in_force;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     message.failure = child->failure;
-    if (child->prefetch != NULL)
-        MESSAGE_SET(&message, running_generation, child->assigned_generation);
+    if (child->prefetch != NULL) MESSAGE_SET(&message, running_revision, child->prefetch->revision);
     if (child->prefetch != NULL && child->prefetch->error != NULL)
         MESSAGE_SET(&message, failure, BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT);
     message.has_unkillable = child->unkillable;

@@ -13,6 +13,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/workload.h"
 
 #include <string.h>
 
@@ -119,9 +120,10 @@ static struct awaited render_awaited(struct request *request, const struct state
     }
     if (expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
         return (struct awaited){0};
-    const struct service_record *record = state_service(state, expected->name);
-    if (record != NULL) {
-        message_autofree Brood__Service *service = service_describe(state, record);
+    struct workload workload;
+    if (state_workload(state, expected->name, &workload) &&
+        (workload.service != NULL || g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
+        message_autofree Brood__Service *service = workload_describe(state, &workload);
         request->etag = service->modify_index;
         return (struct awaited){"service", json_encode_text(&service->base, &size)};
     }
@@ -274,7 +276,7 @@ static void expect_child(const struct route *route, const struct child_record *w
     if (run != NULL &&
         (route->goal == GOAL_COMPLETED || (run_is_open(run) && written->prefetch == NULL)))
         expected->run = run->number;
-    if (route->right == RIGHT_DEPLOY) expected->revision = written->generation;
+    if (route->right == RIGHT_DEPLOY) expected->revision = child_revision(written);
 }
 
 bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,

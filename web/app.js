@@ -137,11 +137,16 @@ const confirmations = {
     title: `Remove ${name}?`,
     confirm: 'Remove',
     danger: true,
-    text: 'The child is stopped, and its name and spec are deleted. This cannot be undone.'
+    text: 'The child is stopped, and its name and spec are deleted. ' +
+        (store.children.get(name)?.deployed
+                ? 'For 24 hours, you can roll this back under Deployments.'
+                : 'This cannot be undone.')
   }),
 };
 
 async function childAction(kind, name) {
+  const {deployed, desired} = store.children.get(name) ?? {};
+  if (kind === 'restart' && deployed && desired === 'running') return services.act(kind, name);
   let body;
   if (kind === 'move') {
     const {node: here, binding} = store.children.get(name) ?? {};
@@ -318,8 +323,8 @@ function updateProblem(item, problem) {
 }
 
 // Not a child that was stopped or has completed, nor a job between two runs.
-function isExpectedToRun({state, schedule, spec}) {
-  const isJob = Boolean(schedule) || spec.restart === 'temporary';
+function isExpectedToRun({state, spec}) {
+  const isJob = spec.restart === 'temporary';
   return !['stopped', 'completed', 'scheduled'].includes(state) && !(isJob && state === 'failed');
 }
 

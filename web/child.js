@@ -199,8 +199,11 @@ export class ChildDrawer extends Drawer {
       spec.health ? ['Health check', describeCheck(spec.health)] : null,
       ['Epoch', `${child.epoch ?? '–'}, incarnation ${child.incarnation ?? '–'}`],
       ['Fence', child.fence ? String(child.fence) : '–'],
-      spec.service ? ['Revision', String(child.revision ?? '–')]
-                   : ['Generation', String(child.generation ?? '–')],
+      [
+        'Revision',
+        element(
+            'a', {href: serviceAddress(spec.service ?? spec.name)}, String(child.revision ?? '–'))
+      ],
       [
         'Containment',
         child.containment === 'weak' ? 'weak (a process that calls setsid is not tracked)'
@@ -259,10 +262,9 @@ function describeCheck(check) {
   const where = check.port ? `, port ${check.port}` : '';
   const path = check.type === 'http' ? `, path ${check.path}` : '';
   const command = check.command?.length ? `: ${commandText(check.command)}` : '';
-  const often = check.interval_ms
-      ? `, every ${check.interval_ms} ms; ` +
+  const often = check.interval_ms ? `, every ${check.interval_ms} ms; ` +
           `the child is restarted after ${plural(check.failures, 'failure')} in a row`
-      : '';
+                                  : '';
   return `${check.type}${where}${path}${command}${often}`;
 }
 

@@ -143,7 +143,7 @@ export class ChildrenTable {
     for (const child of this.#store.children.values()) {
       if (node && child.node !== node) continue;
       if (supervisor && child.spec.supervisor !== supervisor) continue;
-      if (service && child.spec.service !== service) continue;
+      if (service && (child.spec.service ?? child.spec.name) !== service) continue;
       if (words.length > 0) {
         const text = this.#textOf(child);
         if (!words.every((word) => text.includes(word))) continue;

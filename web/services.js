@@ -11,7 +11,7 @@ const actions = {
   scale: {
     label: 'Scale…',
     right: 'deploy',
-    fits: (service) => !service.per_node,
+    fits: (service) => !service.per_node && !service.single,
     done: 'is being scaled',
     text: 'A lower count removes the replicas with the highest numbers. ' +
         'The next “brood apply” resets the count to the value in the manifest.'
@@ -19,7 +19,8 @@ const actions = {
   restart: {
     label: 'Restart…',
     right: 'operate',
-    fits: (service) => service.desired === 'running' && !service.deployment,
+    fits: (service) =>
+        service.desired === 'running' && !service.deployment && !service.spec.schedule,
     done: 'is being restarted',
     text: 'The replicas are restarted a few at a time. If a replica fails, the restart stops.'
   },
@@ -61,6 +62,7 @@ export class ServicesView {
   select(name) {
     if (name === this.#selected) return;
     this.#selected = name;
+    this.#store.selectService(name);
     this.#revisions = {key: '', items: [], error: ''};
     this.draw();
   }
@@ -117,18 +119,17 @@ export class ServicesView {
         revision ? 'Roll back to this revision…' : actions[kind].label);
   }
 
-  #revisionItem(service, {generation, at, deployment, spec, ran_well, returns_to}) {
-    const isCurrent = generation === service.revision;
+  #revisionItem(service, {revision, at, deployment, spec, ran_well, returns_to}) {
+    const isCurrent = revision === service.revision;
     const tags =
         [isCurrent && 'current', ran_well && 'ran well', returns_to && `back to ${returns_to}`];
-    return element('li', {'data-revision': generation},
-        element('strong', {}, `Revision ${generation}`),
+    return element('li', {'data-revision': revision}, element('strong', {}, `Revision ${revision}`),
         ...tags.filter(Boolean).map((tag) => element('span', {class: 'tag'}, tag)),
         element(
             'span', {class: 'card-detail'}, deployment ? `${deployment}, ` : '', timeElement(at)),
         element('code', {title: commandText(spec.command)}, commandText(spec.command)),
         (!isCurrent || service.mixed) && may(actions.rollback.right, service)
-            ? this.#button('rollback', service.name, generation)
+            ? this.#button('rollback', service.name, revision)
             : null);
   }
 

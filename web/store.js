@@ -1,7 +1,7 @@
 // store.js — what the page knows of the cluster: loaded once by pages, then kept current by the
 // event stream, with a poll for what has no events (leases, reachability).
 
-import {childPath, read, readEvents, readPages, send} from './api.js';
+import {childPath, read, readEvents, readPages, send, servicePath} from './api.js';
 import {serverNow} from './format.js';
 
 const events_max = 2000; // kept for the list of recent events
@@ -49,6 +49,7 @@ export class Store extends EventTarget {
   #pollDue = 0;
   #listsDue = 0; // before this, a poll leaves out the nodes and supervisors
   #problemsDue = 0; // likewise for the problems
+  #selectedService = '';
   #servicesStale = true; // the next poll reads them
   #polling = false;
   #pollAgain = false;
@@ -236,11 +237,24 @@ export class Store extends EventTarget {
     this.#problemsDue = large ? Date.now() + large_problems_ms : 0;
   }
 
+  // The list omits workloads without a count, so the selected one is read by its name.
+  selectService(name) {
+    this.#selectedService = name;
+    this.#servicesStale = true;
+    this.#pollLater(0);
+  }
+
   async #loadServices() {
     this.#servicesStale = false; // first: an event may come during the read
     try {
       const services = [];
       await readPages('v1/services', (items) => services.push(...items));
+      const selected = this.#selectedService;
+      if (selected && !services.some(({name}) => name === selected)) {
+        await read(servicePath(selected)).then(({body}) => services.push(body), (error) => {
+          if (error.status !== 403 && error.status !== 404) throw error;
+        });
+      }
       this.services = new Map(services.map((service) => [service.name, service]));
     } catch (error) {
       this.#servicesStale = true;
@@ -353,7 +367,7 @@ export class Store extends EventTarget {
 
   // A child that is not known yet may be a new replica.
   #mayChangeServices({topic, name}) {
-    if (topic === 'service') return true;
+    if (topic === 'service' || name === this.#selectedService) return true;
     if (this.services.size === 0) return false;
     if (topic !== 'child') return topic === 'deployment' || topic === 'node';
     return !this.children.has(name) || Boolean(this.children.get(name).spec.service);

@@ -101,7 +101,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "FENCE=%" G_GUINT64_FORMAT, fencing_token);
     add(variables, PREFIX "EPOCH=%" G_GUINT64_FORMAT, facts->epoch);
     add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
-    add(variables, PREFIX "GENERATION=%" G_GUINT64_FORMAT, facts->generation);
+    add(variables, PREFIX "REVISION=%" G_GUINT64_FORMAT, facts->revision);
     add(variables, PREFIX "NODE=%s", facts->node);
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);

@@ -11,7 +11,7 @@ struct environment_facts {
     const char *node;
     const char *data_dir;  /* the child's own */
     const char *artifacts; /* their directory; NULL: no artifacts */
-    uint64_t generation, epoch;
+    uint64_t revision, epoch;
     uint32_t incarnation;
     uint64_t due_at_ms;             /* since 1970; 0: no schedule has started it */
     Brood__PortEntry *const *ports; /* the allocated ports; none is 0 */

@@ -10,7 +10,7 @@
 
 static struct {
     char *node;
-    bool rebind;
+    bool rebind, purge;
 } options;
 
 static const struct cli_option move_options[] = {
@@ -72,7 +72,8 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
                             "'%s' is a service: move one of its replicas, or run 'brood rebalance'",
                             resource->name);
     }
-    g_autofree char *path = resource_path(resource, action->suffix);
+    g_autofree char *path = options.purge ? api_path("/v1/services/", resource->name, "?purge")
+                                          : resource_path(resource, action->suffix);
     struct api_request request = {.method = action->method, .path = path, .body = body};
     return api_send(api, &request, &pending->response) ? EXIT_DONE : api_fail(&pending->response);
 }
@@ -207,14 +208,15 @@ static int run_restart(const struct invocation *call)
         resource_autoclear struct resource resource = {.name = call->arguments[i]};
         int own = resource_resolve(call->api, &resource);
         if (own != EXIT_DONE) return own;
-        if (resource.service == NULL) g_ptr_array_add(children, call->arguments[i]);
+        if (!json_true(resource_workload(&resource), "deployed"))
+            g_ptr_array_add(children, call->arguments[i]);
         else own = rollout_change(call->api, &resource, "POST", "/restart", body);
         exit_code = exit_code_worse(exit_code, own);
     }
     if (!exit_code_is_reached(exit_code)) return exit_code;
     if (pace_is_given() && (int)children->len == call->count)
         return command_fail(EXIT_USAGE,
-                            "--rolling, --stable and --force can only be used with a service");
+                            "--rolling, --stable and --force need a workload from a manifest");
     return exit_code_worse(exit_code, restart_children(call->api, children));
 }
 
@@ -222,10 +224,9 @@ const struct command restart_command = {
     .name = "restart",
     .summary = "Restart services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Restarts the replicas of a service a few at a time, according to its update\n"
-                   "policy. Services are restarted one after the other, and the command stops at\n"
-                   "the first failure. If you also name children or individual replicas, they\n"
-                   "are restarted last, all at the same time.",
+    .description = "Restarts services and other manifest entries according to their update\n"
+                   "policies, one after the other, and stops at the first failure. Other children\n"
+                   "and individual replicas are restarted last, all at the same time.",
     .arguments = {1, UNLIMITED},
     .options = {pace_options, action_options},
     .run = run_restart,
@@ -266,14 +267,20 @@ static int run_remove(const struct invocation *call)
     return send_and_await(call->api, call->arguments, call->count, &action, NULL);
 }
 
+static const struct cli_option remove_options[] = {
+    {"purge", 0, OPTION_FLAG(&options.purge), "Erase the specs and secrets; this cannot be undone"},
+    {0},
+};
+
 const struct command remove_command = {
     .name = "rm",
     .summary = "Stop and remove services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Stops children, or all replicas of a service, then removes them with their\n"
-                   "specs.",
+    .description =
+        "Stops children, or all replicas of a service, then removes them. If a manifest\n"
+        "has deployed NAME, 'brood rollback NAME' restores it within 24 hours.",
     .arguments = {1, UNLIMITED},
-    .options = {action_options},
+    .options = {remove_options, action_options},
     .run = run_remove,
 };
 

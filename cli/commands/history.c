@@ -1,4 +1,4 @@
-/* history: the revisions of a service, or the generations of a child; diff: between two of them, or
+/* history: the revisions of a workload; diff: between two of them, or
  * between manifests and the cluster. */
 #include "cli/command.h"
 #include "cli/manifest/manifest_export.h"
@@ -20,20 +20,13 @@ static const cJSON *newest(const struct api_response *response)
     return cJSON_GetArrayItem(json_member(response->json, "items"), 0);
 }
 
-/* A service's revisions have the same form as a child's generations. */
 static int get_generations(struct api *api, struct resource *resource,
                            struct api_response *response)
 {
     int exit_code = resource_resolve(api, resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *path =
-        resource_path(resource, resource->service != NULL ? "/revisions" : "/generations");
-    if (!api_get(api, path, response)) return api_fail(response);
-    const char *service = replica_service(newest(response));
-    if (resource->service != NULL || service == NULL) return EXIT_DONE;
-    return command_fail(EXIT_CONFLICT,
-                        "'%s' is a replica; to see the revisions, specify its service '%s'",
-                        resource->name, service);
+    g_autofree char *path = api_path("/v1/services/", resource->name, "/revisions");
+    return api_get(api, path, response) ? EXIT_DONE : api_fail(response);
 }
 
 /* NULL after an error message. */
@@ -41,18 +34,17 @@ static const cJSON *find_generation(const struct api_response *response,
                                     const struct resource *resource, uint64_t number)
 {
     for (const cJSON *item = newest(response); item != NULL; item = item->next)
-        if ((uint64_t)json_number(item, "generation") == number) return item;
+        if ((uint64_t)json_number(item, "revision") == number) return item;
     command_fail(EXIT_NOT_FOUND,
-                 "%s %" G_GUINT64_FORMAT " of '%s' not found; run 'brood history %s'",
-                 resource->service != NULL ? "revision" : "generation", number, resource->name,
-                 resource->name);
+                 "revision %" G_GUINT64_FORMAT " of '%s' not found; run 'brood history %s'", number,
+                 resource->name, resource->name);
     return NULL;
 }
 
 static bool parse_generation(const char *text, uint64_t *number)
 {
     if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL)) return true;
-    command_fail(EXIT_USAGE, "invalid revision or generation number '%s'", text);
+    command_fail(EXIT_USAGE, "invalid revision number '%s'", text);
     return false;
 }
 
@@ -129,7 +121,7 @@ static void correct_author(struct api *api, const struct resource *resource, cJS
 static void print_history(struct api *api, const struct resource *resource, cJSON *generations)
 {
     const struct column columns[] = {
-        {resource->service != NULL ? "REVISION" : "GENERATION", "generation", cell_number},
+        {"REVISION", "revision", cell_number},
         {"AGE", "at", cell_age},
         {"RAN WELL", "ran_well", cell_yes_no},
         {"DEPLOYMENT", NULL, cell_deployment},
@@ -181,9 +173,9 @@ const struct command history_command = {
     .name = "history",
     .summary = "List the revisions of a service or child",
     .usage = "NAME [NUMBER]",
-    .description = "Lists the stored revisions of a service, or the generations of a child's\n"
-                   "spec, newest first. With NUMBER, prints that version as a manifest. To\n"
-                   "return to an earlier version, use 'brood rollback NAME --to NUMBER'.",
+    .description = "Lists the stored revisions of a service or child, newest first. With NUMBER,\n"
+                   "prints that revision as a manifest. To return to an earlier revision, use\n"
+                   "'brood rollback NAME --to NUMBER'.",
     .arguments = {1, 2},
     .run = run_history,
 };
@@ -197,7 +189,7 @@ static int diff_generations(struct api *api, const struct invocation *call, cJSO
     resource_autoclear struct resource resource = {.name = name};
     int exit_code = get_generations(api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    uint64_t current = (uint64_t)json_number(newest(&response), "generation");
+    uint64_t current = (uint64_t)json_number(newest(&response), "revision");
     uint64_t numbers[] = {MAX(current, 2) - 1, current};
     const cJSON *ends[2];
     for (int i = 0; i < 2; i++) {

@@ -68,7 +68,6 @@ static const struct column wide_columns[] = {
     {"MEMORY", "usage.memory_bytes", cell_bytes},
     {"EPOCH", "epoch", cell_positive},
     {"INCARNATION", "incarnation", cell_positive},
-    {"GENERATION", "generation", cell_positive},
     {"REVISION", "revision", cell_positive},
     {"ADDRESS", "address", cell_text},
     {"PORTS", "ports", cell_pairs},

@@ -129,15 +129,15 @@ static bool has_updated(struct api *api, const char *name, uint64_t index)
 static void warn_of_lost_schedule(struct api *api, const char *name,
                                   const struct api_response *written)
 {
-    uint64_t previous = (uint64_t)json_number(written->json, "generation") - 1;
+    uint64_t previous = (uint64_t)json_number(written->json, "revision") - 1;
     if (written->status == 201 || previous == 0 || !has_changed(written)) return;
-    g_autofree char *path = api_path("/v1/children/", name, "/generations");
+    g_autofree char *path = api_path("/v1/services/", name, "/revisions");
     g_auto(api_response) history = {0};
     if (!api_get(api, path, &history)) return;
     const cJSON *item = NULL;
     cJSON_ArrayForEach(item, json_member(history.json, "items"))
     {
-        if ((uint64_t)json_number(item, "generation") == previous &&
+        if ((uint64_t)json_number(item, "revision") == previous &&
             has_schedule(json_member(item, "spec")) && has_updated(api, name, written->index))
             fprintf(stderr,
                     "warning: this command removed the schedule of %s; 'brood rollback %s --to "
@@ -180,7 +180,7 @@ static int await_start(struct api *api, const char *name, const struct api_respo
                       &(struct wait){.goal = GOAL_RUNNING,
                                      .name = name,
                                      .since = written->index,
-                                     .revision = (uint64_t)json_number(written->json, "generation"),
+                                     .revision = (uint64_t)json_number(written->json, "revision"),
                                      .deadline_ms = wait_deadline(options.timeout_ms)});
 }
 

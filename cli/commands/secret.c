@@ -12,8 +12,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define TRIES 10 /* a child's index also changes with its status */
-
 static void cell_key(struct table *table, const cJSON *member)
 {
     table_add(table, member->string);
@@ -62,52 +60,16 @@ static void put_secret(cJSON *object, const char *variable, const char *value)
     else cJSON_AddNullToObject(secrets, variable);
 }
 
-/* Writes back the spec of `child` with one secret changed, unless the child has changed since. */
-static bool put_back(struct api *api, const char *path, cJSON *child, const char *variable,
-                     const char *value, struct api_response *response)
-{
-    cJSON *spec = json_member(child, "spec");
-    put_secret(spec, variable, value);
-    g_autofree char *body = cJSON_PrintUnformatted(spec);
-    g_autofree char *condition =
-        g_strdup_printf("If-Match: \"%.0f\"", json_number(child, "modify_index"));
-    const char *headers[] = {condition, NULL};
-    struct api_request request = {.method = "PUT", .path = path, .body = body, .headers = headers};
-    return api_send(api, &request, response);
-}
-
-static int change_child(struct api *api, const char *name, const char *variable, const char *value)
-{
-    g_autofree char *path = api_path("/v1/children/", name, "");
-    g_auto(api_response) before = {0}, after = {0};
-    for (unsigned tries = 1;; tries++) {
-        if (!api_get(api, path, &before)) return api_fail(&before);
-        if (put_back(api, path, before.json, variable, value, &after)) break;
-        if (after.status != 412 || tries == TRIES) return api_fail(&after);
-    }
-    bool same = json_number(before.json, "generation") == json_number(after.json, "generation");
-    const char *outcome = same ? "unchanged" : value != NULL ? "set" : "removed";
-    if (global_options.output == OUTPUT_JSON) puts(g_strchomp(after.body));
-    else printf("%s: %s %s\n", name, variable, outcome);
-    return EXIT_DONE;
-}
-
 /* `value` NULL removes it. */
 static int change(struct api *api, const char *name, const char *variable, const char *value)
 {
     resource_autoclear struct resource resource = {.name = name};
-    g_auto(api_response) response = {0};
-    int exit_code = resource_get(api, &resource, &response);
+    int exit_code = resource_resolve(api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (replica_service(response.json) != NULL && resource.service == NULL) {
-        return command_fail(EXIT_CONFLICT,
-                            "'%s' is a replica; change the secret of its service '%s'", name,
-                            replica_service(response.json));
-    }
-    if (value == NULL &&
-        json_member(json_member_at(response.json, "spec.secrets"), variable) == NULL)
+    const cJSON *workload = resource_workload(&resource);
+    if (value == NULL && workload != NULL &&
+        json_member(json_member_at(workload, "spec.secrets"), variable) == NULL)
         return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, variable);
-    if (resource.service == NULL) return change_child(api, name, variable, value);
     g_autoptr(cJSON) body = NULL;
     exit_code = rollout_body_new(&body);
     put_secret(body, variable, value);
@@ -133,9 +95,9 @@ const struct command secret_set_command = {
     .summary = "Set a secret from standard input",
     .usage = "NAME VARIABLE [OPTION...]",
     .description = "Sets a secret from standard input. On a terminal, the command prompts for the\n"
-                   "value and hides what you type. If the value is new, a running child is\n"
-                   "restarted. For a service, the command rolls out a new revision and waits for\n"
-                   "the rollout to finish.\n\n"
+                   "value and hides what you type. If the value is new, the command rolls out a\n"
+                   "new revision and waits for the rollout to finish. A job is not started; it\n"
+                   "uses the value in its next run.\n\n"
                    "  brood secret set web DB_PASSWORD <password.txt",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
@@ -151,9 +113,9 @@ const struct command secret_remove_command = {
     .name = "secret rm",
     .summary = "Remove a secret",
     .usage = "NAME VARIABLE [OPTION...]",
-    .description = "Removes a secret. A running child is restarted. For a service, the command\n"
-                   "rolls out a new revision and waits for the rollout to finish.\n\n"
-                   "  brood secret rm web DB_PASSWORD",
+    .description =
+        "Removes a secret. The new revision is rolled out as with 'brood secret set'.\n\n"
+        "  brood secret rm web DB_PASSWORD",
     .arguments = {2, 2},
     .options = {rollout_wait_options},
     .run = run_secret_remove,

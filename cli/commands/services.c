@@ -57,19 +57,9 @@ static int run_scale(const struct invocation *call)
         return command_fail(EXIT_USAGE, "invalid number of replicas '%s'", call->arguments[1]);
     resource_autoclear struct resource resource = {.name = call->arguments[0]};
     g_autoptr(cJSON) body = NULL;
-    g_auto(api_response) response = {0};
     int exit_code = rollout_body_new(&body);
-    if (exit_code == EXIT_DONE) exit_code = resource_get(call->api, &resource, &response);
+    if (exit_code == EXIT_DONE) exit_code = resource_resolve(call->api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (resource.service == NULL) {
-        const char *service = replica_service(response.json);
-        if (service != NULL)
-            return command_fail(EXIT_CONFLICT, "'%s' is a replica; scale its service '%s'",
-                                resource.name, service);
-        return command_fail(EXIT_CONFLICT,
-                            "'%s' is a child, not a service; give it a 'count' in its manifest",
-                            resource.name);
-    }
     cJSON_AddNumberToObject(body, "count", (double)count);
     return rollout_change(call->api, &resource, "POST", "/scale", body);
 }

@@ -50,6 +50,16 @@ static bool is_temporary_daemon(const struct draft *child)
     return !child->is_job && text_among(json_string(child->spec, "restart"), "temporary");
 }
 
+/* Only a job can be awaited until it completes, and a job has a limited number of retries. */
+static void make_awaitable(struct draft *job)
+{
+    if (!json_is(job->spec, "restart", "transient")) return;
+    draft_set_text(job, "restart", "temporary", "another entry waits until it has completed");
+    if (json_member(job->spec, "retries") != NULL) return;
+    draft_set_number(job, "retries", 4, "it is restarted after a failure");
+    draft_lose(job, LOSS_NOTE, "restart", "a failed run is retried 4 times; see 'retries'");
+}
+
 /* At the source, "no restart" applies only to a crash; in brood it also applies to reboots and
  * drains. */
 static void judge_restart(struct draft *child)
@@ -150,6 +160,7 @@ static void place(struct order *order, struct draft *child)
             : order->has_temporary_daemon ? "adding 'after' would make a rollout wait for daemons "
                                             "with 'restart: temporary' to exit; use --permanent"
                                           : NULL;
+        if (obstacle == NULL && first->is_job) make_awaitable(first);
         if (obstacle == NULL) map_set(after, first->name, first->is_job ? "completed" : "ready");
         else
             draft_lose(child, LOSS_LOST, item->valuestring,

@@ -328,9 +328,7 @@ void show_child(const cJSON *child)
     g_autofree char *age = age_text(json_string(child, "started_at"), (int64_t)clock_wall_ms());
     field("name", "%s", json_string_or(spec, "name", ""));
     field("state", "%s", message);
-    if (replica_service(child) != NULL)
-        field("replica of", "%s, revision %.0f", replica_service(child),
-              json_number(child, "revision"));
+    if (replica_service(child) != NULL) field("replica of", "%s", replica_service(child));
     field("status text", "%s", json_string_or(child, "status_text", ""));
     const cJSON *reload = json_member(child, "reload");
     field("last reload", "%s",
@@ -344,7 +342,7 @@ void show_child(const cJSON *child)
     if (*age != '\0') field("started", "%s ago", age);
     field("address", "%s", json_string_or(child, "address", ""));
     pairs_field("ports", json_member(child, "ports"));
-    field("generation", "%.0f", json_number(child, "generation"));
+    field("revision", "%.0f", json_number(child, "revision"));
     if (json_number(child, "epoch") > 0) {
         field("epoch", "%.0f, incarnation %.0f, fence %.0f", json_number(child, "epoch"),
               json_number(child, "incarnation"), json_number(child, "fence"));

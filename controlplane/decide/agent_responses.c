@@ -42,7 +42,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     spec_fill_defaults(assignment->spec);
     /* These may be the secrets of the next process, which may run on another node. */
     if (child->want_down) secrets_drop_values(assignment->spec);
-    MESSAGE_SET(assignment, generation, child->assigned_generation);
+    MESSAGE_SET(assignment, revision, child_assigned_revision(child));
     MESSAGE_SET(assignment, epoch, child->epoch);
     MESSAGE_SET(assignment, want,
                 child->want_down ? BROOD__ASSIGNMENT__WANT__DOWN : BROOD__ASSIGNMENT__WANT__UP);

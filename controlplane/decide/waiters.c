@@ -90,7 +90,7 @@ static bool changes_services(const struct waiter_interest *interest, const struc
     /* It can change `deployment`, `mixed` and `ran_well`, and its events do not name the services.
      */
     case BROOD__EVENT__TOPIC__DEPLOYMENT: return true;
-    default: return list_matches(interest, event, NULL);
+    default: return same(interest->service, event->name) || list_matches(interest, event, NULL);
     }
 }
 

@@ -63,7 +63,7 @@ static Brood__Deployment *message_of(const struct state *state, const struct dep
         explain_step(state, step, shown);
         MESSAGE_SET(shown, action, step->action);
         MESSAGE_SET(shown, state, step->state);
-        if (step->generation != 0) MESSAGE_SET(shown, generation, step->generation);
+        if (step->generation != 0) MESSAGE_SET(shown, revision, step->generation);
     }
     return message;
 }

@@ -24,7 +24,7 @@ route_interest children_interest, child_interest;
 /* services.c */
 route_handler services_list, services_get, services_patch, services_delete, services_start,
     services_stop, services_restart, services_signal, services_reload, services_scale,
-    services_rollback, children_rollback;
+    services_rollback;
 route_interest services_interest, service_interest;
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;
@@ -34,8 +34,8 @@ void names_respond_not_found(struct request *request);
 route_handler names_send, names_call, groups_send, groups_call;
 /* manifests.c */
 route_handler manifests_apply;
-/* generations.c */
-route_handler generations_get, revisions_get;
+/* revisions.c */
+route_handler revisions_get;
 /* deployments.c */
 route_handler deployments_list, deployments_get, deployments_pause, deployments_resume,
     deployments_abort, deployments_rollback, deployments_promote, deployments_restore;

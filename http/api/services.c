@@ -1,5 +1,6 @@
-/* services.c — /v1/services: read, list, remove; requests to all replicas at once; and scale,
- * restart, secrets and rollback, which a deployment carries out. */
+/* services.c — /v1/services, for workloads with or without a count: read, list, remove; requests to
+ * all replicas at once; and scale, restart, secrets and rollback, which a deployment carries out.
+ */
 #include "http/api/services.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
@@ -9,6 +10,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/workload.h"
 
 #include <string.h>
 
@@ -29,11 +31,11 @@ bool service_interest(struct request *request, struct waiter_interest *interest)
 void services_respond_not_found(struct request *request, const char *name)
 {
     uint64_t index = request->shown_index;
-    bool is_child = state_child(request_read_lock(request), name) != NULL;
+    struct fault fault = {.code = FAULT_NONE};
+    state_no_workload(request_read_lock(request), name, &fault);
     request_read_unlock(request);
     request->shown_index = index; /* the service may have been created since the caller looked */
-    response_problem(request, FAULT_NOT_FOUND, "", "service '%s' not found%s", name,
-                     is_child ? ": that name belongs to a child" : "");
+    response_fault(request, &fault);
 }
 
 static void respond_service(struct request *request, const Brood__Service *service)
@@ -49,9 +51,11 @@ static void respond_service(struct request *request, const Brood__Service *servi
 void services_get(struct request *request)
 {
     const struct state *state = request_read_lock(request);
-    const struct service_record *record = state_service(state, request->arguments[0]);
+    struct workload workload;
     message_autofree Brood__Service *service =
-        record != NULL ? service_describe(state, record) : NULL;
+        state_workload(state, request->arguments[0], &workload)
+            ? workload_describe(state, &workload)
+            : NULL;
     request_read_unlock(request);
     respond_service(request, service);
 }
@@ -135,13 +139,16 @@ static void submit(struct request *request, Brood__ServiceRequest command, write
     request_write(request, COMMAND(SERVICE_REQUEST, .service_request = &command), done);
 }
 
-/* result->service is NULL after a repeated request whose service has been removed since. */
+/* The result has no record after a repeated request whose workload has been removed since. */
 static void action_done(struct request *request, struct apply_result *result)
 {
     if (wait_begin(request, result, MHD_HTTP_OK, NULL)) return;
     const struct state *state = request_read_lock(request);
+    struct workload workload = result->service != NULL ? service_workload(result->service)
+                               : result->child != NULL ? child_workload(result->child)
+                                                       : (struct workload){0};
     message_autofree Brood__Service *service =
-        result->service != NULL ? service_describe(state, result->service) : NULL;
+        workload.name != NULL ? workload_describe(state, &workload) : NULL;
     request_read_unlock(request);
     request->shown_index = result->revision;
     respond_service(request, service);
@@ -170,7 +177,10 @@ void services_signal(struct request *request)
 
 void services_delete(struct request *request)
 {
-    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(REMOVE, ), wait_for_removal);
+    bool purge = false;
+    if (request_flag(request, "purge", &purge) && request_check_empty(request))
+        submit(request, SERVICE_REQUEST(REMOVE, .has_purge = purge, .purge = purge),
+               wait_for_removal);
 }
 
 /* ------------------------------------------------------------------ by a deployment */
@@ -226,7 +236,7 @@ void services_patch(struct request *request)
     submit(request, SERVICE_REQUEST(SECRETS, .spec = spec, .by = body->by), deployment_made);
 }
 
-static void roll_back(struct request *request)
+void services_rollback(struct request *request)
 {
     message_autofree Brood__RollbackRequest *body =
         request_decode(request, &brood__rollback_request__descriptor);
@@ -239,32 +249,4 @@ static void roll_back(struct request *request)
            SERVICE_REQUEST(ROLLBACK, .has_revision = body->has_revision, .revision = body->revision,
                            .pace = body->pace, .by = body->by),
            deployment_made);
-}
-
-/* The command takes the name of a service or of a child, but each path is for one of them. */
-void services_rollback(struct request *request)
-{
-    bool exists = state_service(request_read_lock(request), request->arguments[0]) != NULL;
-    request_read_unlock(request);
-    if (exists) roll_back(request);
-    else services_respond_not_found(request, request->arguments[0]);
-}
-
-void children_rollback(struct request *request)
-{
-    const char *name = request->arguments[0];
-    const struct state *state = request_read_lock(request);
-    const struct child_record *child = state_child(state, name);
-    struct fault fault = {.code = FAULT_NONE};
-    if (child == NULL) {
-        state_no_child(state, name, "", &fault);
-    } else if (child->spec->service != NULL) {
-        fault_set(
-            &fault, FAULT_CONFLICT, "",
-            "'%s' is a replica, and cannot be rolled back on its own: roll back the service '%s'",
-            name, child->spec->service);
-    }
-    request_read_unlock(request);
-    if (fault.code == FAULT_NONE) roll_back(request);
-    else response_fault(request, &fault);
 }

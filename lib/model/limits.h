@@ -55,6 +55,8 @@
 /* Ended deployments, with the specs that a rollback needs; the oldest go first. */
 #define LIMIT_DEPLOYMENTS 1000
 #define LIMIT_DEPLOYMENTS_BYTES (4u * 1024 * 1024)
+/* How long the spec of a removed workload is kept, so that the removal can be undone. */
+#define LIMIT_UNDO_REMOVAL_MS (24u * 3600 * 1000)
 #define LIMIT_ROLLOUTS 256 /* under way: each holds up to a log entry's worth of specs */
 #define LIMIT_FAILING 10   /* children that a deployment names: each costs a request to a node */
 #define LIMIT_AFTER 32     /* entries of a manifest that one of them waits for */

@@ -58,7 +58,9 @@ static struct child_record *successor_of(struct state *state, const struct child
 {
     struct child_record *next = child_copy(removed);
     replace_spec(state, next, spec);
-    next->removing = next->has_run = false;
+    next->removing = next->has_run = next->deployed = false;
+    next->rare->start_first = false;
+    g_clear_pointer(&next->rare->update, message_free);
     next->restarts = 0;
     next->wanted_index = state->revision;
     next->rare->order_index = 0;
@@ -97,11 +99,14 @@ void child_create(struct state *state, const char *name, struct spec *spec,
                                         : NULL;
     if (own != NULL && state_memory_fits(state, own, next)) next->memory_bytes = spec->memory_bytes;
     next->rare->surge = live != NULL;
+    if (origin->deployed) child_set_policy(next, origin->update, origin->start_first);
     schedule_reset(state, next);
     data_inherit(state, next);
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))
-        child_set_revision(next, live->lineage.revision);
+        child_set_revision(next, child_revision(live));
+    else if (live != NULL && spec->service == NULL)
+        child_set_revision(next, child_revision(live) + 1);
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
@@ -187,6 +192,7 @@ void child_update(struct state *state, const struct child_record *old,
         before = child_unpack_spec(old, child_assigned_spec(old), &arena.allocator);
     struct child_record *next = child_copy(old);
     bool restarts = spec_needs_restart(before, message);
+    bool is_new_work = restarts && spec_is_new_work(before, message);
     bool changes_life = restarts || spec_changes_life(before, message);
     replace_spec(state, next, spec);
     update_lineage(state, next, old);
@@ -194,9 +200,9 @@ void child_update(struct state *state, const struct child_record *old,
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
     if (!spec->channel) handoff_drop_state(state, next, "its spec no longer has a channel");
-    if (next->node == NULL) update_idle(state, next, step, restarts, changes_life);
+    if (next->node == NULL) update_idle(state, next, step, is_new_work, changes_life);
     else update_assigned(state, next, step, restarts);
-    runs_follow_spec(state, old, next, restarts);
+    runs_follow_spec(state, old, next, is_new_work);
     schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);
     child_store(state, next, "updated");

@@ -17,6 +17,9 @@ struct child_origin {
     const char *pinned_node;                  /* or NULL */
     uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;
+    /* For a workload without a count that a deployment creates: see child_set_policy. */
+    bool deployed, start_first;
+    const Brood__UpdatePolicy *update;
 };
 /* Takes ownership of `spec`. If a child with that name is still being removed, the new child starts
  * once the old one has stopped. */

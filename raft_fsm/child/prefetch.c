@@ -16,7 +16,9 @@ static char *folder_of(const Brood__ChildSpec *spec)
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
                      const Brood__ChildSpec *before, const Brood__ChildSpec *after)
 {
-    struct prefetch prefetch = {.outgoing = child_assigned_spec(old), .index = state->revision};
+    struct prefetch prefetch = {.outgoing = child_assigned_spec(old),
+                                .index = state->revision,
+                                .revision = child_assigned_revision(old)};
     if (child_is_left_to_finish(old)) {
         child_set_prefetch(next, spec_needs_restart(before, after) ? &prefetch : NULL);
         child_settle(state, next);
@@ -87,8 +89,8 @@ void prefetch_retry(struct state *state, const struct child_record *child)
 char *prefetch_reason(const struct child_record *child)
 {
     const char *error = child->prefetch->error;
-    return g_strdup_printf("generation %" G_GUINT64_FORMAT " keeps running %s%s",
-                           child->assigned_generation,
+    return g_strdup_printf("revision %" G_GUINT64_FORMAT " keeps running %s%s",
+                           child->prefetch->revision,
                            spec_is_job(child->prefetch->outgoing) ? "until it has finished"
                            : error != NULL         ? "because the new artifacts cannot be fetched: "
                            : child->prefetch->done ? "until the rollout replaces it"

@@ -4,6 +4,7 @@
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/restarts.h"
+#include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -232,7 +233,7 @@ static void begin_attempt(const struct child_record *next, Brood__Run *run)
     set_reason(run, "");
     string_set(&run->node, next->node);
     MESSAGE_SET(run, epoch, next->epoch);
-    MESSAGE_SET(run, generation, next->assigned_generation);
+    MESSAGE_SET(run, revision, child_assigned_revision(next));
     g_clear_pointer(&run->exit, message_free);
     run->has_failure = false;
 }
@@ -267,6 +268,15 @@ static void end_with_child(const struct state *state, struct child_record *next,
             next->reason);
 }
 
+/* Whether the child has received a spec that calls for another run while this one was running. */
+static bool has_new_work(const struct child_record *child)
+{
+    if (child->prefetch == NULL) return false;
+    message_autofree Brood__ChildSpec *running = spec_unpack(child->prefetch->outgoing);
+    message_autofree Brood__ChildSpec *newest = spec_unpack(child->spec);
+    return spec_is_new_work(running, newest);
+}
+
 void run_end_attempt(struct state *state, const struct child_record *old, struct child_record *next,
                      const Brood__ChildStatus *status)
 {
@@ -275,7 +285,8 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
     bool is_job = spec_is_job(child_assigned_spec(old));
     bool is_replaced =
         old->want_down && (is_job || next->spec->scheduled || child_queued_run(next) != NULL);
-    if (old->assigned_generation != old->generation) {
+    bool is_outdated = has_new_work(old);
+    if (old->prefetch != NULL ? is_outdated : old->assigned_generation != old->generation) {
         if (may_retry(old, next, child_assigned_spec(old), run)) {
             g_autofree char *reason = g_strconcat(next->reason, NOT_RETRIED, NULL);
             shared_string_set(&next->reason, reason);
@@ -292,14 +303,13 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
         end_with_child(state, next, run);
     } else if (is_replaced) {
         end_run(state, next, run, RUN(STOPPED), old->reason);
-    } else if (is_job && old->prefetch != NULL && !run->has_due_at) {
+    } else if (is_job && is_outdated && !run->has_due_at) {
         end_run(state, next, run, RUN(STOPPED), REASON_UPDATED); /* see runs_follow_spec */
     } else {
         run->state = RUN(PENDING); /* it is transient or has not started, and is placed again */
         return;
     }
-    bool has_successor =
-        child_current_run(next) != NULL || (old->prefetch != NULL && !next->spec->scheduled);
+    bool has_successor = child_current_run(next) != NULL || (is_outdated && !next->spec->scheduled);
     if (has_successor && next->rare->ended_at_ms != 0 && !next->rare->stopped_by_supervisor &&
         next->desired == BROOD__DESIRED__DESIRED_RUNNING)
         make_pending(next);

@@ -48,7 +48,15 @@ static bool has_done_its_work(const struct child_record *child, Brood__RestartPo
             restart == BROOD__RESTART_POLICY__TEMPORARY);
 }
 
-/* A finished job runs again only if the change needs a new process. A failed child is retried after
+bool spec_is_new_work(const Brood__ChildSpec *before, const Brood__ChildSpec *after)
+{
+    Brood__ChildSpec from = *before, to = *after;
+    if (from.restart == BROOD__RESTART_POLICY__TEMPORARY && to.restart == from.restart)
+        from.n_secrets = to.n_secrets = 0;
+    return spec_needs_restart(&from, &to);
+}
+
+/* A finished job runs again only if the change gives it new work. A failed child is retried after
  * any change that could fix it. */
 static bool runs_again(const struct child_record *child, const Brood__ChildSpec *before,
                        const Brood__ChildSpec *after)
@@ -57,10 +65,10 @@ static bool runs_again(const struct child_record *child, const Brood__ChildSpec 
     if (after->schedule != NULL && child->node == NULL) return false;
     if (after->schedule != NULL && child_is_left_to_finish(child)) return false;
     if (child->state == BROOD__CHILD_STATE__SCHEDULED) return true; /* it loses its schedule */
-    if (child->node != NULL) return !child->want_down && spec_needs_restart(before, after);
+    if (child->node != NULL) return !child->want_down && spec_is_new_work(before, after);
     if (child->rare->ended_at_ms == 0) return false; /* it is about to start anyway */
     if (has_done_its_work(child, before->restart))
-        return spec_needs_restart(before, after) || !has_done_its_work(child, after->restart);
+        return spec_is_new_work(before, after) || !has_done_its_work(child, after->restart);
     return spec_changes_life(before, after);
 }
 
@@ -286,14 +294,14 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     const struct child_record *old = put->old;
     if (old == NULL || old->removing) {
         Brood__PlanStep *step = plan_step_new(put->spec->name, "create");
-        MESSAGE_SET(step, generation, old != NULL ? old->generation + 1 : 1);
+        MESSAGE_SET(step, revision, old != NULL ? old->generation + 1 : 1);
         return step;
     }
     size_t size;
     g_autofree uint8_t *packed = message_pack(&put->spec->base, &size);
     if (size == old->spec->size && memcmp(packed, old->spec->packed, size) == 0) {
         Brood__PlanStep *step = plan_step_new(put->spec->name, "none");
-        MESSAGE_SET(step, generation, old->generation);
+        MESSAGE_SET(step, revision, old->generation);
         return step;
     }
     message_autofree Brood__ChildSpec *before = spec_unpack(old->spec);
@@ -301,7 +309,7 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);
     step->changes = changes; /* freed with the step, string by string */
-    MESSAGE_SET(step, generation, old->generation + (step->n_changes > 0 ? 1 : 0));
+    MESSAGE_SET(step, revision, old->generation + (step->n_changes > 0 ? 1 : 0));
     if (step->n_changes > 0) {
         MESSAGE_SET(step, before, copy_bytes(old->spec));
         MESSAGE_SET(step, after, ((ProtobufCBinaryData){size, g_steal_pointer(&packed)}));

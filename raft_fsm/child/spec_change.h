@@ -23,4 +23,7 @@ Brood__PlanStep *plan_step_new(const char *name, const char *action);
 void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before,
                          const struct spec *after);
 
+/* Like spec_needs_restart, except that new secrets alone are no reason to run a job again. */
+bool spec_is_new_work(const Brood__ChildSpec *before, const Brood__ChildSpec *after);
+
 #endif

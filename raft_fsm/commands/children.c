@@ -8,7 +8,9 @@
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -87,25 +89,10 @@ void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct
     const struct child_record *old = state_child(state, message->name);
     result->created = old == NULL || old->removing;
     result->changed = result->created || !spec_equal(old->spec, spec);
-    if (result->created) child_create(state, message->name, spec, &(struct child_origin){0});
+    if (result->created)
+        child_create(state, message->name, spec, &(struct child_origin){.deployed = step != NULL});
     else if (result->changed) child_update(state, old, message, spec, step);
     else spec_unref(spec);
-}
-
-/* A change of secrets does not abort a rollout: its target gets them too. Returns the deployment,
- * or 0 if this case does not apply. */
-static uint64_t amend_secrets(struct state *state, const struct child_record *old,
-                              const struct spec *spec)
-{
-    const struct change *found = old != NULL ? state_change(state, old->name) : NULL;
-    if (found == NULL || found->target == NULL || found->target->service != NULL || old->removing ||
-        spec_equal(old->spec, spec) || !spec_is_same_release(old->spec, spec))
-        return 0;
-    struct change *change = change_edit(state, found);
-    struct spec *target = spec_follow_secrets(change->target, old->spec, spec);
-    change_amend(state, change, target, change->count);
-    spec_unref(target);
-    return change->deployment->head->create_index;
 }
 
 /* Starts a child that has ended or was stopped, unless its new spec has done so. */
@@ -124,10 +111,7 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
-    struct spec *spec = spec_new(command->spec);
-    state->deployments->acting = amend_secrets(state, result->child, spec);
-    child_put_spec(state, command->spec, spec, NULL, result);
-    state->deployments->acting = 0;
+    child_put_spec(state, command->spec, spec_new(command->spec), NULL, result);
     if (command->begins_run && start_again(state, state_child(state, command->spec->name)))
         result->changed = true;
     child_unref(result->child);
@@ -150,7 +134,16 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
                          struct apply_result *result)
 {
     if (!check_child_request(state, command, result)) return;
-    result->changed = child_request_apply(state, result->child, command);
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__STOP)
+        deployments_note_stop(state, command->name);
+    struct workload workload;
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
+        state_workload(state, command->name, &workload) && workload.child != NULL) {
+        result->deployment = workload_remove(state, command->name);
+        result->changed = true;
+    } else {
+        result->changed = child_request_apply(state, result->child, command);
+    }
     const struct child_record *now = state_child(state, command->name);
     child_unref(result->child);
     result->child = now != NULL ? child_ref(now) : NULL;

@@ -108,6 +108,15 @@ static void add_change(Brood__PlanStep *step, const char *field)
     step->changes[step->n_changes++] = g_strdup(field);
 }
 
+static void describe_policy(const struct checking *checking, struct workload old,
+                            Brood__PlanStep *step)
+{
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, old.name);
+    if (!workload_has_policy(&old, checking->command->release->update, old.start_first))
+        add_change(step, "update");
+    if (old.start_first != (rule != NULL && rule->start_first)) add_change(step, "start_first");
+}
+
 /* What differs between an existing service and its entry. */
 static void describe_update(const struct checking *checking, const struct service_record *old,
                             const struct spec *spec, Brood__PlanStep *step)
@@ -123,11 +132,9 @@ static void describe_update(const struct checking *checking, const struct servic
         step->restarts = !old->stopped && spec_needs_restart(before, after);
         if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);
     }
-    MESSAGE_SET(step, generation, old->revision + !spec_equal(old->spec, spec));
+    MESSAGE_SET(step, revision, old->revision + !spec_equal(old->spec, spec));
     if (old->count != rule->count) add_change(step, "count");
-    if (!service_has_policy(old, checking->command->release->update, old->start_first))
-        add_change(step, "update");
-    if (old->start_first != (rule->start_first != 0)) add_change(step, "start_first");
+    describe_policy(checking, service_workload(old), step);
 }
 
 static Brood__PlanStep *service_step(struct checking *checking, const struct spec *spec,
@@ -139,7 +146,7 @@ static Brood__PlanStep *service_step(struct checking *checking, const struct spe
     MESSAGE_SET(step, service, true);
     MESSAGE_SET(step, count, replicas->wanted);
     MESSAGE_SET(step, previous_count, present->len);
-    MESSAGE_SET(step, generation, 1);
+    MESSAGE_SET(step, revision, 1);
     checking->new_services += old == NULL;
     if (old == NULL) return step;
     add_leaving(checking, old->spec, present->len - replicas->kept);
@@ -178,10 +185,13 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
     checking->new_children += old == NULL;
     add_joining(checking, spec->supervisor,
                 old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0);
-    if (replaced == NULL) return;
-    MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
-    add_change(step, "count");
-    if (strcmp(step->action, "none") == 0) string_set(&step->action, "update");
+    if (old != NULL && !old->removing) describe_policy(checking, child_workload(old), step);
+    if (replaced != NULL) {
+        MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
+        add_change(step, "count");
+    }
+    if (step->n_changes > 0 && strcmp(step->action, "none") == 0)
+        string_set(&step->action, "update");
 }
 
 /* One step for each entry, in their order. The children are planned together. */
@@ -544,7 +554,7 @@ static void sum_step(GChecksum *sum, const struct state *state, const Brood__Pla
         sum_text(sum, step->changes[i]);
     sum_number(sum, waits ? pending->change->deployment->head->create_index : 0);
     if (!state_workload(state, step->name, &old)) return;
-    sum_number(sum, old.service != NULL ? old.service->create_index : old.child->create_index);
+    sum_number(sum, old.create_index);
     sum_number(sum, old.newest.number);
     sum_number(sum, old.service != NULL ? (uint64_t)old.service->count : 0);
 }

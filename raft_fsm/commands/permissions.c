@@ -6,6 +6,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_privilege.h"
+#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
@@ -424,19 +425,38 @@ static bool may_steer(struct trial *trial, const Brood__Command *command)
     }
 }
 
+/* A workload that has been removed is in the scope of the specs that it had. */
+static bool may_purge(struct trial *trial, const char *name)
+{
+    g_autoptr(GPtrArray) changes = workload_stored_changes(trial->state, name);
+    for (guint i = 0; i < changes->len; i++) {
+        const struct change *change = changes->pdata[i];
+        const struct spec *spec = change->target != NULL ? change->target : change->before;
+        if (!access_change(trial->state, trial->token, DEPLOY, change, trial->fault) ||
+            (spec != NULL && !may_replace(trial, name, spec, state_child(trial->state, name))))
+            return false;
+    }
+    return true;
+}
+
 static bool may_request(struct trial *trial, const Brood__Command *command)
 {
     const Brood__ServiceRequest *request = command->service_request;
     const struct state *state = trial->state;
     const struct service_record *service = state_service(state, request->name);
     switch (request->kind) {
-    case BROOD__SERVICE_REQUEST__KIND__REMOVE: return may_write(trial, request->name, NULL);
+    case BROOD__SERVICE_REQUEST__KIND__REMOVE:
+        return may_alter(trial, request->name) &&
+               (!request->purge || may_purge(trial, request->name));
     case BROOD__SERVICE_REQUEST__KIND__SCALE:
         if (service == NULL) return may_alter(trial, request->name);
         return may_write(trial, request->name, service->spec) &&
                may_claim_replicas(trial, request->name, request->count, service->start_first);
-    case BROOD__SERVICE_REQUEST__KIND__SECRETS:
-        return may_write(trial, request->name, service != NULL ? service->spec : NULL);
+    case BROOD__SERVICE_REQUEST__KIND__SECRETS: {
+        struct workload workload;
+        state_workload(state, request->name, &workload);
+        return may_write(trial, request->name, workload.newest.spec);
+    }
     case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
         const struct deployment *active = service_request_reverses(state, request);
         if (!may_write(trial, request->name, NULL)) return false;

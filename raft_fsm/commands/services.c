@@ -1,14 +1,17 @@
-/* services.c — an operator's requests for a service, and the checks that its replicas have room. */
+/* services.c — an operator's requests for a workload, with or without a count. */
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
@@ -45,7 +48,8 @@ static bool collect_name(const struct child_record *replica, void *names)
 static GPtrArray *replica_names(const struct state *state, const char *service)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
-    state_each_replica(state, service, NULL, collect_name, names);
+    if (state_service(state, service) == NULL) g_ptr_array_add(names, g_strdup(service));
+    else state_each_replica(state, service, NULL, collect_name, names);
     return names;
 }
 
@@ -53,7 +57,9 @@ static GPtrArray *replica_names(const struct state *state, const char *service)
 static bool check_reaches_any(const struct state *state, const Brood__ServiceRequest *command,
                               struct fault *fault)
 {
-    if (command->kind == REQUEST(START) || command->kind == REQUEST(STOP)) return true;
+    if (state_service(state, command->name) != NULL &&
+        (command->kind == REQUEST(START) || command->kind == REQUEST(STOP)))
+        return true;
     g_autoptr(GPtrArray) names = replica_names(state, command->name);
     struct fault first;
     fault_set(&first, FAULT_CONFLICT, "", "the service '%s' has no replicas", command->name);
@@ -73,11 +79,9 @@ static bool apply_to_replicas(struct state *state, const Brood__ServiceRequest *
 {
     const struct service_record *service = state_service(state, command->name);
     bool stops = command->kind == REQUEST(STOP);
-    bool changed = (stops || command->kind == REQUEST(START)) && service->stopped != stops;
-    /* The stop would count as a failure, whose rollback removes a service that is new. */
-    const struct change *change = state_change(state, command->name);
-    if (stops && change != NULL && change->before == NULL)
-        deployments_note_write(state, command->name);
+    bool changed =
+        service != NULL && (stops || command->kind == REQUEST(START)) && service->stopped != stops;
+    if (stops) deployments_note_stop(state, command->name);
     if (changed) {
         struct service_record *next = service_copy(service);
         next->stopped = stops;
@@ -111,46 +115,32 @@ static void intent_clear(struct intent *intent)
     spec_unref(intent->target);
 }
 
-/* Without a policy of its own, a service is changed one replica at a time. */
-static bool plan_deployment(const struct state *state, const struct service_record *service,
+static bool plan_deployment(const struct state *state, const struct workload *workload,
                             const Brood__ServiceRequest *command, Brood__Deployment__Kind kind,
                             struct intent *intent, struct fault *fault)
 {
-    if (!check_deployment_room(state, state_change(state, service->name), fault)) return false;
-    Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
-    if (service->update != NULL) update = *service->update;
-    else MESSAGE_SET(&update, stable_ms, plain_update_policy().stable_ms);
-    /* Do not roll back a count just because a replica is slow to find a node. */
-    if (kind == DEPLOYMENT_KIND(SCALE)) MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
-    struct deployment *draft = intent->draft =
-        deployment_draft(state, kind, &update, command->pace);
-    draft->gradual = true;
-    draft->head->supervisor = g_strdup(service->spec->supervisor);
-    draft->head->owner = g_strdup(service->spec->owner);
+    if (!check_deployment_room(state, state_change(state, workload->name), fault)) return false;
+    struct deployment *draft = intent->draft = workload_draft(state, workload, kind, command->pace);
+    draft->changes[0].target = spec_ref(intent->target);
+    draft->changes[0].count = intent->count;
     draft->head->message =
         kind == DEPLOYMENT_KIND(SCALE)
-            ? g_strdup_printf("scale '%s' to %d", service->name, intent->count)
+            ? g_strdup_printf("scale '%s' to %d", workload->name, intent->count)
             : g_strdup_printf("%s '%s'",
                               kind == DEPLOYMENT_KIND(RESTART) ? "restart" : "change secrets of",
-                              service->name);
-    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
-    rule.name = command->name;
-    MESSAGE_SET(&rule, start_first, service->start_first);
-    deployment_add_change(draft, &(struct change){.name = command->name,
-                                                  .rule = &rule,
-                                                  .target = intent->target,
-                                                  .before = service->spec,
-                                                  .count = intent->count,
-                                                  .count_before = service->count,
-                                                  .revision_before = service->revision});
+                              workload->name);
     return true;
 }
 
-static bool check_stays(const struct change *change, struct fault *fault)
+static bool check_stays(const struct workload *workload, const struct change *change,
+                        struct fault *fault)
 {
-    return change == NULL || (change->target != NULL && change->target->service != NULL) ||
-           fault_set(fault, FAULT_CONFLICT, "", "deployment %s is removing the service '%s'",
-                     change->deployment->head->id, change->name);
+    return change == NULL ||
+           (change->target != NULL &&
+            (change->target->service != NULL || workload->child != NULL)) ||
+           fault_set(fault, FAULT_CONFLICT, "", "deployment %s is removing the %s '%s'",
+                     change->deployment->head->id, workload->child != NULL ? "child" : "service",
+                     change->name);
 }
 
 static bool check_count(const struct state *state, const struct service_record *service,
@@ -189,12 +179,18 @@ static bool check_keeps_pace(const struct change *change, const Brood__Pace *pac
                      change->name, change->deployment->head->id);
 }
 
-static bool plan_scale(const struct state *state, const struct service_record *service,
+static bool plan_scale(const struct state *state, const struct workload *workload,
                        const Brood__ServiceRequest *command, struct intent *intent,
                        struct fault *fault)
 {
+    const struct service_record *service = workload->service;
+    if (service == NULL)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' is a child, not a service; give it a 'count' in its manifest",
+                         workload->name);
     const struct change *change = state_change(state, service->name);
-    if (!check_stays(change, fault) || !check_count(state, service, command, fault)) return false;
+    if (!check_stays(workload, change, fault) || !check_count(state, service, command, fault))
+        return false;
     intent->target = spec_ref(service->spec);
     intent->count = (int32_t)command->count;
     if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
@@ -205,27 +201,30 @@ static bool plan_scale(const struct state *state, const struct service_record *s
     bool is_done = change == NULL && service->count == intent->count && counts.surplus == 0 &&
                    counts.replicas == counts.count && counts.ready == counts.count;
     return is_done ||
-           plan_deployment(state, service, command, DEPLOYMENT_KIND(SCALE), intent, fault);
+           plan_deployment(state, workload, command, DEPLOYMENT_KIND(SCALE), intent, fault);
 }
 
-static bool plan_restart(const struct state *state, const struct service_record *service,
+static bool plan_restart(const struct state *state, const struct workload *workload,
                          const Brood__ServiceRequest *command, struct intent *intent,
                          struct fault *fault)
 {
-    const struct change *change = state_change(state, service->name);
+    const struct change *change = state_change(state, workload->name);
     if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RESTART) &&
         change->deployment->gradual && change->deployment->head->kind != DEPLOYMENT_KIND(SCALE))
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is being deployed by %s: wait for that deployment, or abort it",
-                         service->name, change->deployment->head->id);
-    if (service->stopped)
+                         workload->name, change->deployment->head->id);
+    if (workload->child != NULL &&
+        !check_schedule_request(workload->child, BROOD__CHILD_REQUEST__KIND__RESTART, fault))
+        return false;
+    if (workload->stopped)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "the service '%s' is stopped; run 'brood start %s' to start it",
-                         service->name, service->name);
-    intent->target = spec_ref(service->spec);
-    intent->count = service->count;
-    return check_stays(change, fault) &&
-           plan_deployment(state, service, command, DEPLOYMENT_KIND(RESTART), intent, fault);
+                         "'%s' is stopped; run 'brood start %s' to start it", workload->name,
+                         workload->name);
+    intent->target = spec_ref(workload->newest.spec);
+    intent->count = workload->count;
+    return check_stays(workload, change, fault) &&
+           plan_deployment(state, workload, command, DEPLOYMENT_KIND(RESTART), intent, fault);
 }
 
 /* The template with the request's secrets; NULL with a fault. */
@@ -239,35 +238,48 @@ static struct spec *with_secrets(const struct state *state, const struct spec *s
     return secrets_merge(next, old, state->at_ms, fault) ? spec_new(next) : NULL;
 }
 
-static bool plan_secrets(const struct state *state, const struct service_record *service,
+/* The new secrets must become a revision, or a rollback would lose them. A rollback leaves jobs
+ * alone, and a workload without a count gets its revision only when its step begins. */
+static bool check_can_amend(const struct workload *workload, const struct change *change,
+                            struct fault *fault)
+{
+    return (spec_is_same_release(workload->newest.spec, change->target) &&
+            !(change_is_job(change) && deployment_is_rollback(change->deployment))) ||
+           fault_set(fault, FAULT_CONFLICT, "",
+                     "'%s' is being deployed by %s: wait for that deployment, or abort it",
+                     change->name, change->deployment->head->id);
+}
+
+static bool plan_secrets(const struct state *state, const struct workload *workload,
                          const Brood__ServiceRequest *command, struct intent *intent,
                          struct fault *fault)
 {
-    const struct change *change = state_change(state, service->name);
-    if (!check_stays(change, fault)) return false;
-    intent->target = with_secrets(state, service->spec, command->spec, fault);
-    intent->count = service->count;
+    const struct change *change = state_change(state, workload->name);
+    if (!check_stays(workload, change, fault)) return false;
+    const struct spec *stored = change != NULL ? change->target : workload->newest.spec;
+    intent->target = with_secrets(state, stored, command->spec, fault);
+    intent->count = workload->count;
     if (intent->target == NULL) return false;
-    if (spec_equal(intent->target, service->spec)) return true;
+    if (spec_equal(intent->target, stored)) return true;
     /* A deployment that is not gradual would restart all replicas at once. */
     if (change != NULL && change->deployment->gradual &&
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(RESTART)) {
         intent->change = change;
-        return true;
+        return check_can_amend(workload, change, fault);
     }
-    g_autoptr(GPtrArray) replicas = workload_children(state, service->name);
+    g_autoptr(GPtrArray) replicas = workload_children(state, workload->name);
     for (guint i = 0; i < replicas->len; i++) {
         const struct child_record *replica = replicas->pdata[i];
-        if (replica_is_outdated(service, replica) &&
-            !spec_is_same_release(replica->spec, service->spec))
+        if ((spec_is_job(replica->spec) || replica->state != BROOD__CHILD_STATE__COMPLETED) &&
+            !spec_is_same_release(replica->spec, workload->newest.spec))
             return fault_set(
                 fault, FAULT_CONFLICT, "",
                 "'%s' has an earlier revision than its service, so changing the secrets would also "
                 "roll out the newest revision: apply or roll back '%s' first",
-                replica->name, service->name);
+                replica->name, workload->name);
     }
-    return plan_deployment(state, service, command, DEPLOYMENT_KIND(SECRETS), intent, fault);
+    return plan_deployment(state, workload, command, DEPLOYMENT_KIND(SECRETS), intent, fault);
 }
 
 const struct deployment *service_request_reverses(const struct state *state,
@@ -293,20 +305,20 @@ static bool plan_rollback(const struct state *state, const Brood__ServiceRequest
 
 /* ---------------------------------------------------------------- all of it */
 
-static bool refuse_name(const struct state *state, const char *name, struct fault *fault)
+/* A workload that has been removed can still be restored or purged. */
+static bool is_for_removed(const struct state *state, const Brood__ServiceRequest *command)
 {
-    const struct child_record *child = state_child(state, name);
-    if (child == NULL || child->removing)
-        return fault_set(fault, FAULT_NOT_FOUND, "", "service '%s' not found", name);
-    if (child->spec->service != NULL)
-        return fault_set(
-            fault, FAULT_NOT_FOUND, "",
-            "service '%s' not found: that is the name of a replica of the service '%s'", name,
-            child->spec->service);
-    return fault_set(fault, FAULT_NOT_FOUND, "",
-                     "service '%s' not found: that is the name of a single child; set 'count' in "
-                     "its manifest to make it a service",
-                     name);
+    if (command->kind != REQUEST(REMOVE)) return command->kind == REQUEST(ROLLBACK);
+    g_autoptr(GPtrArray) changes = workload_stored_changes(state, command->name);
+    return command->purge && changes->len > 0;
+}
+
+static void set_result(const struct workload *workload, struct apply_result *result)
+{
+    service_unref(result->service);
+    child_unref(result->child);
+    result->service = workload->service != NULL ? service_ref(workload->service) : NULL;
+    result->child = workload->child != NULL ? child_ref(workload->child) : NULL;
 }
 
 static bool check(const struct state *state, const Brood__ServiceRequest *command,
@@ -314,21 +326,17 @@ static bool check(const struct state *state, const Brood__ServiceRequest *comman
 {
     struct fault *fault = &result->fault;
     struct workload workload;
-    if (!state_workload(state, command->name, &workload) ||
-        (workload.service == NULL && command->kind != REQUEST(ROLLBACK)))
-        return refuse_name(state, command->name, fault);
-    const struct service_record *service = workload.service;
-    if (service != NULL) result->service = service_ref(service);
-    if (!check_condition(command->condition,
-                         service != NULL ? service->modify_index : workload.child->modify_index,
-                         fault) ||
+    if (!state_workload(state, command->name, &workload) && !is_for_removed(state, command))
+        return state_no_workload(state, command->name, fault);
+    set_result(&workload, result);
+    if (!check_condition(command->condition, workload.modify_index, fault) ||
         !check_pace(command->pace, fault) || !author_check(command->by, fault))
         return false;
     switch (command->kind) {
     case REQUEST(REMOVE): return true;
-    case REQUEST(SCALE): return plan_scale(state, service, command, intent, fault);
-    case REQUEST(RESTART): return plan_restart(state, service, command, intent, fault);
-    case REQUEST(SECRETS): return plan_secrets(state, service, command, intent, fault);
+    case REQUEST(SCALE): return plan_scale(state, &workload, command, intent, fault);
+    case REQUEST(RESTART): return plan_restart(state, &workload, command, intent, fault);
+    case REQUEST(SECRETS): return plan_secrets(state, &workload, command, intent, fault);
     case REQUEST(ROLLBACK): return plan_rollback(state, command, intent, fault);
     default: return check_reaches_any(state, command, fault);
     }
@@ -378,11 +386,13 @@ void apply_service_request(struct state *state, const Brood__ServiceRequest *com
             result->deployment = deployment_begin(state, g_steal_pointer(&intent.draft));
         else if (intent.change != NULL)
             result->deployment = change_deployment(state, command, &intent);
-        else if (command->kind == REQUEST(REMOVE)) service_remove(state, command->name);
-        else result->changed = apply_to_replicas(state, command);
-        const struct service_record *service = state_service(state, command->name);
-        service_unref(result->service);
-        result->service = service != NULL ? service_ref(service) : NULL;
+        else if (command->kind != REQUEST(REMOVE))
+            result->changed = apply_to_replicas(state, command);
+        else if (command->purge) workload_purge(state, command->name);
+        else result->deployment = workload_remove(state, command->name);
+        struct workload workload;
+        state_workload(state, command->name, &workload);
+        set_result(&workload, result);
     }
     intent_clear(&intent);
 }

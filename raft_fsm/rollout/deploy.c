@@ -79,6 +79,33 @@ struct deployment *deployment_draft(const struct state *state, Brood__Deployment
     return draft;
 }
 
+struct deployment *workload_draft(const struct state *state, const struct workload *workload,
+                                  Brood__Deployment__Kind kind, const Brood__Pace *pace)
+{
+    Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
+    if (workload->update != NULL) update = *workload->update;
+    else MESSAGE_SET(&update, stable_ms, PLAIN_STABLE_MS);
+    /* These are not undone just because an instance is slow to find a node, or to stop. */
+    if (kind == DEPLOYMENT_KIND(SCALE) || kind == DEPLOYMENT_KIND(REMOVE))
+        MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
+    struct deployment *draft = deployment_draft(state, kind, &update, pace);
+    draft->gradual = true;
+    draft->head->supervisor = g_strdup(workload->newest.spec->supervisor);
+    draft->head->owner = g_strdup(workload->newest.spec->owner);
+    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
+    rule.name = (char *)workload->name;
+    MESSAGE_SET(&rule, start_first, workload->start_first);
+    deployment_add_change(draft,
+                          &(struct change){.name = rule.name,
+                                           .rule = &rule,
+                                           .before = workload->newest.spec,
+                                           .update_before = (Brood__UpdatePolicy *)workload->update,
+                                           .count = workload->count,
+                                           .count_before = workload->count,
+                                           .revision_before = workload->newest.number});
+    return draft;
+}
+
 static void fall_back_to(struct change *change, const struct spec *spec, uint64_t number)
 {
     change->before = spec_ref(spec);
@@ -94,12 +121,8 @@ void change_set_fallback(const struct state *state, struct change *change)
     change->count_before = service != NULL ? service->count
                            : older != NULL ? older->count_before
                                            : 1;
-    change->was_stopped = service != NULL
-                              ? service->stopped
-                              : workload.child->desired == BROOD__DESIRED__DESIRED_STOPPED;
-    if (service != NULL && service->update != NULL &&
-        (change->target == NULL || change->target->service == NULL))
-        change->update_before = message_copy(&service->update->base);
+    change->was_stopped = workload.stopped;
+    if (workload.update != NULL) change->update_before = message_copy(&workload.update->base);
     if (workload_ran_well(state, &workload)) {
         fall_back_to(change, workload.newest.spec, workload.newest.number);
     } else if (older != NULL && older->before != NULL && older->deployment->head->release &&
@@ -161,7 +184,13 @@ static void inherit_surge_replicas(struct state *state, struct deployment *draft
 static void put_service(struct state *state, const struct change *change,
                         const Brood__Release *release)
 {
-    if (change->target == NULL || change->target->service == NULL) return;
+    if (change->target == NULL) return;
+    if (change->target->service == NULL) {
+        if (release != NULL)
+            child_put_policy(state, change->name, release->update,
+                             change->rule != NULL && change->rule->start_first);
+        return;
+    }
     const struct service_record *old = state_service(state, change->name);
     struct service_settings settings = {.spec = change->target,
                                         .count = change->count,
@@ -298,6 +327,10 @@ static void add_changes(const struct state *state, struct deployment *draft,
     for (guint i = 0; i < plan->steps->len; i++) {
         const Brood__PlanStep *planned = plan->steps->pdata[i];
         Brood__EntryRule *rule = g_hash_table_lookup(rules, planned->name);
+        Brood__EntryRule own = rule != NULL ? *rule : (Brood__EntryRule)BROOD__ENTRY_RULE__INIT;
+        own.name = planned->name;
+        own.update = command->release->update;
+        if (own.update != NULL) rule = &own;
         bool is_unchanged = strcmp(planned->action, "none") == 0;
         struct change *change = deployment_add_change(
             draft, &(struct change){.name = planned->name,

@@ -2,6 +2,7 @@
  * specs. That deployment can itself be rolled back. */
 #include "lib/base/message.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include <string.h>
@@ -188,6 +189,9 @@ static bool check_is_latest(const struct state *state, const struct change *chan
     if ((made_by != 0 && made_by <= head->create_index) ||
         spec_is_same_release(now, change->target) || spec_is_same_release(now, change->before))
         return true;
+    if (now == NULL)
+        return fault_set(fault, FAULT_CONFLICT, "", "'%s' has been removed since %s", change->name,
+                         head->id);
     return fault_set(fault, FAULT_CONFLICT, "",
                      "'%s' has been changed since %s: roll the later change back first, or name "
                      "the revision to return to with 'brood rollback %s --to N'",
@@ -314,36 +318,37 @@ choose_generation(const GArray *list, const Brood__ServiceRequest *request, stru
     return chosen;
 }
 
-/* A child has no policy of its own, but the deployment that gave it its spec had one. */
-static const struct change *change_that_made(const struct state *state,
-                                             const struct child_record *child)
+/* Restores one workload that a removal or a pruning release has deleted. */
+static struct deployment *rollback_of_removal(const struct state *state,
+                                              const Brood__ServiceRequest *request,
+                                              struct fault *fault)
 {
-    const struct deployment *deployment = state_deployment(state, child->lineage.deployment);
-    for (size_t i = 0; deployment != NULL && i < deployment->change_count; i++)
-        if (strcmp(deployment->changes[i].name, child->name) == 0) return &deployment->changes[i];
-    return NULL;
+    g_autoptr(GPtrArray) changes = workload_stored_changes(state, request->name);
+    const struct change *last = changes->len > 0 ? changes->pdata[0] : NULL;
+    if (last == NULL || last->target != NULL || last->before == NULL || request->has_revision) {
+        state_no_workload(state, request->name, fault);
+        return NULL;
+    }
+    struct returning returning;
+    returning_begin_like(&returning, state, last->deployment, request->pace, "of a removal by");
+    undo_change(&returning, last);
+    return returning_end(&returning, fault);
 }
 
 struct deployment *rollback_of_workload(const struct state *state,
                                         const Brood__ServiceRequest *request, struct fault *fault)
 {
     struct workload workload;
-    if (!state_workload(state, request->name, &workload)) return NULL;
+    if (!state_workload(state, request->name, &workload))
+        return rollback_of_removal(state, request, fault);
     g_autoptr(GArray) list = history_list(&workload.newest);
     const struct generation *chosen = choose_generation(list, request, fault);
     if (chosen == NULL) return NULL;
-    const struct service_record *service = workload.service;
-    const struct change *made = service == NULL ? change_that_made(state, workload.child) : NULL;
     Brood__UpdatePolicy plain = plain_update_policy();
-    const Brood__UpdatePolicy *update = made != NULL ? made->deployment->head->update
-                                        : service != NULL && service->update != NULL
-                                            ? service->update
-                                            : &plain;
+    const Brood__UpdatePolicy *update = workload.update != NULL ? workload.update : &plain;
     Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
     rule.name = request->name;
-    MESSAGE_SET(&rule, start_first,
-                service != NULL ? service->start_first
-                                : made != NULL && made->rule != NULL && made->rule->start_first);
+    MESSAGE_SET(&rule, start_first, workload.start_first);
     struct returning returning;
     returning_begin(&returning, state, update, rule.start_first, request->pace);
     Brood__Deployment *head = returning.draft->head;

@@ -146,8 +146,9 @@ static void judge(struct state *state, struct step *step)
         return;
     }
     if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
-        step->generation = child->generation;
-    if (child->spec->scheduled) { /* its runs are not part of the deployment */
+        step->generation = child_revision(child);
+    if (child->spec->scheduled || change_starts_no_run(step->change)) {
+        /* Its runs are not part of the deployment. */
         if (step->state != STEP(DONE)) step_pass(state, step);
         return;
     }
@@ -234,6 +235,13 @@ static void create_subject(struct state *state, const struct step *step, const c
                              ? service->stopped
                              : change->was_stopped && deployment_is_rollback(change->deployment);
     }
+    if (live == NULL && change->target->service == NULL) {
+        origin.deployed = true;
+        origin.start_first = change->rule != NULL && change->rule->start_first;
+        origin.update = deployment_is_rollback(change->deployment) ? change->update_before
+                        : change->rule != NULL                     ? change->rule->update
+                                                                   : NULL;
+    }
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
     child_create(state, name, spec_ref(live != NULL ? step_surge_spec(step, live) : change->target),
@@ -275,7 +283,7 @@ static void step_begin(struct state *state, struct step *step)
             request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
     } else {
         if (step->action != STEP_ACTION(NONE)) child_change_spec(state, child, target);
-        retry(state, step);
+        if (!change_starts_no_run(step->change)) retry(state, step);
     }
 }
 
@@ -360,7 +368,7 @@ static void record_outcome(struct state *state, const struct deployment *deploym
         return;
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
-        if (has_run_well(state, change))
+        if (has_run_well(state, change) && !change_starts_no_run(change))
             workload_record_good_run(state, change->name, change->target);
     }
 }

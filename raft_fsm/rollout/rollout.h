@@ -36,6 +36,10 @@ Brood__UpdatePolicy plain_update_policy(void);
 /* An empty draft for the current command, with a copy of `update`. `pace` may be NULL. */
 struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
                                     const Brood__UpdatePolicy *update, const Brood__Pace *pace);
+/* A draft with the workload's policy and one change, whose `before` is the newest revision. The
+ * caller sets the target, unless it removes the workload. `pace` may be NULL. */
+struct deployment *workload_draft(const struct state *state, const struct workload *workload,
+                                  Brood__Deployment__Kind kind, const Brood__Pace *pace);
 void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace);
 /* Makes the deployment act for the token of the current command, or for no token. */
 void deployment_set_token(const struct state *state, struct deployment *deployment);
@@ -69,7 +73,7 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
 /* Rolls back everything that its owner has deployed to its supervisor after an ended deployment. */
 struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
                                           const Brood__Pace *pace, struct fault *fault);
-/* Returns a service or child to an earlier generation: ServiceRequest ROLLBACK. */
+/* Returns a workload to an earlier revision, or undoes its removal: ServiceRequest ROLLBACK. */
 struct deployment *rollback_of_workload(const struct state *state,
                                         const Brood__ServiceRequest *request, struct fault *fault);
 /* Takes ownership of such a draft, as deployment_begin, and restores the supervisor's settings. */

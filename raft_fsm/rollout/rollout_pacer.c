@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -345,7 +346,7 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
     message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
-    return spec_needs_restart(now, target);
+    return spec_is_new_work(now, target);
 }
 
 static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,

@@ -33,13 +33,13 @@ bool service_has_replicas(const struct state *state, const char *name)
     return found;
 }
 
-bool service_has_policy(const struct service_record *service, const Brood__UpdatePolicy *update,
-                        bool start_first)
+bool workload_has_policy(const struct workload *workload, const Brood__UpdatePolicy *update,
+                         bool start_first)
 {
-    if (service->start_first != start_first) return false;
-    if (service->update == NULL || update == NULL) return service->update == update;
+    if (workload->start_first != start_first) return false;
+    if (workload->update == NULL || update == NULL) return workload->update == update;
     /* By value, so that a default that is written out equals one that is left out. */
-    const Brood__UpdatePolicy *own = service->update;
+    const Brood__UpdatePolicy *own = workload->update;
     return own->max_parallel == update->max_parallel && own->stable_ms == update->stable_ms &&
            own->deadline_ms == update->deadline_ms && own->on_failure == update->on_failure &&
            own->max_failures == update->max_failures && !own->start_first == !update->start_first &&
@@ -80,8 +80,9 @@ void service_put(struct state *state, const struct service_settings *settings)
 {
     const struct service_record *old = state_service(state, settings->spec->service);
     bool revises = old == NULL || !spec_equal(old->spec, settings->spec);
+    struct workload workload = old != NULL ? service_workload(old) : (struct workload){0};
     bool keeps_policy =
-        old != NULL && service_has_policy(old, settings->update, settings->start_first);
+        old != NULL && workload_has_policy(&workload, settings->update, settings->start_first);
     if (!revises && keeps_policy && old->count == settings->count) return;
     struct service_record *next =
         old != NULL ? service_copy(old) : service_record_new(spec_ref(settings->spec));
@@ -98,6 +99,19 @@ void service_put(struct state *state, const struct service_settings *settings)
     const char *type = old == NULL ? "created" : revises || !keeps_policy ? "updated" : "scaled";
     state_store_service(state, next, type);
     if (revises) renumber_replicas(state, next);
+}
+
+void child_put_policy(struct state *state, const char *name, const Brood__UpdatePolicy *update,
+                      bool start_first)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child == NULL || child->removing || child->spec->service != NULL) return;
+    struct workload old = child_workload(child);
+    if (old.deployed && workload_has_policy(&old, update, start_first)) return;
+    struct child_record *next = child_copy(child);
+    child_set_policy(next, update, start_first);
+    state->specs_index = state->revision;
+    child_store(state, next, "policy");
 }
 
 void service_remove(struct state *state, const char *name)

@@ -3,7 +3,7 @@
 #ifndef BROOD_RAFT_FSM_ROLLOUT_SERVICE_CHANGES_H
 #define BROOD_RAFT_FSM_ROLLOUT_SERVICE_CHANGES_H
 
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workload.h"
 
 /* Compares the replicas required by a template and a count with the children that exist. */
 struct replica_plan {
@@ -29,8 +29,11 @@ struct service_settings {
 /* Creates or updates the service's record, unless it has these settings. Starts and stops
  * nothing. */
 void service_put(struct state *state, const struct service_settings *settings);
-bool service_has_policy(const struct service_record *service, const Brood__UpdatePolicy *update,
-                        bool start_first);
+/* Stores the policy of a workload without a count, if its child exists. */
+void child_put_policy(struct state *state, const char *name, const Brood__UpdatePolicy *update,
+                      bool start_first);
+bool workload_has_policy(const struct workload *workload, const Brood__UpdatePolicy *update,
+                         bool start_first);
 /* Removes the record, and all replicas at once. */
 void service_remove(struct state *state, const char *name);
 /* Does it have a replica that is not being removed? */

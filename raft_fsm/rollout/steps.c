@@ -65,7 +65,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     const struct deployment *deployment = change->deployment;
     if (child == NULL) {
         step->action = STEP_ACTION(CREATE);
-        return true;
+        return !change_starts_no_run(change);
     }
     if (deployment->head->kind == DEPLOYMENT_KIND(RESTART)) {
         step->action = STEP_ACTION(RESTART);
@@ -330,17 +330,31 @@ void change_amend(struct state *state, struct change *change, const struct spec 
     change_put_service(state, change);
 }
 
+/* Secrets that have joined a release are not in the history of a workload without a count until
+ * its step begins again. */
+static void keep_pending_secrets(const struct state *state, const struct change *change,
+                                 struct spec **target)
+{
+    struct workload now;
+    if (*target == NULL || !state_workload(state, change->name, &now) ||
+        !spec_is_same_release(now.newest.spec, change->target) ||
+        spec_is_same_release(change->before, change->target))
+        return;
+    struct spec *next = spec_follow_secrets(*target, now.newest.spec, change->target);
+    spec_unref(*target);
+    *target = next;
+}
+
 static void reverse_change(struct replacement *replacement, struct change *change)
 {
     const Brood__Deployment *head = change->deployment->head;
     struct spec_return request = {change->name, change->target, change->before,
                                   change->revision_before, .failed = 0};
-    /* A service's secret that was added to the rollout may have caused the failure. A child's own
-     * secret was written by a PUT, which has been acknowledged. */
-    if (head->n_failing > 0 && change->target != NULL && change->target->service != NULL)
-        request.failed = head->create_index;
+    /* A secret that was added to the rollout may have caused the failure. */
+    if (head->n_failing > 0) request.failed = head->create_index;
     struct spec *target =
         change->before != NULL ? workload_return_spec(replacement->state, &request) : NULL;
+    if (request.failed == 0) keep_pending_secrets(replacement->state, change, &target);
     change->count = change->count_before;
     change->returns_to = change->revision_before;
     change->adopts = false;

@@ -383,6 +383,7 @@ static Brood__SnapshotPrefetch *fill_prefetch(const struct prefetch *prefetch,
     message->index = prefetch->index;
     message->error = prefetch->error;
     message->done = prefetch->done;
+    message->revision = prefetch->revision;
     return message;
 }
 
@@ -410,6 +411,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
     if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
     message->rare = child->rare;
+    if (child->deployed) MESSAGE_SET(message, deployed, true);
     if (child->handoff_state != NULL)
         message->handoff_state = (char *)handoff_state_text(child->handoff_state);
 }

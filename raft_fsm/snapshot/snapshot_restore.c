@@ -198,6 +198,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     if (message->status != NULL) child_copy_status(child, message->status);
     /* Last, because the two calls above set these too. */
     child->has_run = message->has_run;
+    child->deployed = message->deployed;
     child_set_rare(child, g_steal_pointer(&message->rare));
 }
 
@@ -207,8 +208,8 @@ static const char *restore_prefetch(struct child_record *child,
     if (message == NULL) return NULL;
     struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
     if (outgoing == NULL) return "a child's previous spec cannot be read";
-    child_set_prefetch(child,
-                       &(struct prefetch){outgoing, message->index, message->error, message->done});
+    child_set_prefetch(child, &(struct prefetch){outgoing, message->index, message->error,
+                                                 message->done, message->revision});
     spec_unref(outgoing);
     return NULL;
 }

@@ -115,7 +115,7 @@ static bool recount_service(const struct service_record *service, void *blobs)
 
 static bool recount_deployment(const struct deployment *deployment, void *blobs)
 {
-    blobs_count_deployment(blobs, deployment, 1);
+    if (deployment_keeps_blobs(deployment)) blobs_count_deployment(blobs, deployment, 1);
     return true;
 }
 
@@ -130,7 +130,7 @@ const char *blobs_check_invariants(const struct state *state)
     struct blobs *again = blobs_new();
     state_each_child(state, NULL, recount_child, again);
     state_each_service(state, NULL, recount_service, again);
-    state_each_active_deployment(state, recount_deployment, again);
+    state_each_deployment(state, UINT64_MAX, recount_deployment, again);
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;
     blobs_free(again);

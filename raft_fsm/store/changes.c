@@ -106,6 +106,13 @@ void deployments_note_write(struct state *state, const char *service)
     if (change != NULL) note_foreign_write(state, change_edit(state, change)->deployment, service);
 }
 
+void deployments_note_stop(struct state *state, const char *workload)
+{
+    const struct change *change = state_change(state, workload);
+    if (change != NULL && change->before == NULL && !change_is_job(change))
+        deployments_note_write(state, workload);
+}
+
 static void deployments_note_child(struct state *state, const struct child_record *old,
                                    const struct child_record *next)
 {

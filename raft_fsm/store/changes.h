@@ -18,6 +18,9 @@ bool changes_are_pending(const struct state *state);
 void changes_discard(struct state *state);
 /* Aborts the active deployment of a service, unless that deployment is making the write. */
 void deployments_note_write(struct state *state, const char *service);
+/* Call before a workload is stopped on request. Aborts the deployment that is creating it, which
+ * would otherwise count the stop as a failure, and remove the workload in its rollback. */
+void deployments_note_stop(struct state *state, const char *workload);
 /* Marks the node for per_node_review. */
 void per_node_touch(struct state *state, const char *node);
 /* What changed on a node that affects placement. A later value includes the earlier ones. */

@@ -3,6 +3,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/tokens.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -74,10 +75,20 @@ struct step *change_step(const struct change *change, size_t position)
     return &change->deployment->steps[change->first_step + position];
 }
 
-static struct deployment *deployment_copy(const struct deployment *old)
+const struct change *deployment_find_change(const struct deployment *deployment, const char *name)
+{
+    for (size_t i = 0; i < deployment->change_count; i++)
+        if (strcmp(deployment->changes[i].name, name) == 0) return &deployment->changes[i];
+    return NULL;
+}
+
+/* `omitted` is a change that the copy does not get, or NULL. */
+static struct deployment *deployment_copy(const struct deployment *old,
+                                          const struct change *omitted)
 {
     struct deployment *copy = deployment_new(message_copy(&old->head->base));
     for (size_t i = 0; i < old->change_count; i++) {
+        if (&old->changes[i] == omitted) continue;
         struct change *change = deployment_add_change(copy, &old->changes[i]);
         for (size_t j = 0; j < old->changes[i].step_count; j++)
             change_add_step(change, change_step(&old->changes[i], j));
@@ -117,10 +128,12 @@ void deployment_unref(struct deployment *deployment)
 
 bool change_is_job(const struct change *change)
 {
-    if (change->target != NULL && change->target->scheduled) return false;
-    return (change->target != NULL &&
-            change->target->restart == BROOD__RESTART_POLICY__TEMPORARY) ||
-           (change->rule != NULL && change->rule->job);
+    return change->target != NULL && spec_is_job(change->target) && !change->target->scheduled;
+}
+
+bool change_starts_no_run(const struct change *change)
+{
+    return change->deployment->head->kind == DEPLOYMENT_KIND(SECRETS) && change_is_job(change);
 }
 
 bool change_is_irreversible(const struct change *change)
@@ -150,6 +163,12 @@ bool deployment_is_active(const struct deployment *deployment)
 {
     return deployment->head->state == DEPLOYMENT(RUNNING) ||
            deployment->head->state == DEPLOYMENT(PAUSED);
+}
+
+bool deployment_keeps_blobs(const struct deployment *deployment)
+{
+    return deployment_is_active(deployment) ||
+           (deployment->head->kind == DEPLOYMENT_KIND(REMOVE) && deployment->change_count > 0);
 }
 
 bool deployment_is_rollback(const struct deployment *deployment)
@@ -272,6 +291,7 @@ struct deployments *deployments_new(void)
     store->blocked = g_tree_new_with_data(compare_numbers, NULL);
     store->touched = g_tree_new_with_data(compare_numbers, NULL);
     store->ended = g_tree_new_with_data(compare_ends, NULL);
+    store->removals = g_tree_new_with_data(compare_ends, NULL);
     store->changes = g_hash_table_new(hash_change, is_same_change);
     store->steps = g_hash_table_new(hash_step, is_same_step);
     return store;
@@ -281,6 +301,7 @@ void deployments_free(struct deployments *deployments)
 {
     g_hash_table_unref(deployments->changes);
     g_hash_table_unref(deployments->steps);
+    g_tree_unref(deployments->removals);
     g_tree_unref(deployments->ended);
     g_tree_unref(deployments->touched);
     g_tree_unref(deployments->blocked);
@@ -308,6 +329,9 @@ static void add_to_indexes(struct state *state, struct deployment *deployment)
     if (!deployment_is_active(deployment)) {
         g_tree_insert(store->ended, deployment, deployment);
         store->ended_bytes += ended_bytes(deployment);
+        if (!deployment_keeps_blobs(deployment)) return;
+        g_tree_insert(store->removals, deployment, deployment);
+        blobs_count_deployment(state->blobs, deployment, 1);
         return;
     }
     g_tree_insert(store->active, deployment, deployment);
@@ -326,6 +350,8 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
     if (!deployment_is_active(deployment)) {
         g_tree_remove(store->ended, deployment);
         store->ended_bytes -= ended_bytes(deployment);
+        if (g_tree_remove(store->removals, deployment))
+            blobs_count_deployment(state->blobs, deployment, -1);
         return;
     }
     g_tree_remove(store->active, deployment);
@@ -371,7 +397,7 @@ struct deployment *deployment_edit(struct state *state, const struct deployment 
 {
     struct deployment *own = (struct deployment *)deployment;
     if (g_atomic_int_get(&own->references) > 1) {
-        own = deployment_copy(deployment);
+        own = deployment_copy(deployment, NULL);
         remove_from_indexes(state, deployment);
         state_load_deployment(state, own);
     }
@@ -452,9 +478,55 @@ void deployment_set_blocked(struct state *state, struct deployment *deployment, 
     else g_tree_remove(state->deployments->blocked, deployment);
 }
 
+/* The changes of a deployment decide who may read it, and so the output of its failed children. */
+static void drop_failures(Brood__Deployment *head, const char *workload)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < head->n_failing; i++) {
+        const char *name = head->failing[i]->name;
+        if (g_str_has_prefix(name, workload) && !g_ascii_isalnum(name[strlen(workload)]))
+            message_free(head->failing[i]);
+        else head->failing[kept++] = head->failing[i];
+    }
+    head->n_failing = kept;
+}
+
+void deployments_erase_workload(struct state *state, const char *name, uint64_t first,
+                                uint64_t last)
+{
+    GTree *all = state->deployments->all;
+    for (GTreeNode *at = g_tree_node_first(all); at != NULL;) {
+        struct deployment *deployment = g_tree_node_key(at);
+        uint64_t number = deployment->head->create_index;
+        const struct change *change = deployment_find_change(deployment, name);
+        if (change != NULL && first <= number && number <= last &&
+            !deployment_is_active(deployment)) {
+            remove_from_indexes(state, deployment);
+            deployment = deployment_copy(deployment, change);
+            drop_failures(deployment->head, name);
+            state_load_deployment(state, deployment);
+        }
+        at = g_tree_upper_bound(all, deployment);
+    }
+}
+
+/* If the workload exists again, its earlier deployments are still needed for rollbacks. */
+static void expire_removals(struct state *state)
+{
+    for (GTreeNode *at; (at = g_tree_node_first(state->deployments->removals)) != NULL;) {
+        const struct deployment *removal = g_tree_node_key(at);
+        if (removal->head->ended_at + LIMIT_UNDO_REMOVAL_MS > state->at_ms) return;
+        g_autofree char *name = g_strdup(removal->changes[0].name);
+        uint64_t number = removal->head->create_index;
+        bool exists = state_workload(state, name, &(struct workload){0});
+        deployments_erase_workload(state, name, exists ? number : 0, number);
+    }
+}
+
 void deployments_trim(struct state *state)
 {
     struct deployments *store = state->deployments;
+    expire_removals(state);
     while (g_tree_nnodes(store->ended) > LIMIT_DEPLOYMENTS ||
            (store->ended_bytes > LIMIT_DEPLOYMENTS_BYTES && g_tree_nnodes(store->ended) > 1)) {
         const struct deployment *oldest = g_tree_node_key(g_tree_node_first(store->ended));

@@ -28,7 +28,7 @@ enum __attribute__((packed)) surge {
 struct step {
     struct change *change;
     char *name;
-    uint64_t generation;  /* the child's, once it has been given the target */
+    uint64_t generation;  /* the child's revision, once it has been given the target */
     uint64_t since_index; /* when it entered its state */
     uint32_t failures;    /* of processes that run the target */
     uint8_t action;       /* Brood__DeploymentStep__Action */
@@ -46,7 +46,7 @@ struct change {
     char *name;
     struct spec *target;    /* NULL: it is removed */
     struct spec *before;    /* what a rollback returns to; NULL: there was nothing of this name */
-    Brood__EntryRule *rule; /* for `after`, `start_first` and `job`; or NULL */
+    Brood__EntryRule *rule; /* for `after` and `start_first`; or NULL */
     Brood__UpdatePolicy *update_before; /* of a service that it removes; or NULL */
     int32_t count, count_before;        /* where `target` or `before` is a template */
     uint64_t revision_before;           /* the generation that `before` was */
@@ -88,6 +88,10 @@ const char *step_service(const struct step *step);
  * processes of earlier specs are using their time to stop. Cost: O(steps). */
 uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment);
 bool deployment_is_active(const struct deployment *deployment);
+/* Whether it is active, or is a removal that can be undone. It then keeps its blobs alive. */
+bool deployment_keeps_blobs(const struct deployment *deployment);
+/* Its change for this workload, or NULL. Borrowed. Cost: O(changes). */
+const struct change *deployment_find_change(const struct deployment *deployment, const char *name);
 /* Whether the deployment is a rollback, of itself or of another deployment. */
 bool deployment_is_rollback(const struct deployment *deployment);
 /* Whether the deployment's token has been revoked, or has expired by `at_ms` (since 1970). */

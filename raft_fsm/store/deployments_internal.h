@@ -9,8 +9,9 @@
 struct deployments {
     GTree *all; /* owns them */
     GTree *active, *blocked;
-    GTree *ended;   /* ordered by end time instead */
-    GTree *touched; /* those that the current command may have allowed to advance */
+    GTree *ended;    /* ordered by end time instead */
+    GTree *removals; /* the ended removals that can still be undone, by end time */
+    GTree *touched;  /* those that the current command may have allowed to advance */
     /* Of active ones, hashed by name; the iteration order is never used. */
     GHashTable *changes, *steps;
     size_t gradual; /* active ones */
@@ -58,11 +59,18 @@ void deployment_enter(struct state *state, struct deployment *deployment,
                       Brood__Deployment__State next, const char *reason);
 void deployment_set_blocked(struct state *state, struct deployment *deployment,
                             uint64_t blocked_by);
-/* Deletes the ended deployments that exceed the limits. */
+/* Deletes the specs of a workload from the ended deployments with a number in this closed range.
+ * Invalidates pointers to those deployments. Cost: O(their changes). */
+void deployments_erase_workload(struct state *state, const char *name, uint64_t first,
+                                uint64_t last);
+/* Deletes the ended deployments that exceed the limits, and the specs of workloads whose removal
+ * can no longer be undone. */
 void deployments_trim(struct state *state);
 
 /* Whether the target is a job without a schedule, which is expected to complete. */
 bool change_is_job(const struct change *change);
+/* Whether it only stores new secrets for the next run of such a job. */
+bool change_starts_no_run(const struct change *change);
 /* A job is not rolled back, because that would run the previous job again. The exception is a job
  * that had a schedule, because restoring a schedule runs nothing. */
 bool change_is_irreversible(const struct change *change);

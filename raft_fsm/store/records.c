@@ -420,8 +420,9 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
     }
     if (prefetch == NULL) return;
     child->prefetch = g_new(struct prefetch, 1);
-    *child->prefetch = (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index,
-                                         g_strdup(prefetch->error), prefetch->done};
+    *child->prefetch =
+        (struct prefetch){spec_ref(prefetch->outgoing), prefetch->index, g_strdup(prefetch->error),
+                          prefetch->done, prefetch->revision};
 }
 
 bool child_is_unplaced(const struct child_record *child)
@@ -485,9 +486,28 @@ Brood__ChildSpec *child_unpack_spec(const struct child_record *child, const stru
     return message;
 }
 
+void child_set_policy(struct child_record *child, const Brood__UpdatePolicy *update,
+                      bool start_first)
+{
+    message_free(child->rare->update);
+    child->rare->update = update != NULL ? message_copy(&update->base) : NULL;
+    child->rare->start_first = start_first;
+    child->deployed = true;
+}
+
 void child_set_revision(struct child_record *child, uint64_t revision)
 {
     child->lineage.revision = revision & G_MAXINT32;
+}
+
+uint64_t child_revision(const struct child_record *child)
+{
+    return child->lineage.revision != 0 ? child->lineage.revision : child->generation;
+}
+
+uint64_t child_assigned_revision(const struct child_record *child)
+{
+    return child->prefetch != NULL ? child->prefetch->revision : child_revision(child);
 }
 
 struct spec *child_assigned_spec(const struct child_record *child)

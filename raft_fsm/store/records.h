@@ -23,6 +23,9 @@ void child_set_rare(struct child_record *child, Brood__ChildRare *rare);
 void child_copy_status(struct child_record *child, const Brood__ChildStatus *status);
 /* Sets the state for the child's next process to a copy of `text`; NULL clears it. */
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index);
+/* Marks a child that is no replica as deployed, with a copy of `update`, which may be NULL. */
+void child_set_policy(struct child_record *child, const Brood__UpdatePolicy *update,
+                      bool start_first);
 /* Of a replica. */
 void child_set_revision(struct child_record *child, uint64_t revision);
 /* Sets a copy of `prefetch`; NULL ends it. */

@@ -28,6 +28,7 @@ const Brood__Run *child_newest_run(const struct child_record *child);
 /* NULL if it has no such run, or no longer keeps it. */
 const Brood__Run *child_run(const struct child_record *child, uint64_t number);
 
+/* The definition of a job: `restart: temporary`, with or without a schedule. */
 bool spec_is_job(const struct spec *spec);
 /* Whether a job is running on its node, so that a new spec or a drain must wait for it. */
 bool child_is_left_to_finish(const struct child_record *child);

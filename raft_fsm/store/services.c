@@ -8,6 +8,7 @@
 #include "raft_fsm/store/history.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
+#include "raft_fsm/store/workload.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------ records */
@@ -228,7 +229,8 @@ bool replica_is_outdated(const struct service_record *service, const struct chil
 {
     return replica->state != BROOD__CHILD_STATE__COMPLETED &&
            !(spec_equal(replica->spec, service->spec) &&
-             spec_equal(child_assigned_spec(replica), service->spec));
+             (spec_equal(child_assigned_spec(replica), service->spec) ||
+              child_is_left_to_finish(replica)));
 }
 
 struct census {
@@ -276,32 +278,51 @@ static Brood__Service__State summarise(const Brood__Service *shown, const struct
     return shown->ready < shown->count ? SERVICE_STATE(DEGRADED) : SERVICE_STATE(READY);
 }
 
-Brood__Service *service_describe(const struct state *state, const struct service_record *service)
+static struct service_counts single_counts(const struct child_record *child)
 {
-    struct service_counts counts = state_service_counts(state, service);
-    const struct change *change = state_change(state, service->name);
+    return (struct service_counts){.count = 1,
+                                   .replicas = 1,
+                                   .ready = child->state == BROOD__CHILD_STATE__RUNNING,
+                                   .outdated =
+                                       child->prefetch != NULL && !spec_is_job(child->spec)};
+}
+
+Brood__Service *workload_describe(const struct state *state, const struct workload *workload)
+{
+    struct service_counts counts = workload->service != NULL
+                                       ? state_service_counts(state, workload->service)
+                                       : single_counts(workload->child);
+    const struct change *change = state_change(state, workload->name);
     Brood__Service *shown = message_new(&brood__service__descriptor);
-    shown->name = g_strdup(service->name);
-    shown->spec = spec_unpack(service->spec);
+    shown->name = g_strdup(workload->name);
+    shown->spec = spec_unpack(workload->newest.spec);
     spec_fill_defaults(shown->spec);
-    if (service->update != NULL) shown->update = message_copy(&service->update->base);
-    shown->desired = g_strdup(service->stopped ? "stopped" : "running");
+    if (workload->update != NULL) shown->update = message_copy(&workload->update->base);
+    shown->desired = g_strdup(workload->stopped ? "stopped" : "running");
     if (change != NULL) shown->deployment = g_strdup(change->deployment->head->id);
-    MESSAGE_SET(shown, revision, service->revision);
+    MESSAGE_SET(shown, revision, workload->newest.number);
     MESSAGE_SET(shown, count, counts.count);
-    MESSAGE_SET(shown, per_node, service->count == COUNT_PER_NODE);
-    MESSAGE_SET(shown, start_first, service->start_first);
+    MESSAGE_SET(shown, per_node, workload->count == COUNT_PER_NODE);
+    MESSAGE_SET(shown, single, workload->child != NULL);
+    MESSAGE_SET(shown, deployed, workload->deployed);
+    MESSAGE_SET(shown, start_first, workload->start_first);
     MESSAGE_SET(shown, replicas, counts.replicas);
     MESSAGE_SET(shown, ready, counts.ready);
     MESSAGE_SET(shown, outdated, counts.outdated);
     MESSAGE_SET(shown, surplus, counts.surplus);
     MESSAGE_SET(shown, mixed, change == NULL && counts.outdated + counts.surplus > 0);
-    MESSAGE_SET(shown, ran_well, service->lineage.ran_well);
-    MESSAGE_SET(shown, create_index, service->create_index);
-    MESSAGE_SET(shown, modify_index, service->modify_index);
+    MESSAGE_SET(shown, ran_well, workload->newest.lineage.ran_well);
+    MESSAGE_SET(shown, create_index, workload->create_index);
+    MESSAGE_SET(shown, modify_index, workload->modify_index);
     MESSAGE_SET(shown, state,
-                summarise(shown, change, service->stopped, spec_is_job(service->spec)));
+                summarise(shown, change, workload->stopped, spec_is_job(workload->newest.spec)));
     return shown;
+}
+
+Brood__Service *service_describe(const struct state *state, const struct service_record *service)
+{
+    struct workload workload = service_workload(service);
+    return workload_describe(state, &workload);
 }
 
 /* -------------------------------------------------------- per-node services */

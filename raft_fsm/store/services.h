@@ -56,7 +56,7 @@ struct service_counts {
 /* Cost: that of state_each_replica, and O(nodes) for a per-node service. */
 struct service_counts state_service_counts(const struct state *state,
                                            const struct service_record *service);
-/* What the API shows of a service, with all defaults of its spec. For message_free. */
+/* workload_describe for a service record. */
 Brood__Service *service_describe(const struct state *state, const struct service_record *service);
 
 #endif

@@ -66,7 +66,7 @@ struct lineage {
     uint64_t at_ms;          /* when this generation was made */
     uint64_t deployment;     /* by which; 0: by none */
     uint32_t returns_to;     /* the earlier generation, if a rollback made it; else 0 */
-    uint32_t revision : 31;  /* of a replica: the revision of its service that it has */
+    uint32_t revision : 31;  /* of a replica or surge replica: see child_revision */
     bool ran_well : 1;       /* see workload.h; never set for a replica */
 };
 
@@ -77,6 +77,7 @@ struct prefetch {
     uint64_t index;        /* when the fetch was requested */
     char *error;           /* why its last attempt failed, or NULL */
     bool done;             /* the node has the artifacts; a rollout decides when the child stops */
+    uint64_t revision;     /* of `outgoing` */
 };
 
 /* Its const strings are shared (lib/base/shared_string.h). The order of the fields avoids padding.
@@ -100,6 +101,7 @@ struct child_record {
     bool removing;     /* deleted; the record stays until its processes are gone */
     bool ordered;      /* the state machine restarts it, not its agent */
     bool has_run;      /* with this spec, so a start failure may be transient */
+    bool deployed;     /* it is no replica, and a deployment has given it an update policy */
     bool no_node_fits; /* it is pending because the scheduler has refused every node */
 
     /* The assignment. node == NULL: none. */
@@ -140,6 +142,10 @@ struct child_record *child_ref(const struct child_record *child);
 void child_unref(struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
+/* The revision of its workload that the child has, and the one that its node is to run. These are
+ * the version numbers that users see; `generation` counts the specs of this record. */
+uint64_t child_revision(const struct child_record *child);
+uint64_t child_assigned_revision(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
 /* Whether no node fits it, or it waits for its data. */
 bool child_is_unplaced(const struct child_record *child);

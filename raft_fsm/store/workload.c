@@ -13,18 +13,51 @@ static bool is_own_workload(const struct child_record *child)
     return child != NULL && child->spec->service == NULL && !child->rare->surge && !child->removing;
 }
 
+struct workload service_workload(const struct service_record *service)
+{
+    return (struct workload){.service = service,
+                             .name = service->name,
+                             .newest = service_generation(service),
+                             .update = service->update,
+                             .count = service->count,
+                             .start_first = service->start_first,
+                             .stopped = service->stopped,
+                             .deployed = true,
+                             .create_index = service->create_index,
+                             .modify_index = service->modify_index};
+}
+
+struct workload child_workload(const struct child_record *child)
+{
+    return (struct workload){.child = child,
+                             .name = child->name,
+                             .newest = child_generation(child),
+                             .update = child->rare->update,
+                             .count = 1,
+                             .start_first = child->rare->start_first,
+                             .stopped = child->desired == BROOD__DESIRED__DESIRED_STOPPED,
+                             .deployed = child->deployed,
+                             .create_index = child->create_index,
+                             .modify_index = child->modify_index};
+}
+
 bool state_workload(const struct state *state, const char *name, struct workload *workload)
 {
-    *workload = (struct workload){.service = state_service(state, name)};
-    if (workload->service != NULL) {
-        workload->newest = service_generation(workload->service);
-        return true;
-    }
+    const struct service_record *service = state_service(state, name);
     const struct child_record *child = state_child(state, name);
-    if (!is_own_workload(child)) return false;
-    workload->child = child;
-    workload->newest = child_generation(child);
-    return true;
+    *workload = service != NULL          ? service_workload(service)
+                : is_own_workload(child) ? child_workload(child)
+                                         : (struct workload){0};
+    return workload->name != NULL;
+}
+
+bool state_no_workload(const struct state *state, const char *name, struct fault *fault)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child == NULL || child->removing || child->spec->service == NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "", "service or child '%s' not found", name);
+    return fault_set(fault, FAULT_NOT_FOUND, "", "'%s' is a replica; specify its service '%s'",
+                     name, child->spec->service);
 }
 
 static bool collect_replica(const struct child_record *replica, void *children)
@@ -78,7 +111,7 @@ static bool judge_by_runs(const struct child_record *job, bool presumed)
     bool has_succeeded = job->rare->succeeded_at_ms > job->lineage.at_ms, has_failed = false;
     for (size_t i = 0; i < job->rare->n_runs; i++) {
         const Brood__Run *run = job->rare->runs[i];
-        bool is_own = run->generation == job->generation;
+        bool is_own = run->revision == job->generation;
         if (run->state == RUN(SUCCEEDED) && is_own) return true;
         if (run->state == RUN(SUCCEEDED)) has_succeeded = false;
         if (run->state == RUN(FAILED) && is_own) has_failed = true;
@@ -89,7 +122,7 @@ static bool judge_by_runs(const struct child_record *job, bool presumed)
 bool workload_ran_well(const struct state *state, const struct workload *workload)
 {
     if (workload->newest.lineage.ran_well) return true;
-    const char *name = workload->child != NULL ? workload->child->name : workload->service->name;
+    const char *name = workload->name;
     if (state_change(state, name) != NULL) return false;
     if (workload->child != NULL) return has_run_long(state, workload->child);
     g_autoptr(GPtrArray) replicas = workload_children(state, name);

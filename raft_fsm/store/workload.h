@@ -1,5 +1,6 @@
-/* workload.h — what services and children that are no replicas have in common: a name, a spec, and
- * earlier specs to return to. Private to raft_fsm/. Pure.
+/* workload.h — a workload: a name with a spec, an update policy and earlier revisions. Its
+ * instances are children. With `count` it is stored in a service record; without, in the record of
+ * its only instance, so that a PUT writes one record (decision 44). Pure.
  *
  * Whether a generation *ran well* is recorded in its lineage: when all of its children have passed
  * a deployment that ended with it in place, when it is written by a PUT, or when a process of it
@@ -15,13 +16,27 @@
 struct workload {
     const struct service_record *service; /* one of these two is NULL */
     const struct child_record *child;
+    const char *name;
     struct generation newest;
+    const Brood__UpdatePolicy *update; /* NULL: the defaults */
+    int32_t count;                     /* or COUNT_PER_NODE; 1 if it has none */
+    bool start_first, stopped;
+    bool deployed; /* false for a child that is managed by PUT alone */
+    uint64_t create_index, modify_index;
 };
+/* The workload that a record holds. It borrows from the record. The child must be no replica. */
+struct workload service_workload(const struct service_record *service);
+struct workload child_workload(const struct child_record *child);
 /* False if there is none, or it is being removed. A service hides a child of its name. */
 bool state_workload(const struct state *state, const char *name, struct workload *workload);
 /* The child of that name and the replicas of that service, without surge replicas and those that
  * are being removed. The array borrows them, and the caller unrefs it. */
 GPtrArray *workload_children(const struct state *state, const char *name);
+
+/* Sets the fault for a name that state_workload does not find. Returns false, like fault_set. */
+bool state_no_workload(const struct state *state, const char *name, struct fault *fault);
+/* What the API shows of a workload, with all defaults of its spec. Free with message_free. */
+Brood__Service *workload_describe(const struct state *state, const struct workload *workload);
 
 /* Refuses to add or remove the `count` of a workload that is bound to its data, or to change it to
  * or from per_node: its children would get new names, which are not bound to that data. `count` is

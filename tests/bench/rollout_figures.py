@@ -121,7 +121,7 @@ def measure_generations(cluster):
                 "MiB",
             )
     expect_equal(
-        len(cluster.api("GET", "/v1/children/k00000/generations")["items"]), 21, "kept generations"
+        len(cluster.api("GET", "/v1/services/k00000/revisions")["items"]), 21, "kept generations"
     )
 
 

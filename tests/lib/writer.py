@@ -84,7 +84,7 @@ class Writer(threading.Thread):
             expect_equal(
                 there[name]["spec"]["env"]["NUMBER"], name.rpartition("-")[2], f"what {name} holds"
             )
-            expect_equal(there[name]["generation"], 1, f"generation of {name}")
+            expect_equal(there[name]["revision"], 1, f"generation of {name}")
 
 
 class Load:

@@ -228,7 +228,7 @@ static void judge_service(struct judgement *judgement, const struct service_reco
 static bool is_superseded(const struct expectation *expected, const struct child_record *child)
 {
     if (expected->revision == 0 || expected->goal == GOAL_STOPPED) return false;
-    return child->generation != expected->revision &&
+    return child_revision(child) != expected->revision &&
            !(expected->goal == GOAL_COMPLETED && expected->run != 0 && spec_is_job(child->spec));
 }
 

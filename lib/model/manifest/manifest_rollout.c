@@ -112,8 +112,8 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
         return json_path_refuse(&path, fault, "child '%.64s' not found in this manifest",
                                 item->string);
     const struct manifest_entry *entry = &reading->entries[other];
-    if (completed && entry->spec->restart == BROOD__RESTART_POLICY__PERMANENT)
-        return json_path_refuse(&path, fault, "'%s' is permanent, so it never completes",
+    if (completed && entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY)
+        return json_path_refuse(&path, fault, "'%s' is not a job: set its 'restart' to 'temporary'",
                                 item->string);
     if (entry->spec->schedule != NULL)
         return json_path_refuse(
@@ -131,7 +131,6 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
     MESSAGE_SET(after, completed, completed);
     rule->after = g_renew(Brood__EntryRule__After *, rule->after, rule->n_after + 1);
     rule->after[rule->n_after++] = after;
-    if (completed) MESSAGE_SET(rule_of(reading, other), job, true);
     return read_entry(reading, other);
 }
 

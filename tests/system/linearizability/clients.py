@@ -78,7 +78,7 @@ class History:
                 index,
                 child["modify_index"],
                 child["spec"]["env"]["VALUE"],
-                child["generation"],
+                child["revision"],
                 child["desired"],
             )
             if child
@@ -109,7 +109,7 @@ def spec_of(name, value):
 
 def shown_of(child):
     return (
-        f" value={child['spec']['env']['VALUE']} generation={child['generation']} "
+        f" value={child['spec']['env']['VALUE']} generation={child['revision']} "
         f"desired={child['desired']}"
         f" modify={child['modify_index']} fence={child['fence'] or 0}"
     )

@@ -113,7 +113,7 @@ END_TEST
 
 START_TEST(a_launch_order_is_built_from_the_assignment)
 {
-    Brood__Assignment *assignment = assignment_of("web epoch=7 generation=3 shutdown=-1", 1);
+    Brood__Assignment *assignment = assignment_of("web epoch=7 revision=3 shutdown=-1", 1);
     struct launch_order order;
     ck_assert(launch_prepare(launch, assignment, &status, NULL, &order, &failure));
     ck_assert_str_eq(order.message.identity.name, "web");

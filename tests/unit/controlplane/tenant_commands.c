@@ -145,6 +145,8 @@ static Brood__Command *random_service_request(const struct draw *draw)
         (Brood__ServiceRequest__Kind)any_value(draw, &brood__service_request__kind__descriptor);
     if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__ROLLBACK;
     else if (one_in(draw, 4)) request->kind = BROOD__SERVICE_REQUEST__KIND__SCALE;
+    if (request->kind == BROOD__SERVICE_REQUEST__KIND__REMOVE)
+        MESSAGE_SET(request, purge, one_in(draw, 2));
     if (request->kind == BROOD__SERVICE_REQUEST__KIND__SIGNAL) request->signal = g_strdup("SIGHUP");
     if (request->kind == BROOD__SERVICE_REQUEST__KIND__SCALE)
         MESSAGE_SET(request, count, (uint32_t)below(draw, 3));

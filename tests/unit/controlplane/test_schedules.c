@@ -303,7 +303,7 @@ START_TEST(a_new_command_waits_for_the_next_due_time)
     apply_job("/bin/c", EVERY_MINUTE);
     ck_is_idle();
     lead_at(MIDNIGHT + 2 * MINUTE);
-    ck_assert_uint_eq(child_current_run(job())->generation, 3);
+    ck_assert_uint_eq(child_current_run(job())->revision, 3);
 }
 END_TEST
 
@@ -338,7 +338,7 @@ START_TEST(a_run_without_an_attempt_uses_the_new_spec)
     apply_job("/bin/a", EVERY_MINUTE);
     request(REQUEST(TRIGGER));
     apply_job("/bin/b", EVERY_MINUTE);
-    ck_assert(child_current_run(job())->number == 1 && child_current_run(job())->generation == 2);
+    ck_assert(child_current_run(job())->number == 1 && child_current_run(job())->revision == 2);
 }
 END_TEST
 

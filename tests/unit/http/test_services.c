@@ -93,11 +93,11 @@ START_TEST(a_service_is_shown_apart_from_children_of_similar_names)
     ck_assert_ptr_nonnull(strstr(response->body, "service"));
     response = expect_problem("not_found", NULL, "GET", "/v1/names/web", NULL);
     ck_assert_ptr_nonnull(strstr(response->body, "service"));
-    expect_problem("not_found", NULL, "GET", "/v1/services/web-x", NULL);
-    expect_problem("not_found", NULL, "POST", "/v1/services/web-x/rollback", NULL);
-    expect_problem("not_found", NULL, "POST", "/v1/children/web/rollback", NULL);
+    ck_assert_double_eq(number_of(expect(200, "GET", "/v1/services/web-x", NULL)->json, "count"),
+                        1);
+    expect_problem("conflict", NULL, "POST", "/v1/services/web-x/scale", NULL);
     expect_problem("conflict", NULL, "PUT", "/v1/children/web-0", SPEC);
-    expect_problem("conflict", NULL, "POST", "/v1/children/web-0/rollback", NULL);
+    expect_problem("not_found", NULL, "POST", "/v1/services/web-0/rollback", NULL);
     expect_problem("conflict", NULL, "DELETE", "/v1/children/web-0", NULL);
 }
 END_TEST
@@ -144,14 +144,14 @@ START_TEST(a_secret_and_a_rollback_each_make_a_revision)
     expect(200, "POST", WEB "/rollback", "{\"revision\":1}");
 
     response = expect(200, "GET", WEB "/revisions", NULL);
-    ck_assert_double_eq(number_of(response->json, "items/0/generation"), 4);
+    ck_assert_double_eq(number_of(response->json, "items/0/revision"), 4);
     ck_assert_double_eq(number_of(response->json, "items/0/returns_to"), 1);
     ck_assert_str_eq(text_of(response->json, "items/0/spec/description"), "one");
     ck_assert_ptr_nonnull(text_of(response->json, "items/0/spec/secrets/A/set_at"));
     ck_assert_ptr_null(strstr(response->body, "hunter2"));
-    response = expect(200, "GET", WEB "/revisions?generation=2", NULL);
+    response = expect(200, "GET", WEB "/revisions?revision=2", NULL);
     ck_assert_str_eq(text_of(response->json, "spec/description"), "two");
-    expect_problem("not_found", "/generation", "GET", WEB "/revisions?generation=5", NULL);
+    expect_problem("not_found", "/revision", "GET", WEB "/revisions?revision=5", NULL);
 }
 END_TEST
 

@@ -14,6 +14,7 @@ Suite *suite_rollout(void);
 Suite *suite_runs(void);
 Suite *suite_sealed_secrets(void);
 Suite *suite_service_revisions(void);
+Suite *suite_workloads(void);
 Suite *suite_services(void);
 Suite *suite_supervisors(void);
 Suite *suite_nodes(void);

@@ -216,7 +216,7 @@ END_TEST
 START_TEST(a_job_comes_first_deletions_last_and_a_rollback_restores_all_but_the_job)
 {
     DO(apply_manifest("{'supervisor':'shop','max_restarts':9,'prune':true,'update':{},'children':["
-                      "{'name':'job','restart':'transient','command':['j']},"
+                      "{'name':'job','restart':'temporary','command':['j']},"
                       "{'name':'web','count':2,'command':['2'],'after':{'job':'completed'}}]}"));
     pass("job");
     EXPECT("running: j/starting 1/waiting 1/waiting 1/waiting");
@@ -399,7 +399,7 @@ static Brood__Command *random_manifest(GRand *random)
              "'web','count':3", "'web'", "'other'", "'web','count':'per_node'");
     return apply_manifest("{'supervisor':'shop','prune':true,'adopt':true,%s'children':["
                           "{'name':%s,'command':['%d'],'after':{%s}},"
-                          "{'name':'job','restart':'transient','command':['j']}]}",
+                          "{'name':'job','restart':'temporary','command':['j']}]}",
                           policy, shape, g_rand_int_range(random, 0, 3), after);
 }
 

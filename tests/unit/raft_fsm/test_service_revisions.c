@@ -79,7 +79,7 @@ START_TEST(a_rollout_goes_on_after_a_new_secret_or_count)
 }
 END_TEST
 
-START_TEST(a_new_secret_of_a_child_neither_ends_its_rollout_nor_makes_it_good)
+START_TEST(a_put_of_a_new_secret_does_not_mark_a_failed_release_as_good)
 {
     DO(put_child("db", "1"));
     DO(apply_manifest(
@@ -91,7 +91,7 @@ START_TEST(a_new_secret_of_a_child_neither_ends_its_rollout_nor_makes_it_good)
     put->put_child->spec = message_of(&brood__child_spec__descriptor,
                                       "{'name':'db','command':['2'],'secrets':{'KEY':'new'}}");
     DO(put);
-    ck_assert(g_str_has_prefix(picture(), _i == 0 ? "paused" : "aborted"));
+    ck_assert(g_str_has_prefix(picture(), "aborted"));
     DO(apply_manifest("{'update':{},'children':[{'name':'db','command':['3']}]}"));
     bring_up("db"), crash("db"), settle();
     expect_children("db=1new web-0=1 web-1=1 web-2=1");
@@ -394,8 +394,7 @@ Suite *suite_service_revisions(void)
     tcase_add_loop_test(tests, a_rollback_keeps_the_secrets_that_were_changed_since, 0, 2);
     tcase_add_test(tests, a_secret_that_breaks_the_first_replica_is_taken_back);
     tcase_add_test(tests, a_rollout_goes_on_after_a_new_secret_or_count);
-    tcase_add_loop_test(tests, a_new_secret_of_a_child_neither_ends_its_rollout_nor_makes_it_good,
-                        0, 2);
+    tcase_add_loop_test(tests, a_put_of_a_new_secret_does_not_mark_a_failed_release_as_good, 0, 2);
     tcase_add_test(tests, the_last_good_revision_outlasts_any_number_of_bad_ones);
     tcase_add_test(tests, a_revision_ran_well_although_another_child_failed);
     tcase_add_loop_test(tests, a_long_run_is_recorded_before_its_process_ends, 0, 2);

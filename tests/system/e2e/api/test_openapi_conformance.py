@@ -272,11 +272,10 @@ def releases(api):
     api("promoteDeployment", 409, id=mixed)
     api("updateService", 409)
     api("applyManifest", 200, service_manifest("3"), **RUNNING)
-    api("rollbackChild", 409, name="api-0")
     for description in ("one", "two"):
         entry = SLEEP | {"name": "plain", "description": description}
         api("applyManifest", 200, {"children": [entry]}, **RUNNING)
-    follow(api, exercise(api, "rollbackChild", 200, name="plain"))
+    follow(api, api("rollbackService", 200, name="plain"))
 
 
 def services(api):

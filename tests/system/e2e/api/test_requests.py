@@ -133,7 +133,7 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
         expect_equal(
             cluster.put(
                 {"name": "watched", "command": SLEEP, "description": f"{server}{mode}"}, wait=None
-            )["generation"]
+            )["revision"]
             > 1,
             True,
             "changed",

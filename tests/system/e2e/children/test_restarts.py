@@ -171,7 +171,7 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     """stop, start, restart, update, move, signal and delete, with ?wait."""
     first = cluster.put(cluster.witness_spec("web", "beat=50"))
     expect_equal(
-        (first["state"], first["generation"], first["desired"]),
+        (first["state"], first["revision"], first["desired"]),
         ("running", 1, "running"),
         "after PUT",
     )
@@ -179,20 +179,20 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
 
     again = cluster.put(cluster.witness_spec("web", "beat=50"), status=200)
     expect_equal(
-        (again["generation"], again["pid"]), (1, first["pid"]), "an equal PUT changes nothing"
+        (again["revision"], again["pid"]), (1, first["pid"]), "an equal PUT changes nothing"
     )
 
     described = cluster.put(
         cluster.witness_spec("web", "beat=50", description="a page"), status=200
     )
     expect_equal(
-        (described["generation"], described["pid"]),
+        (described["revision"], described["pid"]),
         (2, first["pid"]),
         "a description needs no restart",
     )
 
     updated = cluster.put(cluster.witness_spec("web", "beat=60"), status=200)
-    expect_equal(updated["generation"], 3, "generation after another command")
+    expect_equal(updated["revision"], 3, "generation after another command")
     expect(
         updated["pid"] != first["pid"] and updated["epoch"] > first["epoch"],
         "another command needs another process",
@@ -205,7 +205,7 @@ def test_a_child_can_be_stopped_started_updated_moved_signalled_and_deleted(clus
     cluster.api("POST", "/v1/children/web/stop?wait=stopped")
 
     started = cluster.api("POST", "/v1/children/web/start?wait=running")
-    expect_equal((started["state"], started["generation"]), ("running", 3), "after start")
+    expect_equal((started["state"], started["revision"]), ("running", 3), "after start")
     expect(started["fence"] > updated["fence"], "the fence did not grow")
 
     restarted = cluster.api("POST", "/v1/children/web/restart?wait=running")
@@ -382,7 +382,7 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
     )
     expect_equal(variables["MODE"], "prod", "MODE")
     expect(
-        "PATH" in variables and "BROOD_DATA_DIR" in variables and "BROOD_GENERATION" in variables,
+        "PATH" in variables and "BROOD_DATA_DIR" in variables and "BROOD_REVISION" in variables,
         f"missing: {variables}",
     )
     strange = {key for key in variables if not key.startswith("BROOD_")} - {

@@ -200,7 +200,7 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
             f"'{words}' in the reason: {child['reason']}",
         )
         expect_equal(
-            [child[field] for field in ("state", "pid", "running_generation", "failure")],
+            [child[field] for field in ("state", "pid", "running_revision", "failure")],
             ["running", first["pid"], 1, "bad_artifact"],
             words,
         )
@@ -214,7 +214,7 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     )
     back = cluster.put(good)
     expect_equal(
-        [back[field] for field in ("pid", "running_generation", "failure", "reason")],
+        [back[field] for field in ("pid", "running_revision", "failure", "reason")],
         [first["pid"], None, None, ""],
         "after the return",
     )
@@ -309,7 +309,7 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
     wait_until("the next agent fetches", lambda: len(origin.asked("held")) == 2)
     waiting = cluster.child("web")
     expect_equal(
-        (waiting["pid"], waiting["generation"], waiting["running_generation"]),
+        (waiting["pid"], waiting["revision"], waiting["running_revision"]),
         (first["pid"], 2, 1),
         "during the download",
     )

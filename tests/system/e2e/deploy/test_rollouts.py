@@ -77,7 +77,7 @@ def fewest_ready(cluster, since):
     made."""
     ready, counts = set(), []
     for event in cluster.events(query="topic=child", server=cluster.wait_leader()):
-        if event["name"].startswith("web-"):
+        if event["name"].startswith("web"):
             (ready.add if event["state"] == "running" else ready.discard)(event["name"])
             if event["index"] >= int(since[2:]):
                 counts.append(len(ready))
@@ -142,11 +142,11 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
         [item["spec"]["env"]["RELEASE"] for item in kept], ["2", "3", "2", "1"], "generations"
     )
     expect_equal(
-        cluster.api("GET", "/v1/services/web/revisions?generation=2")["deployment"],
+        cluster.api("GET", "/v1/services/web/revisions?revision=2")["deployment"],
         good["id"],
         "who made the second",
     )
-    cluster.api("GET", "/v1/services/web/revisions?generation=5", status=404)
+    cluster.api("GET", "/v1/services/web/revisions?revision=5", status=404)
 
     paused = begin(
         cluster,
@@ -274,7 +274,7 @@ def test_a_rollout_goes_on_when_the_leader_is_killed_at_each_step(cluster):
     try:
         for step in range(count):
             wait_until(
-                f"step {step} has begun", lambda: cluster.child(f"web-{step}")["generation"] == 2
+                f"step {step} has begun", lambda: cluster.child(f"web-{step}")["revision"] == 2
             )
             cluster.wait_ready()
             expect(pipeline.poll() is None, "--wait has ended before the rollout")

@@ -19,6 +19,7 @@ from tests.system.e2e.cli.test_commands import (
     write_json,
 )
 from tests.system.e2e.deploy.test_pipeline import (
+    ROLLED_BACK,
     ROLLOUT_FAILED,
     SLEEP,
     begun,
@@ -33,10 +34,13 @@ SCRIPT = """trap 'echo hangup' HUP; trap 'echo reloading' USR1
 echo "release $V$PASSWORD"; while :; do sleep 1000 & wait; done"""
 
 
+each_count = pytest.mark.parametrize("count", [None, 1, 3], ids="count={}".format)
+
+
 def web(release, count=3, **fields):
     return {
         "name": "web",
-        "count": count,
+        **({} if count is None else {"count": count}),
         "command": ["/bin/sh", "-c", SCRIPT],
         "env": {"V": str(release)},
         "reload": {"signal": "SIGUSR1"},
@@ -59,7 +63,7 @@ def apply(cluster, code, *entries, options=(), **update):
 
 def releases(cluster):
     return [
-        int(child["spec"]["env"]["V"]) for child in cluster.children("service=web&state=running")
+        int(child["spec"]["env"]["V"]) for child in cluster.children("prefix=web&state=running")
     ]
 
 
@@ -71,7 +75,7 @@ def wait_logged(cluster, text, count):
     wait_until(
         f"{count} replicas have written {text!r}",
         lambda: len(
-            set(re.findall(rf"^(web-\d) \| {text}$", check(cluster, DONE, "logs", "web"), re.M))
+            set(re.findall(rf"^(web-\d \| )?{text}$", check(cluster, DONE, "logs", "web"), re.M))
         )
         == count,
     )
@@ -79,7 +83,71 @@ def wait_logged(cluster, text, count):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=2)
-def test_commands_on_a_service_act_on_all_its_replicas(cluster):
+@each_count
+def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
+    size = count or 1
+    apply(cluster, DONE, web(1, count))
+    shown = cluster.api("GET", "/v1/services/web")
+    expect_equal(
+        (shown["ready"], shown["revision"], shown["update"]["stable_ms"]), (size, 1, 0), "workload"
+    )
+    wait_logged(cluster, "release 1", size)
+    check(cluster, DONE, "signal", "web", "HUP")
+    wait_logged(cluster, "hangup", size)
+    check(cluster, DONE, "reload", "web")
+    wait_logged(cluster, "reloading", size)
+    expect_equal(
+        [line.split(" | ")[-1] for line in check(cluster, DONE, "logs", "web").splitlines()],
+        ["release 1"] * size + ["hangup"] * size + ["reloading"] * size,
+        "the order of merged lines",
+    )
+
+    before = pids(cluster)
+    check(cluster, DONE, "restart", "web")
+    expect(not set(before.values()) & set(pids(cluster).values()), "an instance was not restarted")
+    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), size - 1, "fewest ready")
+    says(cluster, DONE, "ignores the availability budget", "restart", "web", "--force")
+    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), 0, "fewest ready with --force")
+    apply(cluster, DONE, web(1, count), start_first=True)
+    check(cluster, DONE, "restart", "web")
+    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), size, "with start_first")
+
+    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
+    says(cluster, DONE, "PASSWORD", "secret", "web")
+    says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
+    check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
+    check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
+    expect_equal({child["revision"] for child in cluster.children()}, {3}, "revisions")
+
+    check(cluster, DONE, "stop", "web")
+    expect_equal(releases(cluster), [], "after stop")
+    says(cluster, CONFLICT, "is stopped", "restart", "web")
+    apply(cluster, CONFLICT, web(2, count))
+    check(cluster, DONE, "start", "web")
+    expect_equal(releases(cluster), [2] * size, "after start")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@each_count
+def test_a_wrong_secret_and_a_removal_are_rolled_back(cluster, count):
+    command = ["/bin/sh", "-c", 'test "$PASSWORD" = sesame && exec sleep 1000']
+    entry = web(1, count, command=command, secrets={"PASSWORD": "sesame"})
+    apply(cluster, DONE, entry, stable_ms=1000, max_parallel=3)
+    check(cluster, ROLLED_BACK, "secret", "set", "web", "PASSWORD", stdin="mistyped")
+    history = json.loads(check(cluster, DONE, "-o", "json", "history", "web"))["items"]
+    expect_equal([item["ran_well"] for item in history], [True, False, True], "ran well")
+
+    says(cluster, DONE, "web: removed", "rm", "web")
+    expect_equal(cluster.children(), [], "after rm")
+    check(cluster, DONE, "rollback", "web")
+    expect_equal(releases(cluster), [1] * (count or 1), "after the rollback")
+    check(cluster, DONE, "rm", "web", "--purge")
+    check(cluster, NOT_FOUND, "rollback", "web")
+    says(cluster, DONE, "stores no secrets", "secret", "reseal", "--dry-run")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_service_is_scaled_and_its_replicas_cannot_be_changed_individually(cluster):
     apply(cluster, DONE, web(1))
     expect_equal(
         check(cluster, DONE, "services").splitlines()[1].split()[:4],
@@ -87,27 +155,8 @@ def test_commands_on_a_service_act_on_all_its_replicas(cluster):
         "the list",
     )
     says(cluster, DONE, "3 of 3 are ready", "show", "web")
-    says(cluster, DONE, "web, revision 1", "show", "web-1")
+    says(cluster, DONE, "replica of", "show", "web-1")
     expect("web" in check(cluster, DONE, "complete", "scale", "").split(), "completion")
-    wait_logged(cluster, "release 1", 3)
-    check(cluster, DONE, "signal", "web", "HUP")
-    wait_logged(cluster, "hangup", 3)
-    check(cluster, DONE, "reload", "web")
-    wait_logged(cluster, "reloading", 3)
-    lines = [line.split() for line in check(cluster, DONE, "logs", "web").splitlines()]
-    expect_equal(
-        [line[2] for line in lines],
-        ["release"] * 3 + ["hangup"] * 3 + ["reloading"] * 3,
-        "the order of merged lines",
-    )
-
-    before = pids(cluster)
-    says(cluster, DONE, "3 of 3 replicas are ready", "restart", "web")
-    expect(not set(before.values()) & set(pids(cluster).values()), "a replica was not restarted")
-    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), 2, "fewest ready in a restart")
-    says(cluster, DONE, "ignores the availability budget", "restart", "web", "--force")
-    expect_equal(fewest_ready(cluster, latest(cluster)["id"]), 0, "fewest ready with --force")
-
     with begun(cluster, "logs", "web", "--follow", "--tail", "1") as logs:
         read_until(logs, r"web-\d \| release 1")
         check(cluster, DONE, "scale", "web", "4")
@@ -118,26 +167,12 @@ def test_commands_on_a_service_act_on_all_its_replicas(cluster):
         says(cluster, DONE, "unchanged", "scale", "web", "2")
         check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
         read_until(logs, r"web-1 \| release 1\*\*\*")
-        says(cluster, DONE, "PASSWORD", "secret", "web")
-        says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
-        says(cluster, CONFLICT, "its service 'web'", "secret", "rm", "web-0", "PASSWORD")
-        check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
-        check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
-        says(cluster, CONFLICT, "its service 'web'", "scale", "web-0", "2")
+        says(cluster, NOT_FOUND, "its service 'web'", "secret", "rm", "web-0", "PASSWORD")
+        says(cluster, NOT_FOUND, "its service 'web'", "scale", "web-0", "2")
         says(cluster, CONFLICT, "is a service", "move", "web")
-        says(cluster, CONFLICT, "its service 'web'", "history", "web-0")
+        says(cluster, NOT_FOUND, "its service 'web'", "history", "web-0")
         check(cluster, USAGE, "logs", "web", "--previous")
 
-        check(cluster, DONE, "stop", "web")
-        expect_equal(
-            [child["state"] for child in cluster.children()], ["stopped"] * 2, "after stop"
-        )
-        expect(
-            "the new revision has not run" in apply(cluster, CONFLICT, web(2, count=2)),
-            "an untried release",
-        )
-        check(cluster, DONE, "start", "web")
-        expect_equal(releases(cluster), [2, 2], "after start")
         says(cluster, DONE, "web: removed", "rm", "web")
         expect_equal(cluster.children(), [], "after rm")
         read_until(logs, "'web' was removed")
@@ -146,12 +181,13 @@ def test_commands_on_a_service_act_on_all_its_replicas(cluster):
 
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(cluster):
+@each_count
+def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(cluster, count):
     def release(number):
         apply(
             cluster,
             DONE,
-            web(number, count=2),
+            web(number, count),
             {"name": "db", "command": SLEEP, "env": {"V": str(number)}},
         )
         return latest(cluster)["id"]
@@ -163,23 +199,24 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
     check(cluster, CONFLICT, "rollback", first)
     second, third = release(2), release(3)
     says(cluster, USAGE, "--to DEPLOYMENT", "rollback", third, second)
-    check(cluster, DONE, "scale", "web", "3")
+    check(cluster, DONE if count else CONFLICT, "scale", "web", "2")
+    size = 2 if count else 1
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
     check(cluster, DONE, "rollback", "--owner", "git:shop", "--rolling", "2")
     expect_equal(
         (running(), latest(cluster)["by"]),
-        (([2] * 3, 2), getpass.getuser()),
+        (([2] * size, 2), getpass.getuser()),
         "after the latest release was undone",
     )
     says(cluster, DONE, "PASSWORD", "secret", "web")
 
     check(cluster, DONE, "rollback", "web", "--to", "3", "--force")
     check(cluster, DONE, "rollback", "db", "--to", "3")
-    expect_equal(running(), ([3] * 3, 3), "after returning to a numbered revision")
+    expect_equal(running(), ([3] * size, 3), "after returning to a numbered revision")
     says(cluster, DONE, "back to 3", "history", "web")
     check(cluster, NOT_FOUND, "rollback", "web", "--to", "99")
     check(cluster, DONE, "rollback", "--supervisor", "shop", "--to", first)
-    expect_equal(running(), ([1] * 3, 1), "after returning to the first release")
+    expect_equal(running(), ([1] * size, 1), "after returning to the first release")
 
 
 @pytest.mark.timeout(90)
@@ -217,14 +254,15 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster):
+@pytest.mark.parametrize("count", [{}, {"count": 1}], ids=["count=None", "count=1"])
+def test_an_export_of_services_changes_nothing_when_it_is_applied(cluster, count):
     def entry(name, **fields):
         return {"name": name, "command": SLEEP, **fields}
 
     cluster.apply([entry("b", count=2), entry("plain")], supervisor="shop", max_children=20)
     for name, update in (("c", {"max_parallel": 2}), ("d", {"start_first": True})):
         cluster.apply(
-            [entry(name, count=1, secrets={"A": "x"})],
+            [entry(name, secrets={"A": "x"}, **count)],
             supervisor="shop",
             max_children=20,
             update=dict(update, stable_ms=0),

@@ -35,7 +35,7 @@ ALLOWED = {
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
-        GET children/{name}/generations, GET deployments/{id}, GET names/{name}/members,
+        GET deployments/{id}, GET names/{name}/members,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome",
@@ -56,7 +56,7 @@ ALLOWED = {
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
         POST deployments/{id}/rollback, POST deployments/{id}/promote,
-        POST deployments/{id}/restore, POST children/{name}/rollback, PATCH services/{name},
+        POST deployments/{id}/restore, PATCH services/{name},
         DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
         POST children/{name}/runs""",
     "admin": """

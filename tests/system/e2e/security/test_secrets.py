@@ -318,7 +318,7 @@ def test_a_write_keeps_the_secrets_that_it_leaves_out(cluster):
     )
     bare = {"name": "web", "command": ["/bin/sleep", "600"]}
     for spec in (child["spec"], bare, dict(bare, secrets={"B": "from a file"})):
-        expect_equal(cluster.put(spec)["generation"], 1, f"the generation after {spec}")
+        expect_equal(cluster.put(spec)["revision"], 1, f"the generation after {spec}")
         expect_equal(cluster.apply([spec])["plan"][0]["action"], "none", "the plan")
     expect_equal(
         cluster.put(dict(child["spec"], name="copy"), status=400)["field"],

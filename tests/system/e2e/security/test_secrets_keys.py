@@ -111,7 +111,7 @@ def test_the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster
 
     def processes():
         return [
-            (child["name"], child["generation"], child["fence"], child["pid"])
+            (child["name"], child["revision"], child["fence"], child["pid"])
             for child in cluster.wait_all_running(3)
         ]
 
@@ -139,7 +139,7 @@ def test_the_secrets_key_is_replaced_as_documented_and_no_child_restarts(cluster
     expect_equal(cluster.apply(manifest)["changed"], False, "the same manifest changes something")
     expect_equal(processes(), before, "the processes")
 
-    cluster.api("POST", "/v1/children/db/rollback", {"revision": 1}, (200, 202))
+    cluster.api("POST", "/v1/services/db/rollback", {"revision": 1}, (200, 202))
     wait_until(
         "an earlier generation starts without the old key",
         lambda: variables_of(cluster, "db")["A"] == "first-value",
@@ -224,7 +224,7 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
         expect(resealed()["complete"], "the right key opens the secret")
         again = SLEEP | {"secrets": {"A": "sealed-value"}}
         expect_equal(
-            server.api("PUT", "/v1/children/db", again)[1]["generation"], 1, "with the same value"
+            server.api("PUT", "/v1/children/db", again)[1]["revision"], 1, "with the same value"
         )
         agent.start()
         pid = wait_until("the child runs", lambda: server.get("/v1/children/db").json["pid"])

@@ -65,7 +65,7 @@ def test_writes_continue_exactly_once_when_the_leader_is_killed(cluster):
     }
     for name, _ in writer.acknowledged:
         expect(name in there, f"{name} was acknowledged and is not there")
-        expect_equal(there[name]["generation"], 1, f"generation of {name}")
+        expect_equal(there[name]["revision"], 1, f"generation of {name}")
     counts = {}
     for event in cluster.events(query="topic=child", server=cluster_of_survivor):
         if event["type"] == "created":
@@ -368,7 +368,7 @@ def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluste
             "incarnation",
             "epoch",
             "state",
-            "generation",
+            "revision",
             "desired",
             "restarts",
             "node",
@@ -423,7 +423,7 @@ def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
             timeout=DEADLINE_S,
         ).json["items"]
         indexes.append(
-            {child["spec"]["name"]: (child["create_index"], child["generation"]) for child in found}
+            {child["spec"]["name"]: (child["create_index"], child["revision"]) for child in found}
         )
     differing = [
         name for name in set().union(*indexes) if len({index.get(name) for index in indexes}) > 1
@@ -597,8 +597,8 @@ def test_a_write_response_shows_that_write_despite_concurrent_changes(cluster):
                 faults.append(
                     f"the PUT of {value} was answered with {child['spec']['env']['VALUE']}"
                 )
-            if answer.status == 201 and child["generation"] != 1:
-                faults.append(f"a new child has generation {child['generation']}")
+            if answer.status == 201 and child["revision"] != 1:
+                faults.append(f"a new child has generation {child['revision']}")
             if not answer.headers["ETag"] == f'"{child["modify_index"]}"' == f'"{answer.index}"':
                 faults.append(
                     f"ETag {answer.headers['ETag']}, modify index {child['modify_index']}, "

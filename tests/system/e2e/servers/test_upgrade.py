@@ -78,7 +78,7 @@ def expect_one_state(cluster):
         return [
             [
                 child[field]
-                for field in ("state", "pid", "epoch", "generation", "create_index", "modify_index")
+                for field in ("state", "pid", "epoch", "revision", "create_index", "modify_index")
             ]
             for child in cluster.children("stale&prefix=w", server=server)
         ]
@@ -187,7 +187,7 @@ def test_a_rolling_upgrade_and_downgrade_lose_no_write_and_restart_no_child(clus
         f"the writes: {found}",
     )
     written = sorted(
-        (int(child["spec"]["env"]["COUNT"]), child["generation"])
+        (int(child["spec"]["env"]["COUNT"]), child["revision"])
         for child in cluster.children("prefix=k")
     )
     expect(

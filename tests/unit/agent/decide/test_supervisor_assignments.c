@@ -204,17 +204,17 @@ END_TEST
 
 START_TEST(a_policy_change_does_not_restart_the_process)
 {
-    running("web generation=1", "web");
-    want_up(s, "web generation=2 restart=temporary"), expect_nothing(s);
-    ck_assert_uint_eq(supervisor_assignment(s->supervisor, "web")->generation, 2);
+    running("web revision=1", "web");
+    want_up(s, "web revision=2 restart=temporary"), expect_nothing(s);
+    ck_assert_uint_eq(supervisor_assignment(s->supervisor, "web")->revision, 2);
     exited(s, "web", 1), expect(s, "report web failed ended"); /* the new policy counts */
 }
 END_TEST
 
-START_TEST(a_new_generation_does_not_interrupt_a_start)
+START_TEST(a_new_revision_does_not_interrupt_a_start)
 {
     want_up(s, "web stable=100"), at(s, 5), started(s, "web", 3);
-    want_up(s, "web stable=100 generation=2");
+    want_up(s, "web stable=100 revision=2");
     expect(s, "start web 1.1; report web starting; report web starting");
     expect_wake(s, 105);
     at(s, 105), timer(s), expect(s, "report web running");
@@ -420,7 +420,7 @@ Suite *suite_wanted(void)
     TCase *changes = tcase_create("changes");
     tcase_add_checked_fixture(changes, set_up, tear_down);
     tcase_add_test(changes, a_policy_change_does_not_restart_the_process);
-    tcase_add_test(changes, a_new_generation_does_not_interrupt_a_start);
+    tcase_add_test(changes, a_new_revision_does_not_interrupt_a_start);
     tcase_add_test(changes, an_older_index_or_epoch_is_refused);
     tcase_add_test(changes, an_epoch_that_is_over_is_not_started_again);
     tcase_add_test(changes, a_new_epoch_follows_an_end_that_is_not_yet_acknowledged);

@@ -110,7 +110,7 @@ static const struct refusal refusals[] = {
      "/children/1/after/a", "itself"},
     {"{'children':[{'name':'a','command':['a'],'after':{'b':'completed'}},"
      "{'name':'b','command':['a']}]}",
-     "/children/0/after/b", "never completes"},
+     "/children/0/after/b", "is not a job"},
     {"{'children':[{'name':'a','command':['a'],'ports':{'p':80},'start_first':true}]}",
      "/children/0/start_first", "fixed port"},
     {"{'children':[{'name':'a','command':['a'],'service':'b'}]}", "/children/0/service",

@@ -1,0 +1,188 @@
+/* Workloads behave alike without a count (_i == 0) and with a count of 1 (_i == 1). */
+#include "lib/model/limits.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/workload.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+#define INSTANCE (_i == 0 ? "web" : "web-0")
+#define SECRET(value) WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'" value "'}}")
+#define EXPECT_INSTANCE(text) expect_children(_i == 0 ? "web=" text : "web-0=" text)
+#define JOB ",'restart':'temporary'"
+
+static void set_up_node(void)
+{
+    state = state_new();
+    DO(register_node("n1", "n1", "boot"));
+}
+
+static Brood__Command *entry(bool counted, int number, const char *update, const char *fields)
+{
+    return apply_manifest("{'supervisor':'shop','update':{%s},'children':"
+                          "[{'name':'web','command':['%d']%s%s}]}",
+                          update, number, counted ? ",'count':1" : "", fields);
+}
+
+static struct workload web(void)
+{
+    struct workload workload;
+    ck_assert(state_workload(state, "web", &workload));
+    return workload;
+}
+
+static void count_secret(const char *name, const Brood__SecretEntry *secret, void *count)
+{
+    (void)name, (void)secret;
+    *(int *)count += 1;
+}
+
+static bool stores_secrets(void)
+{
+    int count = 0;
+    state_each_secret(state, count_secret, &count);
+    return count > 0;
+}
+
+static void advance_clock(uint64_t ms)
+{
+    Brood__Command *command = deployment_timeout(current, 0, 0);
+    command->at_ms = state_at_ms(state) + ms;
+    DO(command);
+}
+
+START_TEST(a_wrong_secret_is_rolled_back)
+{
+    deploy(entry(_i, 1, "", ",'secrets':{'KEY':'old'}"));
+    DO(SECRET("wrong"));
+    bring_up(INSTANCE), crash(INSTANCE), settle();
+    EXPECT("rolled_back: 1/done");
+    EXPECT_INSTANCE("1old");
+    ck_assert_uint_eq(child_revision(state_child(state, INSTANCE)), 3);
+}
+END_TEST
+
+START_TEST(a_changed_policy_creates_no_revision_and_governs_a_restart)
+{
+    deploy(entry(_i, 1, "", ""));
+    deploy(entry(_i, 1, "'stable_ms':77", ",'start_first':true"));
+    ck_assert_int_eq(web().update->stable_ms, 77);
+    ck_assert_uint_eq(web().newest.number, 1);
+    DO(WEB("'restart'"));
+    ck_assert_ptr_nonnull(state_child(state, _i == 0 ? "web.next" : "web-0.next"));
+    ck_assert(child_is_up(state_child(state, INSTANCE)));
+}
+END_TEST
+
+START_TEST(a_rollback_keeps_a_secret_that_was_set_during_a_pause)
+{
+    deploy(entry(_i, 1, "", ""));
+    DO(entry(_i, 2, "", ""));
+    DO(deployment_request(current, REQUEST(PAUSE)));
+    DO(SECRET("new"));
+    DO(WEB("'rollback'"));
+    settle();
+    EXPECT_INSTANCE("1new");
+}
+END_TEST
+
+START_TEST(stopping_a_new_workload_does_not_remove_it)
+{
+    DO(entry(_i, 1, "", ""));
+    DO(WEB("'stop'"));
+    ck_assert(web().stopped);
+}
+END_TEST
+
+START_TEST(a_rollback_restores_a_removed_workload_with_its_secrets_and_policy)
+{
+    deploy(entry(_i, 1, "'stable_ms':77", ",'start_first':true"));
+    deploy(SECRET("key"));
+    for (int way = 0; way < 3; way++) {
+        DO(_i == 0 && way == 1 ? CHILD("web", REMOVE) : WEB("'remove'"));
+        expect_children("");
+        if (way > 0) settle();
+        DO(way == 2 ? deployment_request(current, REQUEST(ROLLBACK)) : WEB("'rollback'"));
+        settle();
+        EXPECT_INSTANCE("1key");
+        ck_assert(child_is_up(state_child(state, INSTANCE)) && web().start_first);
+        ck_assert_int_eq(web().update->stable_ms, 77);
+    }
+}
+END_TEST
+
+START_TEST(a_removed_workload_is_erased_after_the_time_limit)
+{
+    deploy(entry(_i, 1, "", ",'secrets':{'KEY':'key'}"));
+    deploy(WEB("'remove'"));
+    advance_clock(LIMIT_UNDO_REMOVAL_MS / 2);
+    ck_assert(stores_secrets());
+    advance_clock(LIMIT_UNDO_REMOVAL_MS / 2);
+    ck_assert(!stores_secrets());
+    REFUSED(WEB("'rollback'"), NOT_FOUND);
+}
+END_TEST
+
+START_TEST(a_purge_erases_a_workload_during_its_rollout_or_after_its_removal)
+{
+    for (int removed = 0; removed < 2; removed++) {
+        DO(entry(_i, 1, "", ",'secrets':{'KEY':'key'}"));
+        if (removed) deploy(WEB("'remove'"));
+        DO(WEB("'remove','purge':true"));
+        ck_assert(!stores_secrets());
+        REFUSED(WEB("'rollback'"), NOT_FOUND);
+        REFUSED(WEB("'remove','purge':true"), NOT_FOUND);
+    }
+}
+END_TEST
+
+START_TEST(undoing_the_removal_of_a_job_does_not_run_it)
+{
+    DO(entry(_i, 1, "", JOB));
+    bring_up(INSTANCE), complete(INSTANCE);
+    deploy(WEB("'remove'"));
+    DO(WEB("'rollback'"));
+    ck_assert(!child_wants_to_run(state_child(state, INSTANCE)));
+}
+END_TEST
+
+START_TEST(a_new_secret_does_not_run_a_job_again)
+{
+    DO(entry(_i, 1, "", JOB));
+    bring_up(INSTANCE);
+    DO(SECRET("a"));
+    complete(INSTANCE);
+    DO(SECRET("b"));
+    EXPECT("succeeded: 1/done");
+    DO(entry(_i, 1, "", JOB ",'secrets':{'KEY':'c'}"));
+    EXPECT_INSTANCE("1c");
+    ck_assert_uint_eq(child_newest_run(state_child(state, INSTANCE))->number, 1);
+
+    DO(entry(_i, 2, "", JOB));
+    bring_up(INSTANCE);
+    DO(report(state, INSTANCE, BROOD__CHILD_STATE__FAILED, true));
+    DO(SECRET("d"));
+    EXPECT("succeeded: 2/done");
+    EXPECT_INSTANCE("2d");
+    ck_assert_int_eq(state_child(state, INSTANCE)->state, BROOD__CHILD_STATE__FAILED);
+}
+END_TEST
+
+Suite *suite_workloads(void)
+{
+    Suite *suite = suite_create("workloads");
+    TCase *tests = tcase_create("workloads");
+    tcase_add_checked_fixture(tests, set_up_node, tear_down);
+    tcase_add_loop_test(tests, a_wrong_secret_is_rolled_back, 0, 2);
+    tcase_add_loop_test(tests, a_changed_policy_creates_no_revision_and_governs_a_restart, 0, 2);
+    tcase_add_loop_test(tests, a_rollback_keeps_a_secret_that_was_set_during_a_pause, 0, 2);
+    tcase_add_loop_test(tests, stopping_a_new_workload_does_not_remove_it, 0, 2);
+    tcase_add_loop_test(tests, a_rollback_restores_a_removed_workload_with_its_secrets_and_policy,
+                        0, 2);
+    tcase_add_loop_test(tests, a_removed_workload_is_erased_after_the_time_limit, 0, 2);
+    tcase_add_loop_test(tests, a_purge_erases_a_workload_during_its_rollout_or_after_its_removal, 0,
+                        2);
+    tcase_add_loop_test(tests, undoing_the_removal_of_a_job_does_not_run_it, 0, 2);
+    tcase_add_loop_test(tests, a_new_secret_does_not_run_a_job_again, 0, 2);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
