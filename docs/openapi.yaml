@@ -2385,7 +2385,7 @@ paths:
       operationId: drainNode
       tags: ["nodes"]
       summary: "Move a node’s children away"
-      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, and the node then gets a `budget_overridden` event. A running job is left to finish; if `force` or the deadline stops it, the node gets a `job_interrupted` event. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
+      description: "The replicas of a service move only as fast as its availability budget allows; those that have to wait keep running, with `move_waits` set. `force` and `deadline_ms` override the budget, and the node then gets a `budget_overridden` event. Without them, a child that fits on no other node keeps running too. A running job is left to finish; if `force` or the deadline stops it, the node gets a `job_interrupted` event. The replicas of per-node services are removed when all other children have left. The node’s state is `drained` once it is empty."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -2402,8 +2402,8 @@ paths:
             example: {"deadline_ms": 60000}
       responses:
         "200":
-          description: "The node"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}}}
+          description: "The node; with `dry_run`, the plan"
+          content: {"application/json": {"schema": {"oneOf": [{"$ref": "#/components/schemas/Node"}, {"$ref": "#/components/schemas/DrainPlan"}]}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -3851,7 +3851,7 @@ components:
         reason: {"type": "string", "maxLength": 1024}
     Deployment:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "promoted", "outcome", "status_text", "killed"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -3904,6 +3904,9 @@ components:
         kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove"], "description": "What caused the deployment."}
         release: {"type": "boolean", "description": "The deployment changes, adds or removes the spec of something other than a job, or its supervisor's settings."}
         awaits_promotion: {"type": "boolean", "description": "The deployment is paused because its canaries have passed."}
+        halt: {"type": "string", "enum": ["none", "nodes_lost", "nothing_passed"], "description": "Why brood has paused the deployment to limit a new revision. nodes_lost: see `lost_nodes`; nothing_passed: the replicas that had the revision were removed before any of them passed."}
+        lost_nodes: {"type": "array", "items": {"type": "string"}, "description": "The nodes that went down while they ran one of the deployment's new revisions; at most 10."}
+        unplaced: {"type": "string", "nullable": true, "description": "The child that is not being replaced, because its replacement fits on no node."}
         promoted: {"type": "boolean"}
         outcome: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "`pending` while it is running, or paused on request."}
         status_text: {"type": "string", "description": "Its state for people, such as \"rolling back\"."}
@@ -3914,12 +3917,27 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Deployment"}}
         next_cursor: {"type": "string", "nullable": true}
+    DrainPlan:
+      type: "object"
+      description: "What a drain would do in the present state of the cluster."
+      required: ["steps", "blocked"]
+      properties:
+        steps:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "action", "waits_for"]
+            properties:
+              name: {"type": "string"}
+              action: {"type": "string", "enum": ["move", "stop", "finish", "remove", "blocked"], "description": "move: the child starts on another node; stop: it is stopped, and does not start elsewhere; finish: the job is left to finish; remove: it is not needed elsewhere; blocked: it keeps running, and the node does not become empty."}
+              waits_for: {"type": "string", "nullable": true, "description": "With `blocked`: the peer whose absence uses up the availability budget; null if no other node fits."}
+        blocked: {"type": "boolean", "description": "The node would not become empty."}
     DrainRequest:
       type: "object"
       additionalProperties: false
       properties:
         deadline_ms: {"type": "integer", "format": "int64", "description": "Time within which every child must have stopped. Replicas wait for their availability budget only as long as that leaves them their time to stop. An earlier deadline of the same drain still applies."}
-        force: {"type": "boolean", "description": "Stop all replicas at once, regardless of availability budgets."}
+        force: {"type": "boolean", "description": "Stop all children at once, regardless of availability budgets and of whether they fit elsewhere."}
     Event:
       type: "object"
       required: ["index", "at", "topic", "type", "name", "state", "previous_state", "node", "previous_node", "reason", "epoch", "incarnation", "supervisor", "pid", "by", "from", "request_id", "previous_supervisor"]

@@ -55,6 +55,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/rollout_pacer.c \
 	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
 	raft_fsm/rollout/steps.c \
+	raft_fsm/rollout/trial.c \
 	raft_fsm/snapshot/deployment_snapshot.c raft_fsm/snapshot/deployment_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \
@@ -70,6 +71,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/era.c raft_fsm/store/era.h \
 	raft_fsm/store/events.c raft_fsm/store/events.h \
 	raft_fsm/store/external_names.c \
+	raft_fsm/store/fit.c raft_fsm/store/fit.h \
 	raft_fsm/store/flapping.c raft_fsm/store/flapping.h \
 	raft_fsm/store/followers.c raft_fsm/store/followers.h \
 	raft_fsm/store/format.h \

@@ -72,13 +72,39 @@ static const struct cli_option drain_options[] = {
     {"deadline", 0, OPTION_DURATION(&options.deadline_ms),
      "Empty the node within this time, regardless of jobs, availability budgets and stop timeouts"},
     {"force", 0, OPTION_FLAG(&options.force),
-     "Stop all jobs and replicas at once, regardless of availability budgets"},
+     "Stop all children at once, even those that fit on no other node"},
+    {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show what would happen to each child"},
     {"wait", 'w', OPTION_FLAG(&options.wait), "Wait until the node is empty (default)"},
     {"no-wait", 0, OPTION_FLAG(&options.no_wait), "Do not wait for completion"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
      "Maximum time to wait (default: 5m, plus the deadline)"},
     {0},
 };
+
+static const struct column drain_columns[] = {
+    {"NAME", "name", cell_text},
+    {"ACTION", "action", cell_text},
+    {"WAITS FOR", "waits_for", cell_text},
+    {0},
+};
+
+static int show_drain_plan(struct api *api, const char *node, const char *body)
+{
+    g_autofree char *path = api_path("/v1/nodes/", node, "/drain?dry_run");
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &(struct api_request){.method = "POST", .path = path, .body = body},
+                  &response))
+        return api_fail(&response);
+    const cJSON *steps = json_member(response.json, "steps"), *step = NULL;
+    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    else if (global_options.output != OUTPUT_NAME) show_table(columns_table(drain_columns, steps));
+    else cJSON_ArrayForEach(step, steps) puts(json_string_or_empty(step, "name"));
+    if (!json_true(response.json, "blocked")) return EXIT_DONE;
+    fflush(stdout);
+    return command_fail(
+        EXIT_BLOCKED,
+        "the drain would be blocked by children that wait for a peer or fit on no other node");
+}
 
 static void print_node(const char *name, const struct api_response *response)
 {
@@ -119,6 +145,7 @@ static int run_drain(const struct invocation *call)
     if (options.deadline_ms >= 0) MESSAGE_SET(&drain, deadline_ms, options.deadline_ms);
     MESSAGE_SET(&drain, force, options.force);
     g_autofree char *body = json_encode_text(&drain.base, NULL);
+    if (options.dry_run) return show_drain_plan(api, name, body);
     g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
     g_auto(api_response) response = {0};
     struct api_request request = {.method = "POST", .path = path, .body = body};
@@ -134,7 +161,7 @@ const struct command drain_command = {
                    "The replicas of a service move only as fast as its availability budget\n"
                    "allows. A child that is bound to its data is stopped, and starts again after\n"
                    "'brood undrain'. A running job is left to finish, unless --deadline expires\n"
-                   "first.\n\n"
+                   "first. A child that fits on no other node keeps running.\n\n"
                    "The node is empty after exit code 0, 5 (a child now runs nowhere) and 11 (a\n"
                    "child was killed). Code 13 means that the drain is blocked and children still\n"
                    "run on the node. The code is 1 if the drain stopped a job. In each case the\n"

@@ -135,7 +135,7 @@ static bool is_stuck(const struct problem_search *search, const struct deploymen
 {
     const Brood__Deployment *head = deployment->head;
     if (head->state != DEPLOYMENT(PAUSED)) return false;
-    return head->n_failing > 0 ||
+    return head->n_failing > 0 || head->halt != HALT(NONE) ||
            (!head->awaits_promotion &&
             deployment_token_has_ended(search->state, deployment, search->now_ms));
 }

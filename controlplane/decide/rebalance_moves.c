@@ -3,10 +3,9 @@
 #include "controlplane/decide/scheduler.h"
 #include "controlplane/decide/spread.h"
 #include "lib/base/message.h"
-#include "lib/model/arena.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
-#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/waiting_moves.h"
 #include <string.h>
 
@@ -15,12 +14,10 @@
 #define COMPARISONS_MAX 50000
 
 struct place {
-    const struct node_record *node;
-    size_t children;           /* after the moves in flight and those found so far */
-    struct node_memory memory; /* with that of the children that arrive */
-    GPtrArray *movable;        /* const struct child_record *; NULL: not fetched yet */
-    guint next;                /* of these: the first that has not been examined */
-    bool done;                 /* no more children can be moved off it */
+    struct node_load load; /* after the moves in flight and those found so far */
+    GPtrArray *movable;    /* const struct child_record *; NULL: not fetched yet */
+    guint next;            /* of these: the first that has not been examined */
+    bool done;             /* no more children can be moved off it */
 };
 
 struct search {
@@ -41,6 +38,7 @@ static void place_free(void *data)
 {
     struct place *place = data;
     if (place->movable != NULL) g_ptr_array_unref(place->movable);
+    g_slist_free(place->load.arrivals);
     g_free(place);
 }
 
@@ -48,9 +46,7 @@ static bool add_place(const struct node_record *node, void *data)
 {
     struct search *search = data;
     struct place *place = g_new0(struct place, 1);
-    place->node = node;
-    place->children = state_node_child_count(search->state, node->name);
-    place->memory = state_node_memory(search->state, node);
+    place->load = state_node_load(search->state, node);
     g_ptr_array_add(search->places, place);
     g_hash_table_insert(search->by_name, node->name, place);
     return true;
@@ -70,8 +66,8 @@ static bool count_moving(const struct child_record *child, void *data)
                              : NULL;
     if (goal == NULL) return true;
     struct place *place = g_hash_table_lookup(search->by_name, child->node);
-    place->children -= 1;
-    goal->children += 1;
+    place->load.children -= 1;
+    goal->load.children += 1;
     return true;
 }
 
@@ -113,13 +109,9 @@ static bool add_movable(const struct child_record *child, void *data)
 
 /* A child that is examined, with what its spec says. */
 struct mover {
-    const struct child_record *child;
-    const Brood__ChildSpec *spec; /* NULL: nothing about its placement */
+    struct fit fit; /* for itself and the followers that come along */
     Brood__Placement__Strategy strategy;
-    GHashTable *apart;
     struct spread *spread; /* of its service, without itself; NULL: it is not spread */
-    size_t size;           /* itself and the followers that come along */
-    uint64_t memory_bytes; /* that they need */
     bool only_fit;         /* do not move it only to even out the load */
 };
 
@@ -127,41 +119,24 @@ struct mover {
 static int fitness(const struct mover *mover, const struct place *place)
 {
     const char *constraint = NULL;
-    const char *refusal = state_node_refuses(place->node, mover->spec, &constraint);
+    const char *refusal = state_node_refuses(place->load.node, mover->fit.rules, &constraint);
     if (refusal != NULL && constraint != NULL) return -1;
-    return (int)scheduler_preferred(place->node, mover->spec);
+    return (int)scheduler_preferred(place->load.node, mover->fit.rules);
 }
 
-static bool is_open(const struct search *search, const struct mover *mover,
-                    const struct place *place)
+static bool is_open(const struct search *search, const struct mover *mover, struct place *place)
 {
-    const char *node = place->node->name;
-    if (state_node_refuses(place->node, mover->spec, NULL) != NULL ||
-        node_is_flapping(place->node) || node_is_too_old(place->node, mover->child->spec->level) ||
-        place->children + mover->size > LIMIT_NODE_CHILDREN ||
-        mover->memory_bytes > memory_free_for(place->memory, mover->child, mover->memory_bytes) ||
-        state_node_penalty(search->state, node, mover->child->name, state_at_ms(search->state)) >
-            0) {
-        return false;
-    }
-    if (mover->apart == NULL) return true;
-    g_assert(mover->spec != NULL && mover->spec->placement != NULL);
-    if (g_hash_table_contains(mover->apart, node)) return false;
-    for (guint i = 0; i < search->result->moves->len; i++) { /* children that will arrive there */
-        const Brood__Move *move = g_ptr_array_index(search->result->moves, i);
-        const struct child_record *other = state_child(search->state, move->name);
-        if (strcmp(move->to, node) != 0) continue;
-        for (size_t j = 0; j < mover->spec->placement->n_apart_from; j++)
-            if (apart_names(mover->spec->placement->apart_from[j], other)) return false;
-    }
-    return true;
+    return fit_refusal(&mover->fit, &place->load).reason == NULL &&
+           !node_is_flapping(place->load.node) &&
+           state_node_penalty(search->state, place->load.node->name, mover->fit.child->name,
+                              state_at_ms(search->state)) == 0;
 }
 
 /* Compares children ÷ weight of `a` and `b`, after adding `more_a` and `more_b` children. */
 static int compare_load(const struct place *a, size_t more_a, const struct place *b, size_t more_b)
 {
-    uint64_t left = (uint64_t)(a->children + more_a) * b->node->registration->weight;
-    uint64_t right = (uint64_t)(b->children + more_b) * a->node->registration->weight;
+    uint64_t left = (uint64_t)(a->load.children + more_a) * b->load.node->registration->weight;
+    uint64_t right = (uint64_t)(b->load.children + more_b) * a->load.node->registration->weight;
     return left < right ? -1 : left > right;
 }
 
@@ -169,8 +144,8 @@ static int compare_load(const struct place *a, size_t more_a, const struct place
 static int compare_peers(const struct mover *mover, const struct place *a, const struct place *b)
 {
     if (mover->spread == NULL) return 0;
-    return peers_compare(spread_peers(mover->spread, a->node),
-                         spread_peers(mover->spread, b->node));
+    return peers_compare(spread_peers(mover->spread, a->load.node),
+                         spread_peers(mover->spread, b->load.node));
 }
 
 /* Whether `to` is strictly better than `from`. Only such moves are made, so a rebalance
@@ -183,10 +158,10 @@ static bool improves(const struct mover *mover, const struct place *from, const 
     if (crowding != 0) return crowding < 0;
     switch (mover->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
-        return scheduler_ring_score(mover->child->name, to->node) >
-               scheduler_ring_score(mover->child->name, from->node);
+        return scheduler_ring_score(mover->fit.child->name, to->load.node) >
+               scheduler_ring_score(mover->fit.child->name, from->load.node);
     case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(to, 0, from, 0) > 0;
-    default: return !mover->only_fit && compare_load(from, 0, to, mover->size) > 0;
+    default: return !mover->only_fit && compare_load(from, 0, to, mover->fit.children) > 0;
     }
 }
 
@@ -198,8 +173,8 @@ static bool is_better(const struct mover *mover, const struct place *a, const st
     if (crowding != 0) return crowding < 0;
     switch (mover->strategy) {
     case BROOD__PLACEMENT__STRATEGY__RING:
-        return scheduler_ring_score(mover->child->name, a->node) >
-               scheduler_ring_score(mover->child->name, b->node);
+        return scheduler_ring_score(mover->fit.child->name, a->load.node) >
+               scheduler_ring_score(mover->fit.child->name, b->load.node);
     case BROOD__PLACEMENT__STRATEGY__BINPACK: return compare_load(a, 0, b, 0) > 0;
     default: return compare_load(a, 1, b, 1) < 0;
     }
@@ -221,15 +196,14 @@ static struct place *find_target(const struct search *search, const struct mover
 static void add_move(struct search *search, const struct mover *mover, struct place *from,
                      struct place *to)
 {
-    const struct child_record *child = mover->child;
+    const struct child_record *child = mover->fit.child;
     Brood__Move *move = message_new(&brood__move__descriptor);
     move->name = g_strdup(child->name);
-    move->from = g_strdup(from->node->name);
-    move->to = g_strdup(to->node->name);
+    move->from = g_strdup(from->load.node->name);
+    move->to = g_strdup(to->load.node->name);
     g_ptr_array_add(search->result->moves, move);
-    from->children -= MIN(mover->size, from->children);
-    to->children += mover->size;
-    to->memory.reserved += mover->memory_bytes;
+    from->load.children -= MIN(mover->fit.children, from->load.children);
+    fit_plan(&mover->fit, &to->load);
     g_hash_table_add(search->moved, child->name);
     search->fewest_of = NULL;
 }
@@ -238,27 +212,20 @@ static void add_move(struct search *search, const struct mover *mover, struct pl
 static bool try_child(struct search *search, const struct child_record *child, struct place *from,
                       bool only_fit)
 {
-    struct arena arena;
-    struct mover mover = {.child = child, .only_fit = only_fit};
     if (g_hash_table_contains(search->moved, child->name)) return false;
     struct following following = state_following(search->state, child);
     if (following.has_bound) return false;
-    mover.size = 1 + following.children;
-    mover.memory_bytes = child->spec->memory_bytes + following.memory_bytes;
-    arena_begin(&arena);
-    if (child->spec->constrained) {
-        mover.spec = spec_unpack_in(child->spec, &arena.allocator);
-        if (mover.spec->placement != NULL) mover.strategy = mover.spec->placement->strategy;
-    }
-    if (child->spec->apart) mover.apart = state_apart_nodes(search->state, child->name, mover.spec);
+    struct mover mover = {fit_open(search->state, child, child), .only_fit = only_fit};
+    mover.fit.children += following.children;
+    mover.fit.memory_bytes += following.memory_bytes;
+    if (mover.fit.rules != NULL) mover.strategy = mover.fit.rules->placement->strategy;
     if (child->spec->service != NULL && mover.strategy == BROOD__PLACEMENT__STRATEGY__SPREAD)
         mover.spread = spreads_get(search->spreads, search->state, child->spec->service);
-    if (mover.spread != NULL) spread_add(mover.spread, from->node, -1);
+    if (mover.spread != NULL) spread_add(mover.spread, from->load.node, -1);
     struct place *to = find_target(search, &mover, from);
-    if (mover.spread != NULL) spread_add(mover.spread, (to != NULL ? to : from)->node, 1);
+    if (mover.spread != NULL) spread_add(mover.spread, (to != NULL ? to : from)->load.node, 1);
     if (to != NULL) add_move(search, &mover, from, to);
-    if (mover.apart != NULL) g_hash_table_unref(mover.apart);
-    arena_end(&arena);
+    fit_close(&mover.fit);
     return to != NULL;
 }
 
@@ -282,7 +249,8 @@ static void find_fewest(struct search *search, const struct spread *spread)
     struct peers on_node = {.on_node = UINT32_MAX, .weight = 1};
     search->comparisons += search->places->len;
     for (guint i = 0; i < search->places->len; i++) {
-        const struct node_record *node = ((const struct place *)search->places->pdata[i])->node;
+        const struct node_record *node =
+            ((const struct place *)search->places->pdata[i])->load.node;
         if (state_node_refuses(node, NULL, NULL) != NULL || node_is_flapping(node)) continue;
         struct peers peers = spread_peers(spread, node);
         in_zone = MIN(in_zone, peers.in_zone);
@@ -339,7 +307,7 @@ static bool has_failed(const struct search *search, const struct child_record *c
 {
     for (guint i = 0; i < search->places->len; i++) {
         const struct place *place = g_ptr_array_index(search->places, i);
-        if (state_node_penalty(search->state, place->node->name, child->name,
+        if (state_node_penalty(search->state, place->load.node->name, child->name,
                                state_at_ms(search->state)) > 0) {
             return true;
         }
@@ -352,7 +320,7 @@ static bool has_emptier(const struct search *search, const struct place *from)
     for (guint i = 0; i < search->places->len; i++) {
         const struct place *place = g_ptr_array_index(search->places, i);
         if (compare_load(from, 0, place, 1) > 0 &&
-            state_node_refuses(place->node, NULL, NULL) == NULL)
+            state_node_refuses(place->load.node, NULL, NULL) == NULL)
             return true;
     }
     return false;
@@ -365,7 +333,7 @@ static bool give_one(struct search *search, struct place *place)
     if (place->movable == NULL) {
         place->movable = g_ptr_array_new();
         struct movable movable = {.search = search, .children = place->movable};
-        state_each_assigned(search->state, place->node->name, 0, add_movable, &movable);
+        state_each_assigned(search->state, place->load.node->name, 0, add_movable, &movable);
     }
     while (place->next < place->movable->len) {
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
@@ -412,8 +380,8 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
     state_each_node(state, NULL, add_place, &search);
     for (guint i = 0; i < search.places->len; i++) {
         const struct place *place = g_ptr_array_index(search.places, i);
-        state_each_assigned(state, place->node->name, state_rebalance_index(state), count_begun,
-                            &search);
+        state_each_assigned(state, place->load.node->name, state_rebalance_index(state),
+                            count_begun, &search);
     }
     state_each_waiting_move(state, count_moving, &search);
     state_each_child(state, after, visit_particular, &search);

@@ -174,7 +174,7 @@ static bool list_follower(const struct child_record *child, void *reconciler)
  * from. */
 static bool may_free_a_place(const struct event *event)
 {
-    if (event->frees_memory) return true;
+    if (event->frees_place) return true;
     if (event->previous_node == NULL) return false;
     return event->node == NULL || strcmp(event->type, "group_left") == 0 ||
            strcmp(event->type, "updated") == 0;
@@ -195,6 +195,8 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
     } else if (event->topic == BROOD__EVENT__TOPIC__NODE ||
                event->topic == BROOD__EVENT__TOPIC__CLUSTER) {
         reconciler->all_ready = false;
+        list_unplaced(reconciler);
+    } else if (event->frees_place) {
         list_unplaced(reconciler);
     }
 }

@@ -2,13 +2,11 @@
 #include "controlplane/decide/spread.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
-#include "lib/model/arena.h"
-#include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
-#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/placement_warnings.h"
 #include <math.h>
 #include <stdlib.h>
@@ -17,13 +15,9 @@
 #define SORT_AFTER 8 /* choices in a round; sorting the nodes does not pay for fewer */
 
 struct candidate {
-    const struct node_record *node;
-    size_t children;           /* with those chosen in this round */
-    const char *refusal;       /* of the present choice; NULL: fits */
-    const char *constraint;    /* the unmet constraint; NULL: refused for another reason */
-    struct node_memory memory; /* see memory_of */
-    bool lacks_memory;         /* that is its refusal */
-    bool fits_followers;       /* it has memory for them too */
+    struct node_load load;  /* with the choices of this round */
+    struct refusal refusal; /* of the present choice */
+    bool fits_followers;    /* it has memory for them too */
     unsigned preferred;
     struct peers peers;  /* of this child; none unless it is a replica that is spread */
     bool penalised;      /* some child may have a penalty there */
@@ -31,16 +25,10 @@ struct candidate {
     GSequenceIter *rank; /* in its zone's ranking; NULL: it is not there */
 };
 
-/* A choice of this round, which the state does not know yet. */
-struct chosen {
-    const struct child_record *child;
-    const char *node;
-};
-
 struct scheduler {
     const struct state *state;
-    GArray *candidates;  /* in the order of names */
-    GArray *chosen;      /* struct chosen */
+    GArray *candidates; /* in the order of names */
+    size_t choices;
     GHashTable *spreads; /* see spreads_new; with the choices of this round */
     /* Zone → GSequence of its candidates that take children, the best first. Made on demand. */
     GHashTable *rankings;
@@ -55,11 +43,10 @@ struct scheduler *scheduler_new(const struct state *state)
     scheduler->state = scheduler->survey.state = state;
     scheduler->candidates =
         g_array_sized_new(FALSE, FALSE, sizeof(struct candidate), (guint)state_node_count(state));
-    scheduler->chosen = g_array_new(FALSE, FALSE, sizeof(struct chosen));
     scheduler->spreads = spreads_new();
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
-        struct candidate candidate = {
-            .node = at.node, .children = at.children, .penalised = at.has_penalties};
+        struct candidate candidate = {.load = {at.node, .children = at.children},
+                                      .penalised = at.has_penalties};
         g_array_append_val(scheduler->candidates, candidate);
     }
     return scheduler;
@@ -68,20 +55,13 @@ struct scheduler *scheduler_new(const struct state *state)
 void scheduler_free(struct scheduler *scheduler)
 {
     if (scheduler == NULL) return;
+    for (guint i = 0; i < scheduler->candidates->len; i++)
+        g_slist_free(g_array_index(scheduler->candidates, struct candidate, i).load.arrivals);
     g_array_unref(scheduler->candidates);
-    g_array_unref(scheduler->chosen);
     g_hash_table_unref(scheduler->spreads);
     g_clear_pointer(&scheduler->rankings, g_hash_table_unref);
     node_survey_clear(&scheduler->survey);
     g_free(scheduler);
-}
-
-/* With the choices of this round. It is looked up for the first child that has a limit. */
-static struct node_memory *memory_of(const struct scheduler *scheduler, struct candidate *candidate)
-{
-    if (candidate->memory.node == NULL)
-        candidate->memory = state_node_memory(scheduler->state, candidate->node);
-    return &candidate->memory;
 }
 
 unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildSpec *spec)
@@ -101,7 +81,8 @@ unsigned scheduler_preferred(const struct node_record *node, const Brood__ChildS
 
 static bool is_refused_alike(const struct candidate *a, const struct candidate *b)
 {
-    return strcmp(a->refusal, b->refusal) == 0 && g_strcmp0(a->constraint, b->constraint) == 0;
+    return strcmp(a->refusal.reason, b->refusal.reason) == 0 &&
+           g_strcmp0(a->refusal.subject, b->refusal.subject) == 0;
 }
 
 /* A reason, and how many nodes share it. */
@@ -139,9 +120,9 @@ static const struct candidate *find_nearest_miss(const struct scheduler *schedul
     uint64_t needed = child->spec->memory_bytes;
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
-        if (at->lacks_memory &&
-            (nearest == NULL || memory_free_for(at->memory, child, needed) >
-                                    memory_free_for(nearest->memory, child, needed)))
+        if (at->refusal.lacks_memory &&
+            (nearest == NULL || memory_free_for(at->load.memory, child, needed) >
+                                    memory_free_for(nearest->load.memory, child, needed)))
             nearest = at;
     }
     return nearest;
@@ -170,12 +151,12 @@ static void explain(const struct scheduler *scheduler, const struct child_record
     for (guint i = 0; i < counted->len; i++) {
         const struct refusals *refusals = &g_array_index(counted, struct refusals, i);
         g_string_append_printf(text, "%s %u of %u: %s", i > 0 ? ";" : "", refusals->nodes,
-                               scheduler->candidates->len, refusals->first->refusal);
-        if (refusals->first->constraint != NULL)
-            g_string_append_printf(text, " '%s'", refusals->first->constraint);
-        if (!refusals->first->lacks_memory) continue;
+                               scheduler->candidates->len, refusals->first->refusal.reason);
+        if (refusals->first->refusal.subject != NULL)
+            g_string_append_printf(text, " '%s'", refusals->first->refusal.subject);
+        if (!refusals->first->refusal.lacks_memory) continue;
         g_autofree char *shortage = memory_shortage_text(
-            find_nearest_miss(scheduler, child)->memory, child, child->spec->memory_bytes);
+            find_nearest_miss(scheduler, child)->load.memory, child, child->spec->memory_bytes);
         g_string_append_printf(text, ": %s", shortage);
     }
     g_strlcpy(reason, text->str, size);
@@ -198,11 +179,11 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
                           const struct child_record *child, Brood__Placement__Strategy strategy)
 {
     /* children ÷ weight, without a division. */
-    uint64_t left = (uint64_t)a->children * b->node->registration->weight;
-    uint64_t right = (uint64_t)b->children * a->node->registration->weight;
+    uint64_t left = (uint64_t)a->load.children * b->load.node->registration->weight;
+    uint64_t right = (uint64_t)b->load.children * a->load.node->registration->weight;
     if (strategy == BROOD__PLACEMENT__STRATEGY__RING) {
-        double a_score = scheduler_ring_score(child->name, a->node),
-               b_score = scheduler_ring_score(child->name, b->node);
+        double a_score = scheduler_ring_score(child->name, a->load.node),
+               b_score = scheduler_ring_score(child->name, b->load.node);
         return (a_score < b_score) - (a_score > b_score);
     }
     if (strategy == BROOD__PLACEMENT__STRATEGY__BINPACK) return (left < right) - (left > right);
@@ -213,16 +194,17 @@ static int compare_scores(const struct candidate *a, const struct candidate *b,
 static bool is_better(const struct candidate *a, const struct candidate *b,
                       const struct child_record *child, Brood__Placement__Strategy strategy)
 {
-    bool a_requested = g_strcmp0(child->rare->move_to, a->node->name) == 0;
-    bool b_requested = g_strcmp0(child->rare->move_to, b->node->name) == 0;
+    bool a_requested = g_strcmp0(child->rare->move_to, a->load.node->name) == 0;
+    bool b_requested = g_strcmp0(child->rare->move_to, b->load.node->name) == 0;
     if (a_requested != b_requested) return a_requested;
-    bool a_avoided = g_strcmp0(child->rare->avoid_node, a->node->name) == 0;
-    bool b_avoided = g_strcmp0(child->rare->avoid_node, b->node->name) == 0;
+    bool a_avoided = g_strcmp0(child->rare->avoid_node, a->load.node->name) == 0;
+    bool b_avoided = g_strcmp0(child->rare->avoid_node, b->load.node->name) == 0;
     if (a_avoided != b_avoided) return b_avoided;
-    if (node_is_flapping(a->node) != node_is_flapping(b->node)) return node_is_flapping(b->node);
+    if (node_is_flapping(a->load.node) != node_is_flapping(b->load.node))
+        return node_is_flapping(b->load.node);
     if (a->penalty != b->penalty) return a->penalty < b->penalty;
-    bool a_last = g_strcmp0(child->previous_node, a->node->name) == 0;
-    bool b_last = g_strcmp0(child->previous_node, b->node->name) == 0;
+    bool a_last = g_strcmp0(child->previous_node, a->load.node->name) == 0;
+    bool b_last = g_strcmp0(child->previous_node, b->load.node->name) == 0;
     /* With the ring strategy, only the hash keeps a child on its node. */
     if (a_last != b_last && strategy != BROOD__PLACEMENT__STRATEGY__RING) return a_last;
     if (a->preferred != b->preferred) return a->preferred > b->preferred;
@@ -235,67 +217,21 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
 
 /* ------------------------------------------------------------------- choices */
 
-/* The entry of apart_from that matches a child placed on `node` in this round, or NULL. */
-static const char *apart_from_chosen(const struct scheduler *scheduler,
-                                     const struct child_record *child,
-                                     const Brood__Placement *placement, const char *node)
-{
-    for (guint i = 0; i < scheduler->chosen->len; i++) {
-        const struct chosen *chosen = &g_array_index(scheduler->chosen, struct chosen, i);
-        if (strcmp(chosen->node, node) != 0 || chosen->child == child) continue;
-        for (size_t j = 0; j < placement->n_apart_from; j++)
-            if (apart_names(placement->apart_from[j], chosen->child))
-                return placement->apart_from[j];
-    }
-    return NULL;
-}
-
-static void evaluate_memory(const struct scheduler *scheduler, struct candidate *candidate,
-                            const struct child_record *child)
-{
-    uint64_t needed = child->spec->memory_bytes,
-             with_followers = needed + scheduler->followers_bytes;
-    candidate->lacks_memory = false;
-    candidate->fits_followers = true;
-    if (candidate->refusal != NULL || with_followers == 0) return;
-    uint64_t available = memory_free_for(*memory_of(scheduler, candidate), child, needed);
-    candidate->lacks_memory = needed > available;
-    candidate->fits_followers = with_followers <= available;
-    if (candidate->lacks_memory) candidate->refusal = REFUSAL_MEMORY;
-}
-
 static void evaluate(const struct scheduler *scheduler, struct candidate *candidate,
-                     const struct child_record *child, const Brood__ChildSpec *spec,
-                     GHashTable *apart)
+                     const struct fit *fit)
 {
-    candidate->refusal = node_refuses_child(candidate->node, child, spec, &candidate->constraint);
-    if (candidate->refusal == NULL && node_is_too_old(candidate->node, child->spec->level))
-        candidate->refusal = REFUSAL_OLD_AGENT; /* `spec` is unpacked only for placement rules */
-    if (candidate->refusal == NULL && child->spec->follows != NULL) {
-        candidate->refusal = follower_refusal(scheduler->state, child, candidate->node);
-        if (follower_is_tied(scheduler->state, child) && candidate->refusal != NULL)
-            candidate->constraint = child->spec->follows;
-    }
-    if (candidate->refusal == NULL && child_has_tried(child, candidate->node->name))
-        candidate->refusal = "the child failed to start there";
-    if (candidate->refusal == NULL && candidate->children >= LIMIT_NODE_CHILDREN)
-        candidate->refusal = "child limit reached";
-    if (candidate->refusal == NULL && apart != NULL) {
-        g_assert(spec != NULL);
-        const char *node = candidate->node->name;
-        const char *entry = g_hash_table_lookup(apart, node);
-        if (entry == NULL) entry = apart_from_chosen(scheduler, child, spec->placement, node);
-        if (entry != NULL) {
-            candidate->refusal = "conflicts with apart_from";
-            candidate->constraint = entry;
-        }
-    }
-    evaluate_memory(scheduler, candidate, child);
+    candidate->refusal = fit_refusal(fit, &candidate->load);
+    uint64_t needed = fit->memory_bytes;
+    candidate->fits_followers =
+        scheduler->followers_bytes == 0 ||
+        needed + scheduler->followers_bytes <=
+            memory_free_for(*node_load_memory(fit->state, &candidate->load), fit->child, needed);
     if (candidate->penalised)
-        candidate->penalty = state_node_penalty(scheduler->state, candidate->node->name,
-                                                child->name, state_at_ms(scheduler->state));
-    candidate->preferred =
-        candidate->refusal == NULL ? scheduler_preferred(candidate->node, spec) : 0;
+        candidate->penalty = state_node_penalty(fit->state, candidate->load.node->name,
+                                                fit->child->name, state_at_ms(fit->state));
+    candidate->preferred = candidate->refusal.reason == NULL
+                               ? scheduler_preferred(candidate->load.node, fit->rules)
+                               : 0;
 }
 
 static Brood__Placement__Strategy strategy_of(const Brood__ChildSpec *spec)
@@ -316,31 +252,29 @@ static struct spread *spread_of(struct scheduler *scheduler, const struct child_
 
 static struct peers peers_at(const struct spread *spread, const struct candidate *candidate)
 {
-    return spread != NULL ? spread_peers(spread, candidate->node) : (struct peers){0};
+    return spread != NULL ? spread_peers(spread, candidate->load.node) : (struct peers){0};
 }
 
-/* Evaluates the candidates from `first` up to `end`; the best one, or NULL. Refusals borrow from
- * `spec`. */
-static struct candidate *find_best(struct scheduler *scheduler, const struct child_record *child,
-                                   const Brood__ChildSpec *spec, guint first, guint end)
+/* Evaluates the candidates from `first` up to `end`; the best one, or NULL. */
+static struct candidate *find_best(struct scheduler *scheduler, const struct fit *fit, guint first,
+                                   guint end)
 {
-    const struct spread *spread = spread_of(scheduler, child, spec);
-    g_autoptr(GHashTable) apart =
-        child->spec->apart ? state_apart_nodes(scheduler->state, child->name, spec) : NULL;
+    const struct spread *spread = spread_of(scheduler, fit->child, fit->rules);
     struct candidate *best = NULL;
     for (guint i = first; i < end; i++) {
         struct candidate *candidate = &g_array_index(scheduler->candidates, struct candidate, i);
-        evaluate(scheduler, candidate, child, spec, apart);
-        if (candidate->refusal != NULL) continue;
+        evaluate(scheduler, candidate, fit);
+        if (candidate->refusal.reason != NULL) continue;
         candidate->peers = peers_at(spread, candidate);
-        if (best == NULL || is_better(candidate, best, child, strategy_of(spec))) best = candidate;
+        if (best == NULL || is_better(candidate, best, fit->child, strategy_of(fit->rules)))
+            best = candidate;
     }
     return best;
 }
 
 static int compare_name(const void *name, const void *candidate)
 {
-    return strcmp(name, ((const struct candidate *)candidate)->node->name);
+    return strcmp(name, ((const struct candidate *)candidate)->load.node->name);
 }
 
 static struct candidate *find_named(const struct scheduler *scheduler, const char *name)
@@ -358,7 +292,7 @@ static int compare_ranks(const void *a, const void *b, void *data)
 {
     const struct scheduler *scheduler = data;
     const struct candidate *left = a, *right = b;
-    int order = node_is_flapping(left->node) - node_is_flapping(right->node);
+    int order = node_is_flapping(left->load.node) - node_is_flapping(right->load.node);
     if (order == 0)
         order = peers_compare(peers_at(scheduler->ranked, a), peers_at(scheduler->ranked, b));
     if (order == 0) order = compare_scores(a, b, NULL, BROOD__PLACEMENT__STRATEGY__SPREAD);
@@ -367,7 +301,7 @@ static int compare_ranks(const void *a, const void *b, void *data)
 
 static void add_rank(struct scheduler *scheduler, struct candidate *candidate)
 {
-    const char *zone = node_zone(candidate->node);
+    const char *zone = node_zone(candidate->load.node);
     GSequence *ranking = g_hash_table_lookup(scheduler->rankings, zone);
     if (ranking == NULL) {
         ranking = g_sequence_new(NULL);
@@ -382,7 +316,7 @@ static void rank_all(struct scheduler *scheduler)
         g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)g_sequence_free);
     for (guint i = 0; i < scheduler->candidates->len; i++) {
         struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
-        if (state_node_refuses(at->node, NULL, NULL) == NULL) add_rank(scheduler, at);
+        if (state_node_refuses(at->load.node, NULL, NULL) == NULL) add_rank(scheduler, at);
     }
 }
 
@@ -413,10 +347,10 @@ static void rank_by(struct scheduler *scheduler, const struct spread *spread)
 
 /* find_best's result in O(zones + log nodes), for a child that is placed only by peers and load. If
  * it returns NULL, call find_best. */
-static struct candidate *find_first_ranked(struct scheduler *scheduler,
-                                           const struct child_record *child)
+static struct candidate *find_first_ranked(struct scheduler *scheduler, const struct fit *fit)
 {
-    if (scheduler->chosen->len < SORT_AFTER || child->spec->constrained ||
+    const struct child_record *child = fit->child;
+    if (scheduler->choices < SORT_AFTER || child->spec->constrained ||
         child->rare->move_to != NULL || scheduler->followers_bytes > 0)
         return NULL;
     if (child->rare->avoid_node != NULL || child->previous_node != NULL) return NULL;
@@ -431,48 +365,35 @@ static struct candidate *find_first_ranked(struct scheduler *scheduler,
         if (best == NULL || compare_ranks(first, best, scheduler) < 0) best = first;
     }
     if (best == NULL) return NULL;
-    evaluate(scheduler, best, child, NULL, NULL);
-    return best->refusal == NULL && best->penalty == 0 ? best : NULL;
+    evaluate(scheduler, best, fit);
+    return best->refusal.reason == NULL && best->penalty == 0 ? best : NULL;
 }
 
 /* ------------------------------------------------------------------ choosing */
 
-static char *refusal_text(const struct candidate *candidate, const struct child_record *child)
-{
-    if (candidate->refusal == NULL) return g_strdup("");
-    if (candidate->lacks_memory) {
-        g_autofree char *shortage =
-            memory_shortage_text(candidate->memory, child, child->spec->memory_bytes);
-        return g_strconcat(REFUSAL_MEMORY ": ", shortage, NULL);
-    }
-    return candidate->constraint == NULL
-               ? g_strdup(candidate->refusal)
-               : g_strdup_printf("%s '%s'", candidate->refusal, candidate->constraint);
-}
-
 /* For a child that can run on the node `only`, and on no other. */
-static struct candidate *choose_only(struct scheduler *scheduler, const struct child_record *child,
-                                     const Brood__ChildSpec *spec, const char *only, char *reason,
-                                     size_t size)
+static struct candidate *choose_only(struct scheduler *scheduler, const struct fit *fit,
+                                     const char *only, char *reason, size_t size)
 {
+    const struct child_record *child = fit->child;
     struct candidate *own = find_named(scheduler, only);
     if (own != NULL) {
         guint at = (guint)(own - &g_array_index(scheduler->candidates, struct candidate, 0));
-        if (find_best(scheduler, child, spec, at, at + 1) != NULL) return own;
+        if (find_best(scheduler, fit, at, at + 1) != NULL) return own;
     }
-    g_autofree char *why = own != NULL ? refusal_text(own, child) : g_strdup("removed");
+    g_autofree char *why = own != NULL ? fit_describe(fit, &own->load) : g_strdup("removed");
     g_autofree char *text =
         child_bound_node(child) != NULL
-            ? binding_wait_reason(child, own != NULL ? own->node : NULL, why)
+            ? binding_wait_reason(child, own != NULL ? own->load.node : NULL, why)
             : g_strdup_printf("can run only on node '%s', which is not eligible: %s", only, why);
     g_strlcpy(reason, text, size);
     return NULL;
 }
 
-static struct candidate *choose_following(struct scheduler *scheduler,
-                                          const struct child_record *child,
-                                          const Brood__ChildSpec *spec, char *reason, size_t size)
+static struct candidate *choose_following(struct scheduler *scheduler, const struct fit *fit,
+                                          char *reason, size_t size)
 {
+    const struct child_record *child = fit->child;
     const char *target = child->spec->follows, *node = state_target_node(scheduler->state, target);
     if (node == NULL) {
         g_autofree char *absence = state_target_absence(scheduler->state, target);
@@ -489,61 +410,58 @@ static struct candidate *choose_following(struct scheduler *scheduler,
         return NULL;
     }
     if (child_bound_node(child) != NULL)
-        return choose_only(scheduler, child, spec, child_bound_node(child), reason, size);
+        return choose_only(scheduler, fit, child_bound_node(child), reason, size);
     struct candidate *only = find_named(scheduler, node);
     guint at = (guint)(only - &g_array_index(scheduler->candidates, struct candidate, 0));
-    if (find_best(scheduler, child, spec, at, at + 1) != NULL) return only;
-    g_autofree char *why = refusal_text(only, child);
+    if (find_best(scheduler, fit, at, at + 1) != NULL) return only;
+    g_autofree char *why = fit_describe(fit, &only->load);
     g_snprintf(reason, size, REFUSAL_FOLLOWS " '%s' to node '%s', which is not eligible: %s",
                target, node, why);
     return NULL;
 }
 
-static struct candidate *choose(struct scheduler *scheduler, const struct child_record *child,
-                                const Brood__ChildSpec *spec, char *reason, size_t size)
+static struct candidate *choose(struct scheduler *scheduler, const struct fit *fit, char *reason,
+                                size_t size)
 {
+    const struct child_record *child = fit->child;
     if (follower_is_tied(scheduler->state, child))
-        return choose_following(scheduler, child, spec, reason, size);
+        return choose_following(scheduler, fit, reason, size);
     const char *only =
         child->rare->pinned_node != NULL ? child->rare->pinned_node : child_bound_node(child);
-    if (only != NULL) return choose_only(scheduler, child, spec, only, reason, size);
-    struct candidate *best = find_first_ranked(scheduler, child);
-    if (best == NULL) best = find_best(scheduler, child, spec, 0, scheduler->candidates->len);
+    if (only != NULL) return choose_only(scheduler, fit, only, reason, size);
+    struct candidate *best = find_first_ranked(scheduler, fit);
+    if (best == NULL) best = find_best(scheduler, fit, 0, scheduler->candidates->len);
     if (best == NULL) explain(scheduler, child, reason, size);
     return best;
 }
 
-static void commit_memory(struct scheduler *scheduler, const struct child_record *child,
-                          struct candidate *chosen)
+static void release_reservation(struct scheduler *scheduler, const struct child_record *child)
 {
-    if (child->spec->memory_bytes == 0) return;
     const char *node = child_reserved_node(child);
     struct candidate *expected = node != NULL ? find_named(scheduler, node) : NULL;
-    if (expected != NULL) memory_of(scheduler, expected)->reserved -= child_reserved_bytes(child);
-    memory_of(scheduler, chosen)->assigned += child->spec->memory_bytes;
+    if (expected != NULL)
+        node_load_memory(scheduler->state, &expected->load)->reserved -=
+            child_reserved_bytes(child);
 }
 
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size)
 {
-    struct arena arena;
-    arena_begin(&arena);
-    const Brood__ChildSpec *spec =
-        child->spec->constrained ? spec_unpack_in(child->spec, &arena.allocator) : NULL;
+    g_auto(fit_scope) fit = fit_open(scheduler->state, child, child);
     scheduler->followers_bytes = state_following(scheduler->state, child).memory_bytes;
-    struct candidate *best = choose(scheduler, child, spec, reason, reason_size);
-    if (best == NULL) add_unknown_labels(scheduler, spec, reason, reason_size);
-    struct spread *spread = spread_of(scheduler, child, spec);
-    arena_end(&arena);
-    if (best == NULL) return NULL;
-    if (spread != NULL && !child->rare->surge) spread_add(spread, best->node, 1);
-    best->children += 1;
-    commit_memory(scheduler, child, best);
+    struct candidate *best = choose(scheduler, &fit, reason, reason_size);
+    if (best == NULL) {
+        add_unknown_labels(scheduler, fit.rules, reason, reason_size);
+        return NULL;
+    }
+    struct spread *spread = spread_of(scheduler, child, fit.rules);
+    if (spread != NULL && !child->rare->surge) spread_add(spread, best->load.node, 1);
+    release_reservation(scheduler, child);
+    fit_plan(&fit, &best->load);
     if (best->rank != NULL) g_sequence_sort_changed(best->rank, compare_ranks, scheduler);
-    struct chosen chosen = {.child = child, .node = best->node->name};
-    g_array_append_val(scheduler->chosen, chosen);
-    return best->node;
+    scheduler->choices += 1;
+    return best->load.node;
 }
 
 Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct child_record *child)
@@ -554,7 +472,8 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
     struct spread *spread = spread_of(scheduler, child, spec);
     const struct node_record *own = spread != NULL ? spread_node_of(scheduler->state, child) : NULL;
     if (own != NULL) spread_add(spread, own, -1);
-    const struct candidate *best = find_best(scheduler, child, spec, 0, scheduler->candidates->len);
+    g_auto(fit_scope) needs = fit_open(scheduler->state, child, child);
+    const struct candidate *best = find_best(scheduler, &needs, 0, scheduler->candidates->len);
     if (own != NULL) spread_add(spread, own, 1);
     Brood__Placing *placing = message_new(&brood__placing__descriptor);
     char reason[256];
@@ -568,12 +487,12 @@ Brood__Placing *scheduler_explain(struct scheduler *scheduler, const struct chil
     placing->n_nodes = scheduler->candidates->len;
     placing->nodes = g_new0(Brood__NodeFit *, placing->n_nodes + 1);
     for (guint i = 0; i < scheduler->candidates->len; i++) {
-        const struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
+        struct candidate *at = &g_array_index(scheduler->candidates, struct candidate, i);
         Brood__NodeFit *fit = placing->nodes[i] = message_new(&brood__node_fit__descriptor);
-        fit->node = g_strdup(at->node->name);
-        MESSAGE_SET(fit, fits, at->refusal == NULL);
-        fit->reason = refusal_text(at, child);
-        MESSAGE_SET(fit, children, (uint32_t)at->children);
+        fit->node = g_strdup(at->load.node->name);
+        MESSAGE_SET(fit, fits, at->refusal.reason == NULL);
+        fit->reason = fit_describe(&needs, &at->load);
+        MESSAGE_SET(fit, children, (uint32_t)at->load.children);
         MESSAGE_SET(fit, preferred, at->preferred);
         MESSAGE_SET(fit, chosen, at == best);
         MESSAGE_SET(fit, penalty, at->penalty);

@@ -11,6 +11,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/moves.h"
 
 #include <string.h>
 
@@ -96,13 +97,18 @@ static void change_done(struct request *request, struct apply_result *result)
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL)) nodes_get(request);
 }
 
-static void change(struct request *request, Brood__NodeChange *command)
+static void change_then(struct request *request, Brood__NodeChange *command, write_done done)
 {
     Brood__Condition condition;
 
     if (!request_condition(request, &condition, &command->condition)) return;
     command->name = (char *)request->arguments[0];
-    request_write(request, COMMAND(NODE_CHANGE, .node_change = command), change_done);
+    request_write(request, COMMAND(NODE_CHANGE, .node_change = command), done);
+}
+
+static void change(struct request *request, Brood__NodeChange *command)
+{
+    change_then(request, command, change_done);
 }
 
 void nodes_patch(struct request *request)
@@ -148,6 +154,19 @@ void nodes_uncordon(struct request *request)
     set_eligible(request, true);
 }
 
+static void respond_drain_plan(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    const struct node_record *node = state_node(state, name);
+    message_autofree Brood__DrainPlan *plan =
+        node != NULL ? drain_plan(state, node, request->data) : NULL;
+    request_read_unlock(request);
+    if (plan == NULL) response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found", name);
+    else response_message(request, MHD_HTTP_OK, &plan->base);
+}
+
 void nodes_drain(struct request *request)
 {
     Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
@@ -163,7 +182,8 @@ void nodes_drain(struct request *request)
         command.has_deadline_ms = body->has_deadline_ms;
         command.deadline_ms = body->deadline_ms;
         if (body->force) MESSAGE_SET(&command, force, true);
-        change(request, &command);
+        if (request->dry_run) request_set_data(request, g_steal_pointer(&body), message_free);
+        change_then(request, &command, request->dry_run ? respond_drain_plan : change_done);
     }
 }
 

@@ -70,8 +70,8 @@ static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool 
     return !must_serve_on || peers->serving > 1;
 }
 
-const char *budget_take(struct budget *budget, const struct child_record *child,
-                        uint32_t max_unavailable)
+static const char *ask(struct budget *budget, const struct child_record *child,
+                       uint32_t max_unavailable, bool takes)
 {
     if (max_unavailable == 0 || !child_serves(child)) return NULL;
     g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
@@ -85,12 +85,24 @@ const char *budget_take(struct budget *budget, const struct child_record *child,
         const struct peers *peers = sets->pdata[i];
         if (!can_spare(peers, max_unavailable, surplus)) return peers->awaited;
     }
-    for (guint i = 0; i < sets->len; i++) {
+    for (guint i = 0; takes && i < sets->len; i++) {
         struct peers *peers = sets->pdata[i];
         peers->serving -= 1;
         if (!surplus) add_missed(peers, child->name);
     }
     return NULL;
+}
+
+const char *budget_take(struct budget *budget, const struct child_record *child,
+                        uint32_t max_unavailable)
+{
+    return ask(budget, child, max_unavailable, true);
+}
+
+const char *budget_peek(struct budget *budget, const struct child_record *child,
+                        uint32_t max_unavailable)
+{
+    return ask(budget, child, max_unavailable, false);
 }
 
 uint32_t budget_limit(const struct state *state, const struct child_record *child)

@@ -35,6 +35,9 @@ void budget_close(struct budget *budget);
  * wait for, which is valid until the budget is closed. */
 const char *budget_take(struct budget *budget, const struct child_record *child,
                         uint32_t max_unavailable);
+/* The same, without counting the child as stopped. */
+const char *budget_peek(struct budget *budget, const struct child_record *child,
+                        uint32_t max_unavailable);
 
 /* The limit that applies to a child outside of a deployment: update.max_parallel of its service, or
  * 1 if that has no update policy. 0 for a child that is no replica. */

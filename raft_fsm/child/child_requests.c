@@ -9,32 +9,27 @@
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-static bool check_move_to(const struct state *state, const struct child_record *child,
-                          const Brood__ChildSpec *spec, GHashTable *apart, const char *to,
-                          struct fault *fault)
+/* A NULL `to` stands for any node but the child's own. */
+static bool check_destination(struct fit *fit, const char *to, struct fault *fault)
 {
-    const struct node_record *node = state_node(state, to);
-    const char *constraint;
+    const struct child_record *child = fit->stored;
+    if (to == NULL) {
+        const char *from = child_binding(child) != NULL ? child_binding(child)->node : child->node;
+        return from == NULL || fit_find(fit, from, NULL) != NULL ||
+               fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
+                         child->name);
+    }
+    const struct node_record *node = state_node(fit->state, to);
     if (node == NULL) return fault_set(fault, FAULT_NOT_FOUND, "/node", "node '%s' not found", to);
-    const char *refusal = state_node_refuses(node, spec, &constraint);
-    if (refusal == NULL && g_hash_table_contains(apart, to)) {
-        refusal = "conflicts with apart_from";
-        constraint = g_hash_table_lookup(apart, to);
-    }
-    if (refusal == NULL && state_memory_fits(state, node, child)) return true;
-    if (refusal == NULL) {
-        g_autofree char *shortage =
-            memory_shortage_text(state_node_memory(state, node), child, child->spec->memory_bytes);
-        return fault_set(fault, FAULT_CONFLICT, "/node",
-                         "cannot move '%s' to '%s': " REFUSAL_MEMORY ": %s", child->name, to,
-                         shortage);
-    }
-    return fault_set(fault, FAULT_CONFLICT, "/node", "cannot move '%s' to '%s': %s%s%s%s",
-                     child->name, to, refusal, constraint != NULL ? " '" : "",
-                     constraint != NULL ? constraint : "", constraint != NULL ? "'" : "");
+    if (fit_allows(fit, node)) return true;
+    struct node_load load = state_node_load(fit->state, node);
+    g_autofree char *why = fit_describe(fit, &load);
+    return fault_set(fault, FAULT_CONFLICT, "/node", "cannot move '%s' to '%s': %s", child->name,
+                     to, why);
 }
 
 static bool check_binding(const struct state *state, const struct child_record *child,
@@ -85,19 +80,12 @@ static bool check_move(const struct state *state, const struct child_record *chi
         to = node;
     }
     if (!command->rebind && !check_binding(state, child, to, fault)) return false;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    g_autoptr(GHashTable) apart = state_apart_nodes(state, child->name, spec);
-    if (to != NULL) return check_move_to(state, child, spec, apart, to, fault);
-    const Brood__DataLocation *binding = child_binding(child);
-    const char *from = binding != NULL ? binding->node : child->node;
-    if (from == NULL) return true;
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (strcmp(at.node->name, from) != 0 && !g_hash_table_contains(apart, at.node->name) &&
-            state_node_refuses(at.node, spec, NULL) == NULL &&
-            state_memory_fits(state, at.node, child))
-            return true;
-    return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
-                     child->name);
+    /* The binding has been checked, and the request overrides failed starts. */
+    g_autoptr(child_scope) moved = child_copy(child);
+    g_clear_pointer(&moved->rare->data, message_free);
+    STRINGS_CLEAR(moved->rare, tried_nodes);
+    g_auto(fit_scope) fit = fit_open(state, child, moved);
+    return check_destination(&fit, to, fault);
 }
 
 static bool check_reload(const struct state *state, const struct child_record *child,
@@ -212,6 +200,7 @@ static const char *apply_move(struct state *state, const struct child_record *ol
         return "move";
     }
     string_set(&next->rare->move_to, node);
+    if (node != NULL) string_set(&next->rare->booked_node, NULL);
     STRINGS_CLEAR(next->rare, tried_nodes); /* the operator overrides them */
     string_set(&next->rare->avoid_node, node == NULL ? old->node : NULL);
     if (old->node != NULL && !old->want_down) child_request_move(state, old, next);

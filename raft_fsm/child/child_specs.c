@@ -46,6 +46,7 @@ static void replace_spec(const struct state *state, struct child_record *next, s
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
         next->held = true; /* the old process outlives the lease, and may no longer overlap */
     }
+    string_set(&next->rare->booked_node, NULL);
     spec_unref(next->spec);
     next->spec = spec;
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));

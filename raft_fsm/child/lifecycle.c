@@ -13,8 +13,16 @@ void child_store(struct state *state, struct child_record *next, const char *typ
 {
     runs_follow_child(state, next);
     if (next->node == NULL && !child_wants_to_run(next)) next->memory_bytes = 0;
+    bool stays = next->node != NULL && !next->want_down && next->rare->handoff_index == 0;
+    if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
     workloads_note_child(state, state_child(state, next->name), next);
     state_store_child(state, next, type);
+}
+
+void child_book_node(struct child_record *next, const struct node_record *node)
+{
+    if (node != NULL && (next->spec->memory_bytes > 0 || next->spec->apart))
+        string_set(&next->rare->booked_node, node->name);
 }
 
 void child_settle(const struct state *state, struct child_record *next)
@@ -54,6 +62,9 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, reason);
     } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
         shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
+    } else if (next->rare->move_unplaced) {
+        shared_string_set(&next->reason,
+                          MOVE_REASON_DRAIN ", but it keeps running because no other node fits");
     } else if (next->state == BROOD__CHILD_STATE__RUNNING && next->rare->move_waits_for != NULL) {
         g_autofree char *reason = move_wait_reason(state, next);
         shared_string_set(&next->reason, reason);

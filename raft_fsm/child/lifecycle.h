@@ -32,5 +32,8 @@ void child_give_up(const struct state *state, struct child_record *next, const c
 /* Calls child_settle for each child of the node, and stores those whose state changes. If the node
  * is `newly_lost`, it stores all: those that were unknown have another reason now. */
 void node_settle_children(struct state *state, const char *node, bool newly_lost);
+/* Keeps room on `node` (which may be NULL) for a child that is being stopped, until it is placed
+ * again. Otherwise two stops could rely on the same room. The scheduler may choose another node. */
+void child_book_node(struct child_record *next, const struct node_record *node);
 
 #endif

@@ -1,9 +1,11 @@
 #include "raft_fsm/child/moves.h"
+#include "lib/base/message.h"
 #include "raft_fsm/child/budget.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -20,7 +22,7 @@ int64_t drain_left_ms(const struct state *state, const struct node_record *node)
 
 void child_end_move_wait(struct child_record *next)
 {
-    next->rare->move_waits = false;
+    next->rare->move_waits = next->rare->move_unplaced = false;
     string_set(&next->rare->move_waits_for, NULL);
 }
 
@@ -41,24 +43,55 @@ char *move_wait_reason(const struct state *state, const struct child_record *chi
                            child->rare->move_waits_for, child->spec->service);
 }
 
-/* Sets `*peer` to the peer to wait for. It is NULL for a job, and for a replica on a silent node.
- * Such a replica may still be serving, and if it did not wait, all replicas on the node would stop
- * together when the node reconnects. */
-static bool must_wait(struct budget *budget, const struct child_record *child, const char **peer)
+/* Whether a drain may stop the child only if it fits on another node. A bound child has no other
+ * node by design, and a follower leaves with its target. */
+static bool needs_destination(const struct state *state, const struct child_record *child)
 {
-    uint32_t limit = budget_limit(budget->state, child);
-    *peer = NULL;
-    if (child_is_left_to_finish(child)) return true;
-    if (limit > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) return true;
-    *peer = budget_take(budget, child, limit);
-    return *peer != NULL;
+    return child_binding(child) == NULL && child->spec->follows == NULL &&
+           child->reported_state != BROOD__CHILD_STATE__BACKOFF &&
+           !node_is_gone(state_node(state, child->node));
 }
 
-static void wait_for_peer(const struct state *state, struct child_record *next, const char *peer)
+/* Another node with room for the child and its followers, or NULL. Plans the move in `loads`,
+ * unless that is NULL. */
+static const struct node_record *
+find_destination(const struct state *state, const struct child_record *child, GHashTable *loads)
 {
-    next->rare->move_waits = true;
-    string_set(&next->rare->move_waits_for, peer);
-    child_settle(state, next);
+    g_autoptr(child_scope) moved = child_copy_with_spec(child, spec_ref(child->spec));
+    g_auto(fit_scope) fit = fit_open(state, child, moved);
+    fit.memory_bytes += state_following(state, child).memory_bytes;
+    const struct node_record *node = fit_find(&fit, child->node, loads);
+    if (node != NULL && loads != NULL) fit_plan(&fit, node_loads_get(loads, state, node));
+    return node;
+}
+
+/* Whether a move may begin now. */
+struct clearance {
+    bool waits;
+    bool unplaced;                         /* it waits because no other node fits */
+    const char *peer;                      /* the peer that it waits for, or NULL */
+    const struct node_record *destination; /* the node to book, or NULL */
+};
+
+/* Unless the result says to wait, the caller must begin the move. A replica on a silent node may
+ * still be serving, and if it did not wait, all replicas on the node would stop together when the
+ * node reconnects. */
+static struct clearance ask_to_move(struct budget *budget, const struct child_record *child)
+{
+    const struct state *state = budget->state;
+    uint32_t limit = budget_limit(state, child);
+    struct clearance clearance = {.waits = true};
+    if (child_is_left_to_finish(child)) return clearance;
+    if (limit > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) return clearance;
+    clearance.peer = budget_peek(budget, child, limit);
+    if (clearance.peer != NULL) return clearance;
+    if (state_node(state, child->node)->draining && needs_destination(state, child)) {
+        clearance.destination = find_destination(state, child, NULL);
+        clearance.unplaced = clearance.destination == NULL;
+    }
+    clearance.waits = clearance.unplaced;
+    if (!clearance.waits) budget_take(budget, child, limit);
+    return clearance;
 }
 
 /* A NULL `reason` selects the default reason. */
@@ -73,15 +106,26 @@ static void begin_move(struct state *state, struct child_record *next, const cha
                     node->draining || follows);
 }
 
+static void move_or_wait(struct state *state, struct child_record *next, struct clearance clearance)
+{
+    if (!clearance.waits) {
+        begin_move(state, next, NULL);
+        if (next->rare->move_to == NULL) child_book_node(next, clearance.destination);
+        return;
+    }
+    next->rare->move_waits = true;
+    next->rare->move_unplaced = clearance.unplaced;
+    string_set(&next->rare->move_waits_for, clearance.peer);
+    child_settle(state, next);
+}
+
 void child_request_move(struct state *state, const struct child_record *old,
                         struct child_record *next)
 {
     struct budget budget;
-    const char *peer;
     if (old->rare->handoff_index != 0) return; /* it is already moving */
     budget_open(&budget, state, NULL, NULL);
-    if (must_wait(&budget, old, &peer)) wait_for_peer(state, next, peer);
-    else begin_move(state, next, NULL);
+    move_or_wait(state, next, ask_to_move(&budget, old));
     budget_close(&budget);
 }
 
@@ -96,14 +140,13 @@ void moves_advance(struct state *state)
         const struct node_record *node = state_node(state, child->node);
         /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
-        const char *peer, *event = node->draining ? "drain" : "move";
-        bool waits = must_wait(&budget, child, &peer);
-        if (waits && g_strcmp0(peer, child->rare->move_waits_for) == 0) continue;
+        struct clearance clearance = ask_to_move(&budget, child);
+        bool is_news = !clearance.waits || clearance.unplaced != child->rare->move_unplaced;
+        if (!is_news && g_strcmp0(clearance.peer, child->rare->move_waits_for) == 0) continue;
         struct child_record *next = child_copy(child);
-        if (waits) wait_for_peer(state, next, peer);
-        else begin_move(state, next, NULL);
+        move_or_wait(state, next, clearance);
         /* With an event for each change of the peer, n replicas would cause n² of them. */
-        child_store(state, next, waits ? NULL : event);
+        child_store(state, next, !is_news ? NULL : node->draining ? "drain" : "move");
     }
     budget_close(&budget);
 }
@@ -130,10 +173,8 @@ static void review_follower(struct state *state, struct budget *budget,
         place_touch(state, child->node, PLACE_TERMS);
     if (leaves == child->rare->move_waits) return;
     struct child_record *next = child_copy(child);
-    const char *peer;
-    if (!leaves) child_cancel_move(state, next);
-    else if (must_wait(budget, child, &peer)) wait_for_peer(state, next, peer);
-    else begin_move(state, next, NULL);
+    if (leaves) move_or_wait(state, next, ask_to_move(budget, child));
+    else child_cancel_move(state, next);
     child_store(state, next, !leaves ? "state" : node->draining ? "drain" : "move");
 }
 
@@ -161,7 +202,7 @@ void followers_advance(struct state *state)
 
 /* ------------------------------------------------------------------ drains */
 
-/* One pass over the replicas of a draining node. */
+/* One pass over the children of a draining node. */
 struct drain {
     struct budget budget;
     const struct node_record *node;
@@ -175,14 +216,14 @@ static const char *override_cause(const struct drain *drain)
     return drain->force ? "the drain is forced" : "the deadline of the drain is near";
 }
 
-static void drain_replica(struct state *state, struct drain *drain,
-                          const struct child_record *child)
+static void drain_child(struct state *state, struct drain *drain, const struct child_record *child)
 {
-    const char *peer;
-    bool waits = must_wait(&drain->budget, child, &peer);
-    bool overrides = waits && (drain->force || drain_due_ms(drain->node, child) <= state->stamp_ms);
+    struct clearance clearance = ask_to_move(&drain->budget, child);
+    bool overrides =
+        clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->stamp_ms);
     struct child_record *next = child_copy(child);
-    if (overrides && child_is_left_to_finish(child)) {
+    if (overrides && (clearance.unplaced || child_is_left_to_finish(child))) {
+        budget_take(&drain->budget, child, budget_limit(state, child));
         begin_move(state, next, NULL);
     } else if (overrides) {
         g_autofree char *reason =
@@ -193,10 +234,8 @@ static void drain_replica(struct state *state, struct drain *drain,
         if (drain->overridden++ < NAMED_MAX)
             g_string_append_printf(drain->names, "%s'%s'", drain->overridden > 1 ? ", " : "",
                                    child->name);
-    } else if (waits) {
-        wait_for_peer(state, next, peer);
     } else {
-        begin_move(state, next, NULL);
+        move_or_wait(state, next, clearance);
     }
     bool waited = child->rare->move_waits && next->rare->move_waits;
     child_store(state, next, waited ? NULL : "drain");
@@ -213,24 +252,31 @@ static void note_overridden(struct state *state, const struct drain *drain)
                     BROOD__NODE_STATE__NODE_DRAINING, -1, reason);
 }
 
-/* Whether drain_replica has yet to decide about it. */
-static bool is_budgeted(const struct child_record *child)
+/* Whether drain_child has yet to decide about it. */
+static bool is_undecided(const struct child_record *child)
 {
     if (child_is_left_to_finish(child)) return true;
-    return child->spec->service != NULL && child->rare->pinned_node == NULL && !child->want_down &&
-           child->rare->handoff_index == 0;
+    return child->rare->pinned_node == NULL && !child->want_down && child->rare->handoff_index == 0;
 }
 
-void drain_replicas(struct state *state, const char *node, bool force)
+/* Replicas come last, because the others may be in a group with them, whose budget they use. */
+static int compare_for_drain(const void *a, const void *b)
+{
+    const struct child_record *const *left = a, *const *right = b;
+    return ((*left)->spec->service != NULL) - ((*right)->spec->service != NULL);
+}
+
+void drain_children(struct state *state, const char *node, bool force)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    g_ptr_array_sort(children, compare_for_drain);
     g_autoptr(GString) names = g_string_new(NULL);
     struct drain drain = {.node = state_node(state, node), .force = force, .names = names};
     budget_open(&drain.budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++)
-        if (is_budgeted(children->pdata[i]) &&
+        if (is_undecided(children->pdata[i]) &&
             (force || !follower_is_with_target(state, children->pdata[i])))
-            drain_replica(state, &drain, children->pdata[i]);
+            drain_child(state, &drain, children->pdata[i]);
     budget_close(&drain.budget);
     if (drain.overridden > 0) note_overridden(state, &drain);
 }
@@ -245,12 +291,12 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
     }
     next->draining = true;
     state_store_node(state, next, "state");
-    /* These come first, because they may be in a group with replicas, whose budget they use. */
+    /* The drain also applies to the stops and hand-offs that have begun. */
     int64_t deadline_ms = command->has_deadline_ms ? drain_left_ms(state, next) : -1;
     g_autoptr(GPtrArray) children = state_assigned(state, command->name, 0);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
-        if (is_budgeted(child)) continue;
+        if (is_undecided(child)) continue;
         if (child->want_down ? deadline_ms < 0 : child->rare->pinned_node != NULL) continue;
         if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
         struct child_record *moved = child_copy(child);
@@ -258,7 +304,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
         else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
         child_store(state, moved, "drain");
     }
-    drain_replicas(state, command->name, command->force);
+    drain_children(state, command->name, command->force);
 }
 
 void node_undrain(struct state *state, struct node_record *next)
@@ -277,4 +323,79 @@ void node_undrain(struct state *state, struct node_record *next)
         child_settle(state, staying);
         child_store(state, staying, "state");
     }
+}
+
+/* ---------------------------------------------------------------- dry runs */
+
+#define DRAIN(action) BROOD__DRAIN_STEP__ACTION__##action
+
+/* A follower is decided afterwards, by inherit_action. */
+static Brood__DrainStep__Action plan_action(const struct state *state,
+                                            const struct child_record *child, bool overrides,
+                                            GHashTable *loads)
+{
+    if (child->rare->pinned_node != NULL || !child_wants_to_run(child)) return DRAIN(REMOVE);
+    if (child_is_left_to_finish(child)) return DRAIN(FINISH);
+    if (child_binding(child) != NULL && !child_binding(child)->rebind) return DRAIN(STOP);
+    if (child->spec->follows != NULL || find_destination(state, child, loads) != NULL)
+        return DRAIN(MOVE);
+    return !overrides && is_undecided(child) && needs_destination(state, child) ? DRAIN(BLOCKED)
+                                                                                : DRAIN(STOP);
+}
+
+/* A follower that could move shares the fate of its target. `steps` maps names to their steps. */
+static Brood__DrainStep__Action inherit_action(const struct state *state,
+                                               const struct child_record *child, GHashTable *steps)
+{
+    for (; child->spec->follows != NULL; child = state_child(state, child->spec->follows)) {
+        if (state_target_node(state, child->spec->follows) == NULL) return DRAIN(STOP);
+        const Brood__DrainStep *target = g_hash_table_lookup(steps, child->spec->follows);
+        if (target == NULL) break;
+        if (target->action != DRAIN(MOVE))
+            return target->action == DRAIN(BLOCKED) ? DRAIN(BLOCKED) : DRAIN(STOP);
+    }
+    return DRAIN(MOVE);
+}
+
+/* A peer that is starting, or leaving the node itself, delays the drain but does not block it. */
+static enum absence judge_for_plan(const struct child_record *peer, void *data)
+{
+    (void)data;
+    return peer->no_node_fits || peer->state == BROOD__CHILD_STATE__FAILED ? ABSENCE_COUNTS
+                                                                           : ABSENCE_IGNORED;
+}
+
+Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record *node,
+                             const Brood__DrainRequest *request)
+{
+    bool overrides = request->force || request->has_deadline_ms || node->drain_until_ms != 0;
+    g_autoptr(GPtrArray) children = state_assigned(state, node->name, 0);
+    g_ptr_array_sort(children, compare_for_drain);
+    g_autoptr(GHashTable) loads = node_loads_new(),
+                          steps = g_hash_table_new(g_str_hash, g_str_equal);
+    Brood__DrainPlan *plan = message_new(&brood__drain_plan__descriptor);
+    plan->steps = g_new(Brood__DrainStep *, children->len);
+    struct budget budget;
+    budget_open(&budget, state, judge_for_plan, NULL);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        Brood__DrainStep *step = plan->steps[plan->n_steps++] =
+            message_new(&brood__drain_step__descriptor);
+        uint32_t limit = overrides || child_is_left_to_finish(child) || !is_undecided(child)
+                             ? 0
+                             : budget_limit(state, child);
+        step->name = g_strdup(child->name);
+        step->waits_for = g_strdup(budget_peek(&budget, child, limit));
+        step->action =
+            step->waits_for != NULL ? DRAIN(BLOCKED) : plan_action(state, child, overrides, loads);
+        if (step->action == DRAIN(FINISH) && request->force) step->action = DRAIN(STOP);
+        if (step->action == DRAIN(STOP)) budget_take(&budget, child, limit);
+        plan->blocked = plan->blocked || step->action == DRAIN(BLOCKED);
+        g_hash_table_insert(steps, step->name, step);
+    }
+    budget_close(&budget);
+    for (guint i = 0; i < children->len; i++)
+        if (plan->steps[i]->action == DRAIN(MOVE))
+            plan->steps[i]->action = inherit_action(state, children->pdata[i], steps);
+    return plan;
 }

@@ -1,6 +1,7 @@
 /* moves.h — drains and moves under the availability budget. A replica that may not be stopped yet
  * keeps running with rare->move_waits set, and is reviewed whenever one of its peers changes. A job
- * on a draining node waits in the same way until it has finished. */
+ * on a draining node waits in the same way until it has finished, and any other child until it
+ * fits on another node. */
 #ifndef BROOD_RAFT_FSM_CHILD_MOVES_H
 #define BROOD_RAFT_FSM_CHILD_MOVES_H
 
@@ -9,9 +10,12 @@
 /* Both take ownership of the node's record, and store it. */
 void node_drain(struct state *state, const Brood__NodeChange *command, struct node_record *next);
 void node_undrain(struct state *state, struct node_record *next);
-/* Moves the replicas off a draining node whose budget allows it, or for which the deadline is near.
+/* Moves the children off a draining node that need not wait, or for which the deadline is near.
  * With `force`, moves all of them. The others wait. */
-void drain_replicas(struct state *state, const char *node, bool force);
+void drain_children(struct state *state, const char *node, bool force);
+/* What a drain would do with each child of the node. The caller frees it with message_free. */
+Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record *node,
+                             const Brood__DrainRequest *request);
 /* The time until the deadline of the node's drain; -1 if there is none. */
 int64_t drain_left_ms(const struct state *state, const struct node_record *node);
 /* Begins to move a child that is wanted on its node, or makes it wait for its budget. */

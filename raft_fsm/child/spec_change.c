@@ -1,13 +1,13 @@
 #include "raft_fsm/child/spec_change.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
-#include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/misplaced.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
-#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/placement_warnings.h"
+#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -26,15 +26,15 @@ struct puts {
     const struct state *state;
     struct put *items;
     size_t count;
-    GHashTable *names;  /* of all of them; NULL until it is needed */
-    GHashTable *growth; /* node record → uint64_t *: memory that earlier steps add; or NULL */
+    GHashTable *names; /* of all of them; NULL until it is needed */
+    GHashTable *loads; /* with the memory that earlier steps add; NULL until it is needed */
     size_t comparisons;
 };
 
 static void puts_clear(struct puts *puts)
 {
     g_clear_pointer(&puts->names, g_hash_table_unref);
-    g_clear_pointer(&puts->growth, g_hash_table_unref);
+    g_clear_pointer(&puts->loads, g_hash_table_unref);
 }
 
 /* ------------------------------------------------------------------ processes */
@@ -138,47 +138,31 @@ static uint64_t memory_needed(const struct put *put)
     return put->spec->limits != NULL ? put->spec->limits->memory_bytes : 0;
 }
 
-static struct node_memory planned_memory(const struct puts *puts, const struct node_record *node)
+static struct node_memory *planned_memory(struct puts *puts, const struct node_record *node)
 {
-    struct node_memory memory = state_node_memory(puts->state, node);
-    const uint64_t *growth = puts->growth != NULL ? g_hash_table_lookup(puts->growth, node) : NULL;
-    if (growth != NULL) memory.assigned += *growth;
-    return memory;
-}
-
-static bool has_memory(const struct puts *puts, const struct put *put,
-                       const struct node_record *node)
-{
-    uint64_t needed = memory_needed(put);
-    return needed <= memory_free_for(planned_memory(puts, node), put->old, needed);
+    if (puts->loads == NULL) puts->loads = node_loads_new();
+    return node_load_memory(puts->state, node_loads_get(puts->loads, puts->state, node));
 }
 
 static void plan_growth(struct puts *puts, const struct node_record *node, uint64_t bytes)
 {
-    if (bytes == 0) return;
-    if (puts->growth == NULL) puts->growth = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-    if (!g_hash_table_contains(puts->growth, node))
-        g_hash_table_insert(puts->growth, (void *)node, g_new0(uint64_t, 1));
-    *(uint64_t *)g_hash_table_lookup(puts->growth, node) += bytes;
+    if (bytes > 0) planned_memory(puts, node)->assigned += bytes;
 }
 
-/* The name of another node that fits; NULL if none does, or COMPARISONS_MAX is reached first. */
+/* The name of another node that fits, or NULL. */
 static const char *find_other_node(struct puts *puts, const struct put *put, GHashTable *apart)
 {
-    for (struct node_cursor at = {0}; state_next_node(puts->state, &at);) {
-        const char *name = at.node->name;
-        puts->comparisons += 1;
-        if (strcmp(name, put->node) != 0 && !g_hash_table_contains(apart, name) &&
-            state_node_child_count(puts->state, name) < LIMIT_NODE_CHILDREN &&
-            state_node_refuses(at.node, put->spec, NULL) == NULL && has_memory(puts, put, at.node))
-            return name;
-        if (puts->comparisons >= COMPARISONS_MAX) break;
-    }
-    return NULL;
+    g_autoptr(child_scope) next = child_copy_with_spec(put->old, spec_new(put->spec));
+    g_auto(fit_scope) fit = fit_open(puts->state, put->old, next);
+    g_clear_pointer(&fit.apart, g_hash_table_unref);
+    fit.apart = g_hash_table_ref(apart);
+    const struct node_record *node = fit_find(&fit, put->node, puts->loads);
+    puts->comparisons += fit.examined;
+    return node != NULL ? node->name : NULL;
 }
 
 /* Why the child cannot stay on its node with the new spec, for g_free; or NULL. */
-static char *find_objection(const struct puts *puts, const struct put *put, GHashTable *apart,
+static char *find_objection(struct puts *puts, const struct put *put, GHashTable *apart,
                             const char *left_target)
 {
     const struct node_record *node = state_node(puts->state, put->old->node);
@@ -188,9 +172,11 @@ static char *find_objection(const struct puts *puts, const struct put *put, GHas
     const char *entry = g_hash_table_lookup(apart, node->name);
     if (unmet != NULL || entry != NULL || left_target != NULL)
         return place_refusal_text(node->name, unmet, entry, left_target);
-    if (memory_needed(put) <= put->old->memory_bytes || has_memory(puts, put, node)) return NULL;
-    g_autofree char *shortage =
-        memory_shortage_text(planned_memory(puts, node), put->old, memory_needed(put));
+    uint64_t needed = memory_needed(put);
+    if (needed <= put->old->memory_bytes) return NULL;
+    struct node_memory memory = *planned_memory(puts, node);
+    if (needed <= memory_free_for(memory, put->old, needed)) return NULL;
+    g_autofree char *shortage = memory_shortage_text(memory, put->old, needed);
     return g_strconcat(REFUSAL_MEMORY ": ", shortage, NULL);
 }
 

@@ -1,8 +1,6 @@
 #include "raft_fsm/child/start_elsewhere.h"
-#include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/followers.h"
-#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/fit.h"
 #include <string.h>
 
 static void add_tried(struct child_record *next, const char *node)
@@ -20,14 +18,8 @@ bool child_tries_elsewhere(const struct state *state, struct child_record *next)
         return false;
     add_tried(next, next->previous_node);
     if (next->rare->n_tried_nodes >= LIMIT_TRIED_NODES) return false;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (!child_has_tried(next, at.node->name) &&
-            node_refuses_child(at.node, next, spec, NULL) == NULL &&
-            follower_refusal(state, next, at.node) == NULL &&
-            state_memory_fits(state, at.node, next))
-            return true;
-    return false;
+    g_auto(fit_scope) fit = fit_open(state, state_child(state, next->name), next);
+    return fit_find(&fit, NULL, NULL) != NULL;
 }
 
 bool child_may_start_later(const struct child_record *next)

@@ -1,13 +1,13 @@
 /* assignments.c — the leader's placements, and the agents' reports. */
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/limits.h"
 #include "lib/model/spec/data_marks.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/fit.h"
 #include <string.h>
 
 /* The states that an agent may report for a live assignment. The servers decide the others. */
@@ -93,9 +93,8 @@ static bool may_assign(const struct state *state, const struct child_record *chi
 {
     const struct node_record *node = state_node(state, item->node);
     if (node == NULL || node->session != item->session) return false;
-    if (state_node_child_count(state, item->node) >= LIMIT_NODE_CHILDREN) return false;
-    return node_refuses_child(node, child, NULL, NULL) == NULL &&
-           follower_refusal(state, child, node) == NULL && state_memory_fits(state, node, child);
+    g_auto(fit_scope) fit = fit_open(state, child, child);
+    return fit_allows(&fit, node);
 }
 
 /* Otherwise two children whose placements have been swapped would each wait for the other.
@@ -134,6 +133,7 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             child_transition(next, ON_UNPLACEABLE);
             shared_string_set(&next->reason, item->reason != NULL ? item->reason : "");
             next->no_node_fits = item->no_node_fits;
+            string_set(&next->rare->booked_node, NULL);
             release_forbidden_memory(state, next);
             child_store(state, next, "state");
             result->changed = true;

@@ -6,6 +6,7 @@
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/flapping.h"
 #include <string.h>
 
@@ -240,6 +241,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     result->revision = state->revision;
     bool rebooted =
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
+    if (rebooted && !awaited && !node_is_gone(old) && !old->leaving)
+        deployments_note_node_loss(state, command->name);
     struct node_record *next = old != NULL ? node_copy(old) : node_new(command->name);
     if (old == NULL) next->create_index = state->revision;
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
@@ -318,6 +321,7 @@ static void node_set_state(struct state *state, struct node_record *next, Brood_
                            const char *reason)
 {
     bool newly_lost = to == BROOD__NODE_STATE__NODE_LOST && next->state != to;
+    if (newly_lost && !next->leaving) deployments_note_node_loss(state, next->name);
     next->state = to;
     node_set_reason(next, reason);
     state_store_node(state, next, "state");
@@ -429,7 +433,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         return;
     }
     if (command->kind == BROOD__NODE_CHANGE__KIND__DRAIN_DUE) {
-        drain_replicas(state, command->name, false);
+        drain_children(state, command->name, false);
         return;
     }
     struct node_record *next = node_copy(result->node);

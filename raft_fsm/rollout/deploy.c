@@ -251,6 +251,7 @@ uint64_t deployment_begin(struct state *state, struct deployment *draft)
     for (size_t i = 0; i < draft->change_count; i++)
         change_derive_steps(state, &draft->changes[i], true, taken);
     inherit_surge_replicas(state, draft);
+    trial_inherit(state, draft);
     begin(state, draft, NULL);
     return state->revision;
 }
@@ -429,6 +430,7 @@ uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest 
     }
     uint64_t same = search.found != NULL ? search.found->head->create_index : 0;
     inherit_surge_replicas(state, draft);
+    trial_inherit(state, draft);
     if (same != 0 && deployment_is_active(state_deployment(state, same)))
         supersede(state, state_deployment(state, same), draft->head);
     for (guint i = 0; i < rivals->len; i++)

@@ -7,15 +7,16 @@
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
 
+/* `revision` is that of `spec`; 0 stands for the newest. */
 static void create_replica(struct state *state, const struct service_record *service,
-                           const char *node, const struct change *unpromoted)
+                           const char *node, struct spec *spec, uint64_t revision)
 {
     g_autofree char *name = replica_name_on_node(service->name, node);
-    struct spec *spec = unpromoted != NULL ? unpromoted->before : service->spec;
-    struct child_origin origin = {.pinned_node = node,
-                                  .stopped = service->stopped,
-                                  .revision = unpromoted != NULL ? unpromoted->revision_before : 0};
-    if (check_child_room(state, name, spec, &(struct fault){0}))
+    struct child_origin origin = {
+        .pinned_node = node, .stopped = service->stopped, .revision = revision};
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    if (per_node_wants(state, message, state_node(state, node)) &&
+        check_child_room(state, name, spec, &(struct fault){0}))
         child_create(state, name, spec_ref(spec), &origin);
 }
 
@@ -28,20 +29,18 @@ static void review_during_deployment(struct state *state, const struct service_r
     const struct node_record *node = state_node(state, node_name);
     struct change *change = change_edit(state, state_change(state, service->name));
     const Brood__Deployment *head = change->deployment->head;
-    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(head);
+    bool is_held = head->state == DEPLOYMENT(PAUSED) || needs_canaries(change);
     bool has_previous = change->before != NULL && change->before->service != NULL &&
                         !deployment_is_rollback(change->deployment);
     bool keeps = node_keeps_replica(state, service->name, node);
     state->deployments->acting = head->create_index;
     if (replica != NULL && !keeps) {
         child_remove(state, replica);
-        /* If that replica was a canary, another replica replaces it as the canary. */
-        if (head->awaits_promotion)
-            deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
     } else if (replica == NULL && keeps && is_held && has_previous) {
-        message_autofree Brood__ChildSpec *previous = spec_unpack(change->before);
-        if (per_node_wants(state, previous, node))
-            create_replica(state, service, node_name, change);
+        create_replica(state, service, node_name, change->before, change->revision_before);
+        g_autofree char *name = replica_name_on_node(service->name, node_name);
+        if (head->awaits_promotion && trial_is_canary(change, name)) /* it is a canary again */
+            deployment_enter(state, change->deployment, DEPLOYMENT(RUNNING), "");
     }
     change_amend(state, change, change->target, change->count);
     state->deployments->acting = 0;
@@ -60,9 +59,15 @@ static void review(struct state *state, const struct service_record *service, co
     bool is_planned = step != NULL && step->change == change && step->action != STEP_ACTION(DELETE);
     if (per_node_wants(state, spec, node) ? exists : !exists && !is_planned) return;
     if (step != NULL && step->change != change) return; /* another deployment creates it */
-    if (change != NULL) review_during_deployment(state, service, node_name, exists ? child : NULL);
-    else if (exists) child_remove(state, child);
-    else create_replica(state, service, node_name, NULL);
+    if (change != NULL) {
+        review_during_deployment(state, service, node_name, exists ? child : NULL);
+    } else if (exists) {
+        child_remove(state, child);
+    } else {
+        const struct child_record *model = trial_find_proven_replica(state, service);
+        create_replica(state, service, node_name, model != NULL ? model->spec : service->spec,
+                       model != NULL ? model->lineage.revision : 0);
+    }
 }
 
 /* Storing a replica may record that its service ran well, which replaces the service's record. */

@@ -68,7 +68,8 @@ static void step_fail(struct state *state, struct step *step, const struct child
         failing->node = g_strdup(child->node != NULL ? child->node : child->previous_node);
         MESSAGE_SET(failing, epoch, child->epoch);
     }
-    if (child != NULL && child_is_unplaced(child) && step->failures == 0)
+    if (child != NULL ? child_is_unplaced(child) && step->failures == 0
+                      : step->state == STEP(WAITING) && head->unplaced != NULL)
         MESSAGE_SET(failing, unplaced, true);
     if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
     head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);
@@ -87,6 +88,7 @@ static void step_pass(struct state *state, struct step *step)
         step_enter(state, step, STEP(WAITING));
         return;
     }
+    step->change->trial.has_passed |= step_target(step) != NULL && subject_of(state, step) != NULL;
     remove_surge_replica(state, step);
     step_enter(state, step, STEP(DONE));
 }
@@ -244,8 +246,14 @@ static void create_subject(struct state *state, const struct step *step, const c
     }
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
-    child_create(state, name, spec_ref(live != NULL ? step_surge_spec(step, live) : change->target),
-                 &origin);
+    struct spec *spec = live != NULL ? step_surge_spec(step, live) : change->target;
+    Brood__Deployment__Kind kind = change->deployment->head->kind;
+    bool keeps_revisions = kind == DEPLOYMENT_KIND(SCALE) || kind == DEPLOYMENT_KIND(RESTART);
+    const struct child_record *model = keeps_revisions && live == NULL && service != NULL
+                                           ? trial_find_proven_replica(state, service)
+                                           : NULL;
+    if (model != NULL) origin.revision = model->lineage.revision;
+    child_create(state, name, spec_ref(model != NULL ? model->spec : spec), &origin);
 }
 
 /* A child that a failed release has left without a node does not count: the next release may have
@@ -265,6 +273,7 @@ static void step_begin(struct state *state, struct step *step)
     step->failures = 0;
     step->was_stranded = child != NULL && is_stranded_already(step, child);
     step_enter(state, step, STEP(STARTING));
+    trial_note_begin(step);
     if (target == NULL) {
         if (child != NULL) child_remove(state, child);
         return;
@@ -303,7 +312,19 @@ static void stop_if_fetched(struct state *state, struct pacer *pacer, const stru
     struct child_record *next = child_copy(child);
     shared_string_set(&next->reason, REASON_UPDATED);
     child_want_down(state, next, -1);
+    child_book_node(next, g_steal_pointer(&pacer->destination));
     child_store(state, next, "state");
+}
+
+static void book_destination(struct state *state, struct pacer *pacer, const struct step *step)
+{
+    const struct node_record *node = g_steal_pointer(&pacer->destination);
+    const struct child_record *child = node != NULL ? state_child(state, step->name) : NULL;
+    if (child == NULL || child_serves(child)) return;
+    struct child_record *next = child_copy(child);
+    child_book_node(next, node);
+    if (next->rare->booked_node != NULL) child_store(state, next, NULL);
+    else child_unref(next);
 }
 
 static void note_block(struct state *state, struct deployment *deployment,
@@ -312,6 +333,7 @@ static void note_block(struct state *state, struct deployment *deployment,
     if (pacer->blocked_by == deployment->blocked_by) return;
     deployment_set_blocked(state, deployment, pacer->blocked_by);
     string_set(&deployment->head->reason, pacer->reason != NULL ? pacer->reason : "");
+    string_set(&deployment->head->unplaced, pacer->unplaced);
     deployment->changed = true;
 }
 
@@ -331,6 +353,7 @@ static void begin_steps(struct state *state, struct deployment *deployment, stru
             enum pacer_decision decision = pacer_may_begin(pacer, step);
             if (decision == PACER_GO) step_begin(state, step);
             else if (decision == PACER_NEVER) step_skip(state, step);
+            book_destination(state, pacer, step);
         }
     }
     if (state->made != made && deployment->order != NULL)
@@ -487,20 +510,37 @@ static bool keeps_token(struct state *state, struct deployment *deployment, cons
     return false;
 }
 
+/* A stranded canary does not count as moving, but has not passed either. */
+static bool have_canaries_passed(const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (trial_needs_promotion(change) && change->trial.has_begun && !change->trial.has_passed &&
+            change->count != 0)
+            return false;
+    }
+    return true;
+}
+
 /* Begins the steps that are allowed to begin, and handles the case that none is. */
 static void pace(struct state *state, struct deployment *deployment)
 {
     const size_t *counts = deployment->by_state;
     if (counts[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
+    if (!trial_review(state, deployment)) return;
     struct pacer pacer;
     pacer_open(&pacer, state, deployment);
     begin_steps(state, deployment, &pacer);
-    if (!pacer.moving && pacer.needs_promotion && pacer.reason == NULL) {
+    if (!pacer.moving && pacer.needs_promotion && pacer.reason == NULL &&
+        have_canaries_passed(deployment)) {
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED),
                          "its canaries have passed; promote it, or roll it back");
         MESSAGE_SET(deployment->head, awaits_promotion, true);
-    } else if (!pacer.moving && !pacer.failed && counts[STEP(WAITING)] == 0 &&
-               counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] > 0) {
+    } else if (!pacer.moving && !pacer.failed &&
+               counts[STEP(WAITING)] + counts[STEP(STARTING)] == 0) {
+        succeed(state, deployment);
+    } else if (!pacer.moving && !pacer.failed && !pacer.needs_promotion &&
+               counts[STEP(WAITING)] == 0 && counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] > 0) {
         end_stranded(state, deployment);
     } else {
         note_block(state, deployment, &pacer);
@@ -554,8 +594,8 @@ void deployment_advance(struct state *state, struct deployment *deployment)
     bool has_open_steps =
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
     if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
-    else if (!has_open_steps) succeed(state, deployment);
-    else if (deployment->gradual || counts[STEP(WAITING)] > 0) pace(state, deployment);
+    else if (!has_open_steps || deployment->gradual || counts[STEP(WAITING)] > 0)
+        pace(state, deployment);
 }
 
 /* --------------------------------------------------------------------- time */

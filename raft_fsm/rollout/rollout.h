@@ -98,6 +98,29 @@ void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *sett
  * step. */
 void rollout_restart_siblings(struct state *state, const struct deployment *deployment);
 
+/* ---- trial.c: how far an unproven revision may spread */
+/* Whether the change's policy has canaries, and its deployment has not been promoted yet. */
+bool needs_canaries(const struct change *change);
+/* Whether the change cannot be completed without a promotion, even if no step is left. */
+bool trial_needs_promotion(const struct change *change);
+bool trial_is_canary(const struct change *change, const char *name);
+/* Whether any child of the change could run as a canary. Cost: O(steps). */
+bool trial_has_candidate(const struct state *state, const struct change *change);
+/* Whether a waiting step that creates or updates a child has to wait for the promotion. */
+bool trial_withholds(const struct state *state, const struct step *step, bool has_candidate);
+void trial_note_begin(struct step *step);
+/* Called before steps begin and before a deployment succeeds. Returns false if it has paused the
+ * deployment, because nothing is left that could pass. */
+bool trial_review(struct state *state, struct deployment *deployment);
+/* Continues the trials of the deployments that a draft supersedes with the same release. */
+void trial_inherit(const struct state *state, struct deployment *draft);
+/* If a release has ended unfinished, returns a replica that still has the last revision that ran
+ * well. New replicas then get that revision. Otherwise returns NULL. Borrowed. */
+const struct child_record *trial_find_proven_replica(const struct state *state,
+                                                     const struct service_record *service);
+/* Called when a node is lost or has rebooted unannounced, before its children are released. */
+void deployments_note_node_loss(struct state *state, const char *node);
+
 /* ---- rollout_pacer.c: whether a waiting step may begin */
 struct pacer {
     const struct state *state;
@@ -109,9 +132,12 @@ struct pacer {
     size_t open;           /* steps that have not ended, other than deletions and stranded ones */
     bool moving;           /* some step has begun and not ended, other than a stranded one */
     bool failed;           /* some step has failed */
-    bool needs_promotion;  /* a step waits because its service has enough canaries */
+    bool needs_promotion;  /* see trial_needs_promotion */
     char *reason;          /* why the first blocked step waits; NULL: none is blocked */
-    uint64_t blocked_by;   /* the same as a hash: see struct deployment */
+    const char *unplaced;  /* the name of that step, if it waits for a node that fits */
+    /* After PACER_GO: the node to book for the child that is stopped, or NULL. */
+    const struct node_record *destination;
+    uint64_t blocked_by; /* the same as a hash: see struct deployment */
 };
 enum pacer_decision { PACER_GO, PACER_WAIT, PACER_NEVER };
 void pacer_open(struct pacer *pacer, const struct state *state,
@@ -123,8 +149,6 @@ enum pacer_decision pacer_may_begin(struct pacer *pacer, const struct step *step
 enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child);
 void pacer_close(struct pacer *pacer);
-/* Does the deployment have canaries, and has it not been promoted yet? */
-bool needs_canaries(const Brood__Deployment *head);
 /* Must a surge replica pass before this step may touch its child? */
 bool step_needs_surge(const struct step *step, const struct child_record *child);
 /* What that replica runs. A restart keeps the child's spec, even if it is outdated. Borrowed. */

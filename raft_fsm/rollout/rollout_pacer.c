@@ -1,15 +1,18 @@
 /* rollout_pacer.c — when a waiting step may begin: after the entries that it names, within
- * max_parallel and the number of canaries, and as far as the availability budget allows. */
+ * max_parallel and the number of canaries, as far as the availability budget allows, and if the
+ * new process has a node. */
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
-enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_RUN_ENDS, UNTIL_GONE, UNTIL_HEARD };
+enum until { UNTIL_READY, UNTIL_COMPLETED, UNTIL_RUN_ENDS, UNTIL_GONE, UNTIL_HEARD, UNTIL_FITS };
 
 /* The result of evaluating a change's `after`. */
 struct order_decision {
@@ -20,11 +23,11 @@ struct order_decision {
 
 /* The steps of one change. */
 struct tally {
-    size_t replacing; /* creations and updates that have not ended, other than stranded ones */
-    size_t canaries;  /* children that have been given the target, and should run it */
-    bool has_failed;  /* a replica that will remain has failed */
-    bool disrupts;    /* it replaces processes */
-    bool is_ordered;  /* `order` has been worked out */
+    size_t replacing;   /* creations and updates that have not ended, other than stranded ones */
+    bool has_candidate; /* see trial_has_candidate */
+    bool has_failed;    /* a replica that will remain has failed */
+    bool cannot_move;   /* a search of all nodes has found no room for the target */
+    bool is_ordered;    /* `order` has been worked out */
     struct order_decision order;
 };
 
@@ -39,6 +42,7 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
     static const char *const texts[] = {[UNTIL_READY] = "is ready",
                                         [UNTIL_COMPLETED] = "has completed",
                                         [UNTIL_GONE] = "is gone",
+                                        [UNTIL_FITS] = "or another node can run its replacement",
                                         [UNTIL_HEARD] = "is reachable again or is declared lost"};
     if (pacer->reason != NULL) return PACER_WAIT;
     pacer->reason =
@@ -112,6 +116,8 @@ static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule_
         }
         if (step->state != STEP(DONE)) order->decision = PACER_WAIT;
     }
+    if (its != NULL && its->deployment == pacer->deployment && trial_needs_promotion(its))
+        order->decision = PACER_WAIT;
     if (order->decision != PACER_GO) return;
     g_autoptr(GPtrArray) children = workload_children(pacer->state, after->name);
     /* A completed job may have been removed, and a service may have a count of 0. */
@@ -181,6 +187,14 @@ struct spec *step_surge_spec(const struct step *step, const struct child_record 
     return step->action == STEP_ACTION(RESTART) ? child->spec : step->change->target;
 }
 
+static bool needs_new_process(const struct step *step, const struct child_record *child)
+{
+    if (step->action == STEP_ACTION(RESTART)) return true;
+    message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
+    message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
+    return spec_needs_restart(now, target);
+}
+
 bool step_needs_surge(const struct step *step, const struct child_record *child)
 {
     const struct change *change = step->change;
@@ -207,44 +221,37 @@ static enum pacer_decision check_surge(struct pacer *pacer, const struct step *s
     return taken && step_needs_surge(step, child) ? block(pacer, step, name, UNTIL_GONE) : PACER_GO;
 }
 
-/* ----------------------------------------------------------------- canaries */
+/* --------------------------------------------------------------- placement */
 
-bool needs_canaries(const Brood__Deployment *head)
+/* A child that serves is stopped only if its replacement has a node. */
+static enum pacer_decision check_room(struct pacer *pacer, const struct step *step,
+                                      const struct child_record *child)
 {
-    return head->update->canary > 0 && !head->promoted && !head->rolling_back &&
-           head->kind == DEPLOYMENT_KIND(APPLY);
-}
-
-static bool is_on_trial(const struct pacer *pacer, const struct step *step)
-{
-    if (!needs_canaries(pacer->deployment->head) || step_service(step) == NULL ||
-        step->action == STEP_ACTION(DELETE))
-        return false;
-    const struct child_record *child = state_child(pacer->state, step->name);
-    return child == NULL || child->desired == BROOD__DESIRED__DESIRED_RUNNING;
-}
-
-/* A surge replica that the step has inherited from an older deployment runs another spec. */
-static bool surge_has_target(const struct pacer *pacer, const struct step *step)
-{
-    if (step->surge == SURGE_NONE) return false;
-    g_autofree char *name = step_surge_name(step);
-    const struct child_record *surge = state_child(pacer->state, name);
-    return surge != NULL && spec_equal(surge->spec, step->change->target);
-}
-
-static bool would_add_canary(const struct pacer *pacer, const struct step *step)
-{
-    return step->state == STEP(WAITING) && is_on_trial(pacer, step) &&
-           !surge_has_target(pacer, step);
-}
-
-static bool awaits_promotion(const struct pacer *pacer, const struct step *step)
-{
-    const struct tally *tally = tally_of(pacer, step->change);
-    return step->action != STEP_ACTION(NONE) && tally->disrupts &&
-           tally->canaries >= pacer->deployment->head->update->canary &&
-           would_add_canary(pacer, step);
+    const struct state *state = pacer->state;
+    struct tally *tally = tally_of(pacer, step->change);
+    g_autoptr(child_scope) next =
+        child_copy_with_spec(child, spec_ref(step_surge_spec(step, child)));
+    g_auto(fit_scope) fit = fit_open(state, child, next);
+    struct node_load own = state_node_load(state, state_node(state, child->node));
+    if (fit_refusal(&fit, &own).reason == NULL) {
+        pacer->destination = own.node;
+        return PACER_GO;
+    }
+    if (!needs_new_process(step, child)) return PACER_GO; /* plan_update decides whether it moves */
+    bool stays =
+        child->rare->pinned_node != NULL ||
+        (next->spec->bound && (child_binding(child) == NULL || !child_binding(child)->rebind));
+    if (!stays && !tally->cannot_move) {
+        pacer->destination = fit_find(&fit, NULL, NULL);
+        if (pacer->destination != NULL) return PACER_GO;
+        tally->cannot_move = true;
+    }
+    if (pacer->reason != NULL) return PACER_WAIT;
+    block(pacer, step, child->node, UNTIL_FITS);
+    g_autofree char *wait = pacer->reason, *why = fit_describe(&fit, &own);
+    pacer->reason = g_strdup_printf("%s: %s", wait, why);
+    pacer->unplaced = step->name;
+    return PACER_WAIT;
 }
 
 /* ---------------------------------------------------------------- all of it */
@@ -253,7 +260,7 @@ static bool awaits_promotion(const struct pacer *pacer, const struct step *step)
 static bool keeps_turn(const struct pacer *pacer, const struct step *step)
 {
     return step->state == STEP(WAITING) && step->surge != SURGE_NONE && !is_held(pacer, step) &&
-           !would_add_canary(pacer, step);
+           (!trial_needs_promotion(step->change) || trial_is_canary(step->change, step->name));
 }
 
 static void count_step(struct pacer *pacer, const struct step *step)
@@ -270,8 +277,6 @@ static void count_step(struct pacer *pacer, const struct step *step)
     tally->replacing += replaces && (waits || begun);
     tally->has_failed =
         tally->has_failed || (step->action != STEP_ACTION(DELETE) && step->state == STEP(FAILED));
-    tally->disrupts = tally->disrupts || step->disrupts;
-    tally->canaries += is_on_trial(pacer, step) && !would_add_canary(pacer, step);
 }
 
 void pacer_open(struct pacer *pacer, const struct state *state, const struct deployment *deployment)
@@ -283,6 +288,11 @@ void pacer_open(struct pacer *pacer, const struct state *state, const struct dep
     budget_open(&pacer->budget, state, judge_absence, pacer);
     for (size_t i = 0; deployment->gradual && i < deployment->change_count; i++)
         find_stranded(pacer, &deployment->changes[i]);
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        if (!trial_needs_promotion(&deployment->changes[i])) continue;
+        pacer->needs_promotion = true;
+        pacer->tallies[i].has_candidate = trial_has_candidate(state, &deployment->changes[i]);
+    }
     for (size_t i = 0; i < deployment->step_count; i++)
         count_step(pacer, &deployment->steps[i]);
 }
@@ -301,8 +311,14 @@ static enum pacer_decision check_budget(struct pacer *pacer, const struct step *
     if (max_unavailable > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN &&
         !is_on_lost_node(pacer->state, child))
         return block(pacer, step, child->node, UNTIL_HEARD); /* it may be serving */
-    const char *awaited = budget_take(&pacer->budget, child, max_unavailable);
-    return awaited == NULL ? PACER_GO : block(pacer, step, awaited, UNTIL_READY);
+    const char *awaited = budget_peek(&pacer->budget, child, max_unavailable);
+    if (awaited != NULL) return block(pacer, step, awaited, UNTIL_READY);
+    /* Children that are replaced all at once may be exchanging their places. */
+    if (max_unavailable > 0 && step_target(step) != NULL && child_serves(child) &&
+        check_room(pacer, step, child) != PACER_GO)
+        return PACER_WAIT;
+    budget_take(&pacer->budget, child, max_unavailable);
+    return PACER_GO;
 }
 
 enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
@@ -322,17 +338,15 @@ static enum pacer_decision may_delete(struct pacer *pacer, const struct step *st
     const struct deployment *deployment = pacer->deployment;
     if (step->change->target == NULL) {
         if (!deployment->gradual) return PACER_GO;
-        return pacer->failed ? PACER_NEVER : pacer->open > 0 ? PACER_WAIT : PACER_GO;
+        return pacer->failed                               ? PACER_NEVER
+               : pacer->open > 0 || pacer->needs_promotion ? PACER_WAIT
+                                                           : PACER_GO;
     }
     if (!child_serves(child) && (child == NULL || child->state != BROOD__CHILD_STATE__UNKNOWN))
         return PACER_GO;
     const struct tally *tally = tally_of(pacer, step->change);
     if (tally->has_failed) return PACER_NEVER;
-    if (tally->disrupts && needs_canaries(deployment->head)) {
-        pacer->needs_promotion = true;
-        return PACER_WAIT;
-    }
-    if (tally->replacing > 0) return PACER_WAIT;
+    if (trial_needs_promotion(step->change) || tally->replacing > 0) return PACER_WAIT;
     return check_budget(pacer, step, child,
                         deployment->gradual ? deployment->head->update->max_parallel : 1);
 }
@@ -361,10 +375,8 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
     if (order->decision != PACER_GO) return order->decision;
     if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
-    if (awaits_promotion(pacer, step)) {
-        pacer->needs_promotion = true;
+    if (trial_withholds(pacer->state, step, tally_of(pacer, step->change)->has_candidate))
         return PACER_WAIT;
-    }
     bool stops = step->disrupts && child != NULL &&
                  (step->action == STEP_ACTION(RESTART) ||
                   !spec_equal(child_assigned_spec(child), step->change->target));
@@ -373,7 +385,6 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                                                                    : PACER_GO;
     if (decision != PACER_GO) return PACER_WAIT;
     pacer->busy += needs_turn;
-    tally_of(pacer, step->change)->canaries += would_add_canary(pacer, step);
     return PACER_GO;
 }
 

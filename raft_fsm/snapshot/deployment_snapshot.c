@@ -26,6 +26,19 @@ static void fill_step(Brood__SnapshotDeployment__Step *message, const struct ste
     message->was_stranded = step->was_stranded;
 }
 
+/* The caller frees the array `canaries`, whose strings are borrowed. */
+static void fill_trial(Brood__SnapshotDeployment__Change *message, const struct exposure *trial)
+{
+    message->is_limited = trial->is_limited;
+    message->withholds = trial->withholds;
+    message->begun = trial->has_begun;
+    message->passed = trial->has_passed;
+    if (trial->canaries == NULL) return;
+    message->canaries = g_new(char *, (size_t)g_tree_nnodes(trial->canaries));
+    for (GTreeNode *at = g_tree_node_first(trial->canaries); at != NULL; at = g_tree_node_next(at))
+        message->canaries[message->n_canaries++] = g_tree_node_key(at);
+}
+
 static void fill_change(Brood__SnapshotDeployment__Change *message, const struct change *change,
                         const struct child_record *child)
 {
@@ -37,6 +50,7 @@ static void fill_change(Brood__SnapshotDeployment__Change *message, const struct
     message->count_before = change->count_before;
     message->revision_before = change->revision_before;
     message->returns_to = change->returns_to;
+    fill_trial(message, &change->trial);
     message->adopts = change->adopts;
     message->was_stopped = change->was_stopped;
     message->has_no_fallback = change->has_no_fallback;
@@ -83,6 +97,8 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
     record.deployment = &message;
     snapshot_append(bytes, &record);
+    for (size_t i = 0; i < count; i++)
+        g_free(changes[i].canaries);
 }
 
 /* NULL unless the bytes are a spec of that name. A service's present template is shared. */
@@ -139,6 +155,12 @@ static bool restore_change(const struct state *state, struct deployment *deploym
     if (message->has_before) change->before = restore_spec(state, &message->before, change->name);
     if (message->has_target) change->target = restore_spec(state, &message->target, change->name);
     else if (message->target_is_current && child != NULL) change->target = spec_ref(child->spec);
+    change->trial = (struct exposure){.is_limited = message->is_limited,
+                                      .withholds = message->withholds,
+                                      .has_begun = message->begun,
+                                      .has_passed = message->passed};
+    for (size_t i = 0; i < message->n_canaries; i++)
+        trial_add_canary(&change->trial, message->canaries[i]);
     for (size_t i = 0; i < message->n_steps; i++)
         if (!restore_step(change, message->steps[i])) return false;
     return (change->before != NULL) == (message->has_before != 0) &&

@@ -64,6 +64,21 @@ static void touch_blocked(struct state *state)
         at = g_tree_upper_bound(blocked, deployment_edit(state, g_tree_node_key(at)));
 }
 
+void room_touch(struct state *state)
+{
+    touch_blocked(state);
+    waiting_moves_touch(state->waiting_moves, UNPLACED_MOVES);
+}
+
+/* Could another child now fit where it did not? */
+static bool may_make_room(const struct child_record *old, const struct child_record *next)
+{
+    if (memory_reservation_shrinks(old, next)) return true;
+    if (old == NULL || old->node == NULL) return false;
+    return next == NULL || next->node == NULL || !spec_equal(old->spec, next->spec) ||
+           old->rare->n_joined > next->rare->n_joined;
+}
+
 /* Is the child created, given another spec or deleted? A job that has ended may be removed. */
 static bool is_write(const struct child_record *old, const struct child_record *next)
 {
@@ -146,6 +161,7 @@ void changes_record_child(struct state *state, const struct child_record *old,
     note_departure(state, old, next);
     followers_note_child(state, old, next);
     waiting_moves_note_child(state->waiting_moves, old, next);
+    if (may_make_room(old, next)) room_touch(state);
     deployments_note_child(state, old, next);
 }
 

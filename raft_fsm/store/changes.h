@@ -21,6 +21,8 @@ void deployments_note_write(struct state *state, const char *service);
 /* Call before a workload is stopped on request. Aborts the deployment that is creating it, which
  * would otherwise count the stop as a failure, and remove the workload in its rollback. */
 void deployments_note_stop(struct state *state, const char *workload);
+/* Marks the deployments and moves that may be waiting for a node that fits. */
+void room_touch(struct state *state);
 /* Marks the node for per_node_review. */
 void per_node_touch(struct state *state, const char *node);
 /* What changed on a node that affects placement. A later value includes the earlier ones. */

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/deployments.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -30,6 +31,23 @@ static void *make_room(void *array, size_t count, size_t size)
     return is_full ? g_realloc_n(array, MAX(1, 2 * count), size) : array;
 }
 
+void trial_add_canary(struct exposure *trial, const char *name)
+{
+    if (trial->canaries == NULL)
+        trial->canaries = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    g_tree_insert(trial->canaries, g_strdup(name), NULL);
+}
+
+struct exposure trial_copy(const struct exposure *trial)
+{
+    struct exposure copy = *trial;
+    if (trial->canaries == NULL) return copy;
+    copy.canaries = NULL;
+    for (GTreeNode *at = g_tree_node_first(trial->canaries); at != NULL; at = g_tree_node_next(at))
+        trial_add_canary(&copy, g_tree_node_key(at));
+    return copy;
+}
+
 struct change *deployment_add_change(struct deployment *deployment, const struct change *change)
 {
     deployment->changes = make_room(deployment->changes, deployment->change_count, sizeof *change);
@@ -38,6 +56,7 @@ struct change *deployment_add_change(struct deployment *deployment, const struct
     copy->deployment = deployment;
     copy->name = g_string_chunk_insert(deployment->names, change->name);
     copy->step_count = 0;
+    copy->trial = trial_copy(&change->trial);
     if (change->target != NULL) spec_ref(change->target);
     if (change->before != NULL) spec_ref(change->before);
     if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
@@ -49,6 +68,7 @@ struct change *deployment_add_change(struct deployment *deployment, const struct
 void deployment_drop_change(struct deployment *deployment)
 {
     struct change *change = &deployment->changes[--deployment->change_count];
+    g_clear_pointer(&change->trial.canaries, g_tree_unref);
     spec_unref(change->target);
     spec_unref(change->before);
     message_free(change->rule);
@@ -152,6 +172,16 @@ bool change_has_stopped_job(const struct change *change, const struct child_reco
 struct spec *step_target(const struct step *step)
 {
     return step->action != STEP_ACTION(DELETE) ? step->change->target : NULL;
+}
+
+bool step_is_testing(const struct step *step, const struct spec *spec)
+{
+    const struct change *change = step->change;
+    if (deployment_is_rollback(change->deployment) || step->trusted || change->target == NULL)
+        return false;
+    if (change->trial.has_begun && spec_equal(spec, change->target)) return true;
+    return (change->before == NULL || !spec_equal(spec, change->before)) &&
+           spec_is_same_release(spec, change->target);
 }
 
 const char *step_service(const struct step *step)
@@ -442,7 +472,8 @@ void deployment_announce(struct state *state, struct deployment *deployment, con
                           .supervisor = head->supervisor,
                           .reason = head->reason[0] != '\0' ? head->reason : NULL,
                           .state = (int)head->state,
-                          .previous_state = -1};
+                          .previous_state = -1,
+                          .frees_place = head->n_lost_nodes > 0 && head->halt == HALT(NONE)};
     state_emit(state, &event);
     head->modify_index = state->revision;
     deployment->changed = false;
@@ -457,6 +488,11 @@ void deployment_enter(struct state *state, struct deployment *deployment,
     string_set(&head->reason, reason);
     deployment->blocked_by = 0;
     deployment->progress_index = state->revision;
+    string_set(&head->unplaced, NULL);
+    if (next != DEPLOYMENT(PAUSED) && head->halt != HALT(NONE)) {
+        head->halt = HALT(NONE);
+        waiting_moves_touch(state->waiting_moves, UNPLACED_MOVES);
+    }
     head->has_awaits_promotion = head->awaits_promotion = false;
     if (!deployment_is_active(deployment)) {
         g_clear_pointer(&deployment->order, g_strfreev);

@@ -14,6 +14,7 @@
 
 #define DEPLOYMENT(state) BROOD__DEPLOYMENT__STATE__##state
 #define DEPLOYMENT_KIND(kind) BROOD__DEPLOYMENT__KIND__##kind
+#define HALT(cause) BROOD__DEPLOYMENT__HALT__##cause
 #define STEP(state) BROOD__DEPLOYMENT_STEP__STATE__##state
 #define STEP_ACTION(action) BROOD__DEPLOYMENT_STEP__ACTION__##action
 
@@ -40,6 +41,15 @@ struct step {
     bool touched : 1;      /* its child has changed in the command under way */
 };
 
+/* What a change has done with its target so far. Unlike the steps, it is never derived again. */
+struct exposure {
+    GTree *canaries; /* the names that got the target before the promotion; NULL: none */
+    bool is_limited; /* update.canary applies, because running replicas are replaced */
+    bool withholds;  /* it has had more to do than its canaries, so it needs a promotion */
+    bool has_begun;  /* a child has been given a target that is not known to work */
+    bool has_passed; /* a child has passed */
+};
+
 /* One service of a deployment, or one child that is no replica. */
 struct change {
     struct deployment *deployment;
@@ -52,6 +62,7 @@ struct change {
     uint64_t revision_before;           /* the generation that `before` was */
     uint64_t returns_to;                /* not 0: `target` is a return to this generation */
     size_t first_step, step_count;      /* its part of the deployment's steps */
+    struct exposure trial;
     bool adopts; /* other children that have its replicas' names become replicas */
     /* It was stopped, so the service that it becomes, or what a rollback creates, is too. */
     bool was_stopped;
@@ -82,6 +93,8 @@ struct deployment {
 
 /* What the step gives to its child; NULL if it deletes it. Borrowed. */
 struct spec *step_target(const struct step *step);
+/* Whether `spec` is the step's target, and has yet to prove that it works. */
+bool step_is_testing(const struct step *step, const struct spec *spec);
 /* The name of its child's service, or NULL. Borrowed. */
 const char *step_service(const struct step *step);
 /* How much longer than deadline_ms the deployment may go without progress at present, because

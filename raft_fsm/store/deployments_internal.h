@@ -26,6 +26,10 @@ struct deployment *deployment_new(Brood__Deployment *head);
 /* Appends a copy of `change` to a draft, with its own name, messages and references. Invalidates
  * pointers to the draft's other changes. */
 struct change *deployment_add_change(struct deployment *deployment, const struct change *change);
+/* A deep copy, which a change may take ownership of. */
+struct exposure trial_copy(const struct exposure *trial);
+/* Adds a copy of the name, unless it is present. */
+void trial_add_canary(struct exposure *trial, const char *name);
 /* Undoes the last call of deployment_add_change, for a change without steps. */
 void deployment_drop_change(struct deployment *deployment);
 /* Appends a copy of `step` to the steps of a change, which must be the deployment's last steps.

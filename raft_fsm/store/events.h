@@ -28,8 +28,8 @@ struct event {
     uint64_t epoch;
     uint32_t incarnation;
     int32_t pid;
-    bool assignment; /* the node's assignments have changed: agents that wait for them are woken */
-    bool frees_memory; /* a child has given up memory that was reserved for it (memory.h) */
+    bool assignment;  /* the node's assignments have changed: agents that wait for them are woken */
+    bool frees_place; /* a reservation (memory.h) or the halt of a deployment may have ended */
     char name_bytes[];
 };
 /* Both return one reference, and copy the strings or take them from the cache. The caller's

@@ -137,10 +137,11 @@ struct apart {
 static bool keep_apart(const struct child_record *child, void *data)
 {
     const struct apart *apart = data;
-    if (child->node != NULL && strcmp(child->name, apart->name) != 0 &&
-        !g_hash_table_contains(apart->nodes, child->node)) {
-        g_hash_table_insert(apart->nodes, (char *)child->node, (void *)apart->entry);
-    }
+    if (strcmp(child->name, apart->name) == 0) return true;
+    const char *nodes[] = {child->node, child->rare->booked_node};
+    for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
+        if (nodes[i] != NULL && !g_hash_table_contains(apart->nodes, nodes[i]))
+            g_hash_table_insert(apart->nodes, (char *)nodes[i], (void *)apart->entry);
     return true;
 }
 

@@ -7,6 +7,7 @@
 const char *child_reserved_node(const struct child_record *child)
 {
     if (child_reserved_bytes(child) == 0 || !child_wants_to_run(child)) return NULL;
+    if (child->rare->booked_node != NULL) return child->rare->booked_node;
     const char *move_to = child->rare->move_to;
     if (child->node != NULL) return g_strcmp0(move_to, child->node) != 0 ? move_to : NULL;
     const char *only =
@@ -16,7 +17,10 @@ const char *child_reserved_node(const struct child_record *child)
 
 uint64_t child_reserved_bytes(const struct child_record *child)
 {
-    return MIN(child->memory_bytes, child->spec->memory_bytes);
+    uint64_t kept = MIN(child->memory_bytes, child->spec->memory_bytes);
+    if (child->rare->booked_node == NULL) return kept;
+    bool stays = g_strcmp0(child->rare->booked_node, child->node) == 0;
+    return child->spec->memory_bytes - (stays ? kept : 0);
 }
 
 /* The child's part of the node's sums. Accepts NULL. */
@@ -53,9 +57,10 @@ static void count_on(GHashTable *sums, const char *node, const struct child_reco
 
 void memory_sums_count(GHashTable *sums, const struct child_record *child, bool one_more)
 {
-    if (child->memory_bytes == 0) return;
+    const char *reserved = child_reserved_node(child);
+    if (child->memory_bytes == 0 && reserved == NULL) return;
     count_on(sums, child->node, child, one_more);
-    count_on(sums, child_reserved_node(child), child, one_more);
+    if (g_strcmp0(reserved, child->node) != 0) count_on(sums, reserved, child, one_more);
 }
 
 bool memory_sums_equal(GHashTable *a, GHashTable *b)
@@ -72,6 +77,8 @@ bool memory_sums_equal(GHashTable *a, GHashTable *b)
 
 bool memory_reservation_shrinks(const struct child_record *old, const struct child_record *next)
 {
+    if (old != NULL && old->rare->booked_node != NULL)
+        return next == NULL || g_strcmp0(old->rare->booked_node, next->rare->booked_node) != 0;
     const char *node = old != NULL ? child_reserved_node(old) : NULL;
     if (node == NULL) return false;
     struct node_memory share = share_of(next, node);

@@ -3,8 +3,9 @@
  *
  * A child's limit is `assigned` to its node for as long as the assignment lasts. Between two
  * assignments it is `reserved` on the node where the child is expected, so that a restart, a reboot
- * or a move does not lose its place to a pending child. A reservation is never more than the child
- * had, and ends when it is placed or is not to run any more. */
+ * or a move does not lose its place to a pending child. A reservation is no more than the child
+ * had, unless a rollout or a drain has booked a node for it. It ends when the child is placed or is
+ * not to run any more. */
 #ifndef BROOD_RAFT_FSM_STORE_MEMORY_H
 #define BROOD_RAFT_FSM_STORE_MEMORY_H
 

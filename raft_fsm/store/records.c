@@ -425,6 +425,15 @@ void child_set_prefetch(struct child_record *child, const struct prefetch *prefe
                           prefetch->done, prefetch->revision};
 }
 
+struct child_record *child_copy_with_spec(const struct child_record *child, struct spec *spec)
+{
+    struct child_record *copy = child_copy(child);
+    spec_unref(copy->spec);
+    copy->spec = spec;
+    STRINGS_CLEAR(copy->rare, tried_nodes);
+    return copy;
+}
+
 bool child_is_unplaced(const struct child_record *child)
 {
     return child->no_node_fits || child_awaits_data(child);
@@ -436,7 +445,7 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
     if (child->state == BROOD__CHILD_STATE__UNKNOWN) return WAITING_FOR(CONTACT);
     if (child->state == BROOD__CHILD_STATE__STOPPING) return WAITING_FOR(STOP);
     if (child_awaits_data(child)) return WAITING_FOR(DATA);
-    if (child->no_node_fits) return WAITING_FOR(NODE);
+    if (child->no_node_fits || rare->move_unplaced) return WAITING_FOR(NODE);
     if (rare->turn == TURN(WAITS)) return WAITING_FOR(SIBLING);
     if (child->state == BROOD__CHILD_STATE__BACKOFF) return WAITING_FOR(BACKOFF);
     if (child->state == BROOD__CHILD_STATE__PENDING || child->state == BROOD__CHILD_STATE__LOST)

@@ -190,7 +190,7 @@ static void add_child_event(struct state *state, const char *type, const struct 
         .incarnation = shown->incarnation,
         .pid = next != NULL ? next->pid : 0,
         .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
-        .frees_memory = memory_reservation_shrinks(old, next),
+        .frees_place = memory_reservation_shrinks(old, next),
     };
     state_emit(state, &event);
 }
@@ -300,6 +300,7 @@ void state_store_node(struct state *state, struct node_record *next, const char 
     if (old != NULL && !same_labels(old->registration, next->registration))
         place_touch(state, next->name, PLACE_TERMS);
     per_node_touch(state, next->name);
+    room_touch(state);
     next->modify_index = state->revision;
     if (type != NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),

@@ -35,12 +35,13 @@ void waiting_moves_free(struct waiting_moves *moves)
     g_free(moves);
 }
 
-/* The names of the child's groups and of its service, borrowed from it. */
+/* The names of the child's groups and of its service, borrowed from it; and UNPLACED_MOVES. */
 static GPtrArray *peer_sets(const struct child_record *child)
 {
     GPtrArray *sets = child_groups(child);
     const char *service = child->spec->service;
     if (service != NULL && !child_in_group(child, service)) g_ptr_array_add(sets, (char *)service);
+    if (child->rare->move_unplaced) g_ptr_array_add(sets, (char *)UNPLACED_MOVES);
     return sets;
 }
 

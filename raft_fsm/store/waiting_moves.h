@@ -1,4 +1,4 @@
-/* waiting_moves.h — the index of the replicas whose move waits for the availability budget
+/* waiting_moves.h — the index of the children whose move waits for the budget or for room
  * (rare->move_waits). It is derived from the children's records, so no snapshot contains it.
  * child/moves.c decides about the moves. Pure; the state's lock guards it. */
 #ifndef BROOD_RAFT_FSM_STORE_WAITING_MOVES_H
@@ -25,6 +25,8 @@ void waiting_moves_remove(struct waiting_moves *moves, const struct child_record
 /* Marks the moves that this change of a child can unblock. One of the two may be NULL. */
 void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
                               const struct child_record *next);
+/* In place of a group: the children that fit on no other node. */
+#define UNPLACED_MOVES ""
 /* Marks the moves of a service's replicas, or of a group's members. */
 void waiting_moves_touch(struct waiting_moves *moves, const char *peers);
 bool waiting_moves_are_touched(const struct waiting_moves *moves);

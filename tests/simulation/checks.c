@@ -2,6 +2,7 @@
 #include "controlplane/decide/scheduler.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/state_internal.h"
 #include "tests/simulation/coverage.h"
@@ -545,7 +546,10 @@ static bool has_room(const struct node_record *node, void *data)
 /* A fresh scheduler shows whether the leader has missed a change of memory or of a target. */
 static bool waits_for_memory_or_target(const struct state *state, const struct child_record *child)
 {
-    if (!child->no_node_fits || (child->spec->memory_bytes == 0 && child->spec->follows == NULL))
+    const struct step *step = state_step(state, child->name);
+    bool is_halted = step != NULL && step->change->deployment->head->halt == HALT(NODES_LOST);
+    if (!child->no_node_fits ||
+        (child->spec->memory_bytes == 0 && child->spec->follows == NULL && !is_halted))
         return false;
     char reason[256];
     struct scheduler *scheduler = scheduler_new(state);

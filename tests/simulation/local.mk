@@ -33,6 +33,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/scenario.c tests/simulation/scenario.h \
 	tests/simulation/scheduled_jobs.c tests/simulation/scheduled_jobs.h \
 	tests/simulation/server.c tests/simulation/server.h tests/simulation/server_requests.c \
+	tests/simulation/trial_checks.c tests/simulation/trial_checks.h \
 	tests/simulation/workload.c tests/simulation/workload.h \
 	tests/simulation/world.c tests/simulation/world.h
 tests_simulation_simulate_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fsm_new -Wl,--wrap=waits_any_uninterruptible \

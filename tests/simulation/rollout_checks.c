@@ -3,6 +3,7 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/deployments.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/trial_checks.h"
 #include "tests/simulation/world.h"
 #include <inttypes.h>
 #include <string.h>
@@ -16,7 +17,6 @@ static struct {
     GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
     GHashTable *releases; /* "service/create_index/revision" → its release */
     GHashTable *targets;  /* deployment's id → the release that was requested, if that is known */
-    GHashTable *stranded; /* the ids of deployments in which a replica could not run anywhere */
     uint64_t calm_index;  /* later deployments must succeed */
 } checks;
 
@@ -26,7 +26,7 @@ void rollout_checks_open(void)
     checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.releases = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    checks.stranded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    trial_checks_open();
     checks.calm_index = UINT64_MAX;
 }
 
@@ -36,7 +36,7 @@ void rollout_checks_close(void)
     g_hash_table_unref(checks.ready);
     g_hash_table_unref(checks.releases);
     g_hash_table_unref(checks.targets);
-    g_hash_table_unref(checks.stranded);
+    trial_checks_close();
 }
 
 void rollout_checks_expect_success(uint64_t revision)
@@ -95,7 +95,7 @@ static bool is_beyond_count(const struct service_record *service, const struct c
            replica_index(service->name, child->name) >= service->count;
 }
 
-static unsigned release_of(const struct spec *spec)
+unsigned release_of(const struct spec *spec)
 {
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     return (unsigned)g_ascii_strtoull(message->command[1], NULL, 10);
@@ -307,6 +307,27 @@ static void check_stop(const struct state *state, const GArray *stops, const str
         world_fail("%s stops %s, and nothing stands in", who, child->name);
 }
 
+/* A replica either has no memory limit, or one that exceeds every node. */
+static void check_successor(const struct state *state, const Brood__Command *command,
+                            const struct stop *stop)
+{
+    const struct child_record *child = stop->child;
+    const struct node_record *own = state_node(state, child->node);
+    bool is_forced =
+        own->drain_until_ms != 0 ||
+        (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE && command->node_change->force);
+    if (stop->limit == NO_LIMIT || child->removing ||
+        (stop->may_be_move && (is_forced || !own->draining)))
+        return;
+    uint64_t needed = stop->may_be_move ? 0 : child->spec->memory_bytes;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (at.node->state == BROOD__NODE_STATE__NODE_READY &&
+            needed <= at.node->registration->memory_bytes &&
+            (child->rare->pinned_node != NULL ? at.node == own : !at.node->draining))
+            return;
+    world_fail("%s is stopped, and no node can run its successor", child->name);
+}
+
 static void check_stops(const struct state *state, const Brood__Command *command)
 {
     g_autoptr(GArray) stops = g_array_new(FALSE, FALSE, sizeof(struct stop));
@@ -314,8 +335,10 @@ static void check_stops(const struct state *state, const Brood__Command *command
     for (guint i = 0; i < checks.serving->len; i++)
         if (find_stop(state, command, checks.serving->pdata[i], &stop))
             g_array_append_val(stops, stop);
-    for (guint i = 0; i < stops->len; i++)
+    for (guint i = 0; i < stops->len; i++) {
         check_stop(state, stops, &g_array_index(stops, struct stop, i));
+        check_successor(state, command, &g_array_index(stops, struct stop, i));
+    }
 }
 
 /* ---- what was requested */
@@ -383,26 +406,6 @@ static void check_step(const struct state *state, const struct step *step)
     if (passes && step->action != STEP_ACTION(DELETE) &&
         (!has_process(state, child) || ready_for(child) < stable * 95 / 100))
         world_fail("%s has passed before it was ready for stable_ms", step->name);
-}
-
-/* Until they are promoted, a release replaces the processes of no more replicas than `canary`.
- * One that is stranded gets the release too, but another one takes its place as a canary. */
-static void check_canaries(const struct state *state, const struct change *change)
-{
-    const Brood__Deployment *head = change->deployment->head;
-    unsigned replaced = 0;
-    if (head->kind != DEPLOYMENT_KIND(APPLY) || head->update->canary == 0 || head->promoted ||
-        head->rolling_back || !deployment_is_active(change->deployment))
-        return;
-    for (size_t i = 0; i < change->step_count; i++) {
-        const struct step *step = &change->deployment->steps[change->first_step + i];
-        replaced += step->action == STEP_ACTION(UPDATE) && step->state == STEP(DONE);
-        if (step->state == STEP(STARTING) && is_stranded(state, state_child(state, step->name)))
-            g_hash_table_add(checks.stranded, g_strdup(head->id));
-    }
-    if (replaced > head->update->canary && !g_hash_table_contains(checks.stranded, head->id))
-        world_fail("%s has replaced %u replicas of %s without a promotion", head->id, replaced,
-                   change->name);
 }
 
 static void check_replica(const Brood__Deployment *head, const struct service_record *service,
@@ -488,11 +491,10 @@ static bool check_deployment(const struct deployment *deployment, void *data)
                             GUINT_TO_POINTER(requested_release(state, entry->command)));
     }
     if (deployment->blocked_by != 0) coverage_count(COVERED_ROLLOUT_WAITED);
+    if (head->unplaced != NULL) coverage_count(COVERED_ROLLOUT_UNPLACED);
     if (head->superseded_by != NULL) coverage_count(COVERED_SUPERSEDED);
     for (size_t i = 0; i < deployment->step_count; i++)
         check_step(state, &deployment->steps[i]);
-    for (size_t i = 0; i < deployment->change_count; i++)
-        check_canaries(state, &deployment->changes[i]);
     if (!deployment_is_active(deployment) || head->state == DEPLOYMENT(PAUSED))
         check_end(state, deployment);
     return true;
@@ -505,6 +507,7 @@ static bool observe_replica(const struct child_record *replica, void *state)
           json_enum_name(&brood__child_state__descriptor, (int)replica->state),
           replica->node != NULL ? replica->node : "no node", replica->reason);
     if (replica->reported_state == BROOD__CHILD_STATE__RUNNING) ready_for(replica);
+    if (replica->rare->move_unplaced) coverage_count(COVERED_DRAIN_UNPLACED);
     if (replica->rare->move_waits) coverage_count(COVERED_MOVE_WAITED);
     return true;
 }
@@ -523,4 +526,5 @@ void rollout_checks_applied(const struct state *state, const Brood__Command *com
     state_each_service(state, NULL, observe_service, (void *)state);
     state_each_deployment(state, UINT64_MAX, check_deployment, &(struct entry){state, command});
     check_stops(state, command);
+    trial_checks_applied(state, command);
 }

@@ -1,6 +1,6 @@
 /* rollout_checks.h — the guarantees of docs/guides/services.md and docs/guides/rollouts.md:
  *
- * - every voluntary stop of a replica is within the availability budget;
+ * - every voluntary stop of a replica is within the availability budget, and leaves it a node;
  * - a deployment that has succeeded has left every replica on its target;
  * - once the faults have ended, a rollback to a good revision succeeds.
  *
@@ -16,6 +16,8 @@
 /* The services that are checked. */
 #define SERVICE_COUNTED "app"
 #define SERVICE_PER_NODE "probe"
+
+unsigned release_of(const struct spec *spec);
 
 void rollout_checks_open(void);
 void rollout_checks_close(void);

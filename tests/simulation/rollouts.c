@@ -63,12 +63,13 @@ static char *draw_update(void)
 
 static void append_entry(GString *text, const char *name, const char *count)
 {
+    bool fits_nowhere = rollouts.release_is_broken && rollouts.releases % 3 == 0;
     g_string_append_printf(text,
                            "{'name':'%s','count':%s,'shutdown_ms':1000,'channel':%s,"
-                           "'handoff_timeout_ms':1000,'command':['%s','%u']}",
+                           "'handoff_timeout_ms':1000,'command':['%s','%u']%s}",
                            name, count, rollouts.has_channel ? "true" : "false",
-                           rollouts.release_is_broken ? "/no/such" : "/bin/work",
-                           rollouts.releases);
+                           rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
+                           fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
 }
 
 /* Mostly a new release; otherwise the last one again, with another count and policy. */

@@ -22,13 +22,25 @@ static bool is_untried(const struct state *state, const struct change *change)
     return children->len > 0;
 }
 
-/* The name of the first such workload, or NULL. */
+/* Whether it is a per-node service whose revision has never had a node. */
+static bool has_no_node(const struct state *state, const struct change *change)
+{
+    const struct service_record *service = state_service(state, change->name);
+    return service != NULL && service->count == COUNT_PER_NODE && !service->lineage.ran_well &&
+           change->step_count == 0 && state_service_counts(state, service).replicas == 0;
+}
+
+/* The name of the first untried workload, or NULL. A service without nodes counts only if the
+ * release has nothing else, because it may be meant for nodes that join later. */
 static const char *first_untried(const struct state *state, const struct deployment *deployment)
 {
     if (deployment->head->kind != DEPLOYMENT_KIND(APPLY)) return NULL;
-    for (size_t i = 0; i < deployment->change_count; i++)
+    bool is_empty = deployment->change_count > 0;
+    for (size_t i = 0; i < deployment->change_count; i++) {
         if (is_untried(state, &deployment->changes[i])) return deployment->changes[i].name;
-    return NULL;
+        is_empty = is_empty && has_no_node(state, &deployment->changes[i]);
+    }
+    return is_empty ? deployment->changes[0].name : NULL;
 }
 
 Brood__Verdict__Outcome deployment_outcome(const struct state *state,
@@ -41,6 +53,7 @@ Brood__Verdict__Outcome deployment_outcome(const struct state *state,
         if (first_untried(state, deployment) != NULL) return OUTCOME(NOT_TRIED);
         return head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
     }
+    if (head->halt != HALT(NONE)) return OUTCOME(ROLLOUT_FAILED);
     if (head->state == DEPLOYMENT(PAUSED) && head->n_failing == 0)
         return head->awaits_promotion ? OUTCOME(AWAITS_PROMOTION) : OUTCOME(PENDING);
     if (head->superseded_by != NULL) return OUTCOME(SUPERSEDED);
@@ -69,7 +82,7 @@ static bool only_lacks_nodes(const struct state *state, const struct deployment 
         const struct child_record *child = state_child(state, name);
         if (child == NULL || !child_is_unplaced(child)) return false;
     }
-    return deployment->by_state[STEP(STARTING)] > 0;
+    return deployment->by_state[STEP(STARTING)] > 0 || deployment->head->unplaced != NULL;
 }
 
 /* For g_free. */
@@ -82,6 +95,9 @@ static char *explain(const struct state *state, const struct deployment *deploym
                                head->id, head->killed);
     if (outcome == OUTCOME(NOT_TRIED)) {
         const char *name = first_untried(state, deployment);
+        if (has_no_node(state, &(struct change){.name = (char *)name}))
+            return g_strdup_printf("%s was stored, but has not run because no node matches it",
+                                   name);
         return g_strdup_printf("%s was updated, but the new revision has not run because it is "
                                "stopped; run 'brood start %s'",
                                name, name);

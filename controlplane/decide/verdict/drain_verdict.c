@@ -1,12 +1,15 @@
 /* drain_verdict.c — the verdict on a drain. Only `pending`, `blocked` and `superseded` leave
  * children on the node. */
+#include "controlplane/decide/scheduler.h"
 #include "controlplane/decide/verdict/judges.h"
+#include "lib/base/message.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
 static bool is_on_its_way(const struct child_record *child)
 {
+    if (child->rare->move_unplaced) return false;
     return (child->state == CHILD_STATE(STARTING) && !child_awaits_data(child)) ||
            child->state == CHILD_STATE(STOPPING) || child->rare->handoff_index != 0;
 }
@@ -42,7 +45,11 @@ static char *describe_wait(const struct state *state, const struct child_record 
         return g_strdup_printf("waiting for job %s to finish", child->name);
     if (peer == NULL) {
         *is_stuck = awaited == NULL;
-        return g_strdup_printf("%s cannot move: %s", child->name, child->reason);
+        struct scheduler *scheduler = scheduler_new(state);
+        message_autofree Brood__Placing *placing = scheduler_explain(scheduler, child);
+        scheduler_free(scheduler);
+        return g_strdup_printf("%s cannot move: %s", child->name,
+                               placing->reason != NULL ? placing->reason : child->reason);
     }
     /* With a budget above 1, any other replica that becomes ready also lets it move. */
     bool others_move = false;
@@ -61,7 +68,8 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
     bool moves = false, waits = false;
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
-        char *peer = child->rare->move_waits_for;
+        /* One child stands for all that wait for the same peer, or for a node. */
+        char *peer = child->rare->move_unplaced ? (char *)"" : child->rare->move_waits_for;
         note_if_bound(judgement, child);
         moves = moves || is_on_its_way(child);
         if (!child->rare->move_waits || (peer != NULL && !g_hash_table_add(peers, peer))) continue;

@@ -402,7 +402,8 @@ START_TEST(a_replica_of_a_per_node_service_waits_on_a_reinstalled_node)
 {
     add_node("n1", "a");
     must(apply_manifest(
-        "{'children':[{'name':'log','count':'per_node','command':['/bin/log']," STATE_DIRECTORY
+        "{'update':{'stable_ms':0},"
+        "'children':[{'name':'log','count':'per_node','command':['/bin/log']," STATE_DIRECTORY
         "}]}"));
     round_at(0);
     must(report(state, "log-n1", CHILD(RUNNING), false));

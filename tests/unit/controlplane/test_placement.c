@@ -1,7 +1,10 @@
 /* Memory limits against the memory of nodes, followers, and warnings about a placement. */
 #include "controlplane/decide/rebalance.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
+#include "raft_fsm/child/moves.h"
+#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/memory.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
@@ -543,6 +546,123 @@ START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_follower)
 }
 END_TEST
 
+/* ------------------------------------------------- checking before stopping */
+
+#define ROLLOUT(update, entries) apply_manifest("{'update':{" update "},'children':[" entries "]}")
+#define QUICK "'stable_ms':0"
+
+static const Brood__Deployment *deployment_of(const char *name)
+{
+    return state_change(state, name)->deployment->head;
+}
+
+START_TEST(a_rollout_frees_memory_before_it_uses_it)
+{
+    boot("n1", 4, "boot");
+    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_1) "," ENTRY("b", GIB_3)));
+    must(ROLLOUT(QUICK, ENTRY("a", GIB_3) "," ENTRY("b", GIB_1)));
+    EXPECT("a:n1 b:n1!");
+    settle();
+    EXPECT("a:n1 b:n1");
+    ck_assert(child("a")->memory_bytes == 3 * GIB && state_change(state, "a") == NULL);
+}
+END_TEST
+
+START_TEST(a_rollout_waits_for_a_node_without_stopping_the_child)
+{
+    boot("n1", 4, "boot");
+    deploy(ROLLOUT(QUICK, ENTRY("a", "")));
+    uint64_t epoch = child("a")->epoch;
+    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_8)));
+    const Brood__Deployment *head = deployment_of("a");
+    ck_assert_pstr_eq(head->unplaced, "a");
+    deploy(deployment_timeout(head->create_index, 0, state_revision(state)));
+    ck_assert(head->state == DEPLOYMENT(ROLLED_BACK) && head->failing[0]->unplaced);
+    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_8)));
+    ck_assert_uint_eq(child("a")->epoch, epoch);
+    boot("n2", 8, "boot");
+    settle();
+    EXPECT("a:n2");
+}
+END_TEST
+
+START_TEST(two_replacements_do_not_rely_on_the_same_memory)
+{
+    boot("n1", 4, "boot");
+    deploy(ROLLOUT(QUICK, ENTRY("web", ",'count':2" GIB_1)));
+    must(ROLLOUT(QUICK ",'max_parallel':2", ENTRY("web", ",'count':2" GIB_3)));
+    EXPECT("web-0:n1! web-1:n1");
+    deploy(ROLLOUT(QUICK, ENTRY("late", GIB_2)));
+    EXPECT("late:- web-0:n1 web-1:n1");
+}
+END_TEST
+
+static void expect_drain_plan(bool force, const char *expected)
+{
+    Brood__DrainRequest request = {.force = force};
+    message_autofree Brood__DrainPlan *plan = drain_plan(state, state_node(state, "n1"), &request);
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = 0; i < plan->n_steps; i++)
+        g_string_append_printf(
+            text, " %s:%s", plan->steps[i]->name,
+            json_enum_name(&brood__drain_step__action__descriptor, (int)plan->steps[i]->action));
+    ck_assert_str_eq(text->str + 1, expected);
+    ck_assert_int_eq(plan->blocked, strstr(expected, "blocked") != NULL);
+}
+
+START_TEST(a_drain_stops_only_what_fits_elsewhere_as_its_plan_says)
+{
+    boot("n1", 8, "boot");
+    deploy(ROLLOUT(QUICK, ENTRY("a", GIB_3) "," ENTRY("b", GIB_3) "," ENTRY(
+                              "db", BOUND("")) "," ENTRY("vip", FOLLOWS("b"))));
+    boot("n2", 4, "boot");
+    expect_drain_plan(false, "a:move b:blocked db:stop vip:blocked");
+    expect_drain_plan(true, "a:move b:stop db:stop vip:stop");
+    deploy(node_change("n1", NODE(DRAIN)));
+    EXPECT("a:n2 b:n1? db:- vip:n1");
+    ck_assert(child("b")->rare->move_unplaced);
+    if (_i == 0) boot("n3", 4, "boot");
+    else must(_i == 1 ? child_request("a", REQUEST(STOP), NULL) : forced_drain("n1"));
+    settle();
+    static const char *const ends[] = {"a:n2 b:n3 db:- vip:n3", "a:- b:n2 db:- vip:n2",
+                                       "a:n2 b:- db:- vip:-"};
+    EXPECT(ends[_i]);
+}
+END_TEST
+
+START_TEST(two_drains_do_not_rely_on_one_node_for_children_that_keep_apart)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 4, "boot");
+    deploy(ROLLOUT(QUICK, ENTRY("a", ",'placement':{'apart_from':['b']}") "," ENTRY(
+                              "b", ",'placement':{'apart_from':['a']}")));
+    boot("n3", 4, "boot");
+    must(node_change("n1", NODE(DRAIN)));
+    deploy(node_change("n2", NODE(DRAIN)));
+    EXPECT("a:n3 b:n2?");
+}
+END_TEST
+
+START_TEST(a_new_revision_that_has_lost_two_nodes_gets_no_third_until_it_is_resumed)
+{
+    boot("n1", 4, "boot");
+    boot("n2", 4, "boot");
+    boot("n3", 4, "boot");
+    const char *name = _i == 0 ? "a" : "a-0";
+    deploy(_i == 0 ? ROLLOUT("", ENTRY("a", "")) : ROLLOUT("", ENTRY("a", ",'count':1")));
+    deploy(node_change("n1", NODE(LOST)));
+    deploy(node_change("n2", NODE(LOST)));
+    ck_assert(child(name)->node == NULL && deployment_of("a")->halt == HALT(NODES_LOST));
+    boot("n2", 4, "second");
+    settle();
+    ck_assert_pstr_eq(child(name)->node, "n2");
+    deploy(node_change("n2", NODE(LOST)));
+    deploy(deployment_request(deployment_of("a")->create_index,
+                              BROOD__DEPLOYMENT_REQUEST__KIND__RESUME));
+    ck_assert_pstr_eq(child(name)->node, "n3");
+}
+END_TEST
+
 /* ---------------------------------------------------------------- warnings */
 
 START_TEST(an_unsatisfiable_placement_gives_a_warning_and_a_reason)
@@ -607,5 +727,12 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);
     tcase_add_test(tests, a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside);
     tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_follower);
+    tcase_add_test(tests, a_rollout_frees_memory_before_it_uses_it);
+    tcase_add_test(tests, a_rollout_waits_for_a_node_without_stopping_the_child);
+    tcase_add_test(tests, two_replacements_do_not_rely_on_the_same_memory);
+    tcase_add_loop_test(tests, a_drain_stops_only_what_fits_elsewhere_as_its_plan_says, 0, 3);
+    tcase_add_test(tests, two_drains_do_not_rely_on_one_node_for_children_that_keep_apart);
+    tcase_add_loop_test(
+        tests, a_new_revision_that_has_lost_two_nodes_gets_no_third_until_it_is_resumed, 0, 2);
     return tests;
 }

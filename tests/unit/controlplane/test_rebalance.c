@@ -113,7 +113,7 @@ END_TEST
 
 START_TEST(a_rebalance_respects_apart_from)
 {
-    add_node("n1", "a"), add_node("n2", "b");
+    add_node("n1", "a");
     for (int i = 0; i < 4; i++) {
         g_autofree char *name = g_strdup_printf("web-%d", i);
         Brood__Command *command = put_child(name, "/bin/true");
@@ -124,21 +124,25 @@ START_TEST(a_rebalance_respects_apart_from)
         spec->n_groups = 1;
         spec->groups = g_new0(char *, 1);
         spec->groups[0] = g_strdup("web");
-        run_as(command, "n1"); /* as when they were started before they were told */
+        run_as(put_child(name, "/bin/true"), "n1");
+        ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     }
+    add_node("n2", "b");
     ck_moves("web-0 n1 n2");
 }
 END_TEST
 
 START_TEST(a_rebalance_satisfies_constraints_and_preferences)
 {
-    add_node("n1", "a"), add_node("n2", "b");
+    add_node("n1", "a");
     Brood__Command *command = put_child("must", "/bin/true");
     Brood__ChildSpec *spec = spec_of(command);
     spec->placement->n_require = 1;
     spec->placement->require = g_new0(char *, 1);
     spec->placement->require[0] = g_strdup("zone == b");
-    run_as(command, "n1");
+    run_as(put_child("must", "/bin/true"), "n1");
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    add_node("n2", "b");
     command = put_child("would", "/bin/true");
     spec = spec_of(command);
     spec->placement->n_prefer = 1;

@@ -170,6 +170,13 @@ Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind)
     return command;
 }
 
+Brood__Command *forced_drain(const char *name)
+{
+    Brood__Command *command = node_change(name, BROOD__NODE_CHANGE__KIND__DRAIN);
+    MESSAGE_SET(command->node_change, force, true);
+    return command;
+}
+
 Brood__Command *assign(const struct state *state, const char *name, const char *node)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_ASSIGN);

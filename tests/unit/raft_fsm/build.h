@@ -20,6 +20,7 @@ Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
 Suite *suite_cluster(void);
 Suite *suite_tokens(void);
+Suite *suite_trials(void);
 Suite *suite_handoff(void);
 Suite *suite_overlap(void);
 Suite *suite_snapshot(void);
@@ -50,6 +51,7 @@ Brood__Command *put_supervisor(const char *name, int max_children); /* -1: none 
 Brood__Command *delete_supervisor(const char *name);
 Brood__Command *register_node(const char *name, const char *id, const char *boot_id);
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind);
+Brood__Command *forced_drain(const char *name);
 Brood__Command *assign(const struct state *state, const char *name, const char *node);
 Brood__Command *report(const struct state *state, const char *name, Brood__ChildState reported,
                        bool ended);

@@ -425,6 +425,7 @@ END_TEST
 
 START_TEST(a_drain_stops_its_children_and_takes_no_new_ones)
 {
+    apply_code(state, register_node("n2", "n2", "boot"));
     run_child(state, "web", "n1");
     ck_assert_int_eq(apply_code(state, node_change("n1", KIND(DRAIN))), FAULT_NONE);
     ck_state("web", STOPPING);

@@ -295,6 +295,7 @@ END_TEST
 
 START_TEST(a_drain_stops_waiting_for_a_child_that_is_no_longer_a_job)
 {
+    DO(register_node("spare", "spare", "boot"));
     DO(run_job("a", 0));
     begin_attempt();
     DO(drain(false));

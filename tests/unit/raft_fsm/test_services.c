@@ -83,7 +83,7 @@ START_TEST(scaling_does_not_resume_an_aborted_rollout)
     DO(deployment_request(current, REQUEST(ABORT)));
     REFUSED(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"), CONFLICT);
     deploy(WEB("'scale','count':4"));
-    expect_children("web-0=2 web-1=2 web-2=1 web-3=2");
+    expect_children("web-0=2 web-1=2 web-2=1 web-3=1");
     ck_assert(!state_service(state, "web")->lineage.ran_well);
 }
 END_TEST
@@ -147,7 +147,7 @@ START_TEST(a_stopped_replica_is_no_canary_and_holds_nothing_up)
                       "{'name':'web','count':3,'command':['2']},"
                       "{'name':'x','command':['x'],'after':{'web':'ready'}}]}"));
     settle();
-    EXPECT("paused: 2/done 2/done 1/waiting -/waiting");
+    EXPECT("paused: 1/waiting 2/done 1/waiting -/waiting");
     deploy(deployment_request(current, REQUEST(PROMOTE)));
 }
 END_TEST
@@ -318,7 +318,7 @@ START_TEST(a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_repli
     bring_up("web-0.next");
     DO(put_child("web-0.next", "x"));
     DO(WEB("'scale','count':4"));
-    EXPECT("running: 2/waiting 2/starting");
+    EXPECT("running: 2/waiting 1/starting");
 }
 END_TEST
 
@@ -359,27 +359,6 @@ START_TEST(the_old_replicas_that_a_lower_count_removes_wait_for_the_promotion)
     settle();
     EXPECT("paused: 2/done 1/waiting 1/waiting");
     deploy(deployment_request(current, REQUEST(PROMOTE)));
-}
-END_TEST
-
-START_TEST(a_per_node_service_keeps_a_canary_and_its_replicas_while_it_awaits_promotion)
-{
-    DO(register_node("a", "a", "boot"));
-    DO(register_node("o", "o", "boot"));
-    for (int i = 1; i <= 2; i++) {
-        DO(apply_manifest("{'update':{'canary':1},'children':["
-                          "{'name':'log','count':'per_node','command':['%d']}]}",
-                          i));
-        settle();
-    }
-    EXPECT("paused: 2/done 1/waiting 1/waiting");
-    DO(NODE("a", LOST));
-    settle();
-    DO(register_node("a", "a", "boot"));
-    EXPECT("paused: 1/waiting 2/done 1/waiting");
-    ck_assert_uint_eq(state_child(state, "log-a")->lineage.revision, 1);
-    deploy(deployment_request(current, REQUEST(PROMOTE)));
-    EXPECT("succeeded: 2/done 2/done 2/done");
 }
 END_TEST
 
@@ -427,8 +406,6 @@ Suite *suite_services(void)
         tests, a_replica_that_has_failed_does_not_let_a_surplus_one_go_when_it_is_up_for_a_moment);
     tcase_add_test(tests, only_a_count_of_zero_removes_every_replica_that_serves);
     tcase_add_test(tests, the_old_replicas_that_a_lower_count_removes_wait_for_the_promotion);
-    tcase_add_test(tests,
-                   a_per_node_service_keeps_a_canary_and_its_replicas_while_it_awaits_promotion);
     tcase_add_test(tests, stopping_a_service_during_its_first_rollout_does_not_remove_it);
     suite_add_tcase(suite, tests);
     return suite;

@@ -248,14 +248,14 @@ START_TEST(a_misplaced_child_moves_only_with_a_restart_or_another_placement)
 END_TEST
 
 /* What a child requires was looked at when its node was chosen. */
-START_TEST(a_new_neighbour_rechecks_only_children_with_apart_from)
+START_TEST(a_new_neighbour_or_label_can_make_a_child_misplaced)
 {
     Brood__Command *command = put_child("alone", "/bin/true");
     keep_apart(command->put_child->spec, "noisy");
     apply_code(state, command);
     run_on("alone", "n1");
     command = put_child("web", "/bin/true");
-    require(command->put_child->spec, "zone == b");
+    require(command->put_child->spec, "zone == a");
     apply_code(state, command);
     run_on("web", "n1");
     run_child(state, "noisy", "n1");
@@ -389,7 +389,7 @@ Suite *suite_spec_change(void)
     tcase_add_test(tests, a_label_change_marks_children_as_misplaced_without_a_stop);
     tcase_add_loop_test(tests, a_misplaced_child_moves_only_with_a_restart_or_another_placement, 0,
                         3);
-    tcase_add_test(tests, a_new_neighbour_rechecks_only_children_with_apart_from);
+    tcase_add_test(tests, a_new_neighbour_or_label_can_make_a_child_misplaced);
     tcase_add_test(tests, sibling_order_follows_the_manifest_and_not_creation_time);
     tcase_add_test(tests, a_manifest_whose_plan_says_none_changes_nothing);
     tcase_add_test(tests, a_new_command_resets_failure_history_but_a_description_does_not);

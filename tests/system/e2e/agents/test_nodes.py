@@ -58,7 +58,7 @@ def test_a_drained_node_loses_none_of_200_children(cluster):
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=2)
 def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
-    """With nowhere to go it stops one replica and gives up; a deadline and --force go further."""
+    """With nowhere to go it stops no replica and gives up; a deadline and --force go further."""
 
     def drain(wanted, *arguments):
         done = cluster.run("drain", *arguments)
@@ -71,9 +71,14 @@ def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     drain(0, "n2")
     cluster.apply([{"name": "web", "count": 3, "command": ["/bin/sleep", "1000"]}])
     cluster.wait_all_running(3)
+    plan = cluster.run("drain", "n1", "--dry-run")
+    expect_equal((plan.returncode, plan.stdout.count("blocked")), (13, 3), f"the dry run: {plan}")
+    drain(0, "n1", "--dry-run", "--force")
+    expect_equal(cluster.node("n1")["state"], "ready", "the node after the dry runs")
     said = drain(13, "n1")
-    expect(all(word in said for word in ("to become ready", "no node fits", "--force")), said)
-    expect_equal(nodes(), ["n1", "n1"], "the nodes of the replicas that still run")
+    expect(all(word in said for word in ("no node fits", "--force")), said)
+    expect_equal(nodes(), ["n1"] * 3, "the nodes of the replicas that still run")
+    expect_equal(cluster.child("web-0")["waiting_for"], "node", "what a replica waits for")
     cluster.run("undrain", "n2")
     wait_until("the drain has gone on", lambda: nodes() == ["n2"] * 3)
 
@@ -277,3 +282,11 @@ def test_a_flapping_node_is_chosen_last_until_it_is_uncordoned(cluster):
     expect_equal(cluster.run("uncordon", "n1").returncode, 0, "the exit code")
     cluster.put(cluster.witness_spec("c"))
     expect_equal(cluster.child("c")["node"], "n1", "the node with the fewest children")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_release_that_has_no_node_to_run_on_has_not_succeeded(cluster):
+    entry = {"name": "gpu", "count": "per_node", "command": ["/bin/sleep", "1000"]}
+    manifest = {"children": [entry | {"placement": {"require": ["gpu"]}}]}
+    done = cluster.run("apply", "-f", "-", stdin=json.dumps(manifest))
+    expect(done.returncode == 4 and "no node matches" in done.stderr, f"the apply: {done}")

@@ -1,0 +1,208 @@
+/* trial.c — limits how far a revision spreads before it is known to work. The limits count what a
+ * deployment has ever touched (struct exposure), because steps come and go with nodes and counts.
+ */
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/rollout/rollout.h"
+
+/* One loss may be a coincidence. */
+#define LOSSES_TO_HALT 2
+
+/* ----------------------------------------------------------------- canaries */
+
+bool needs_canaries(const struct change *change)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    return head->update->canary > 0 && !head->promoted && !head->rolling_back &&
+           head->kind == DEPLOYMENT_KIND(APPLY);
+}
+
+bool trial_needs_promotion(const struct change *change)
+{
+    return needs_canaries(change) && change->trial.withholds;
+}
+
+static size_t canary_count(const struct change *change)
+{
+    return change->trial.canaries != NULL ? (size_t)g_tree_nnodes(change->trial.canaries) : 0;
+}
+
+static size_t canaries_left(const struct change *change)
+{
+    size_t limit = change->deployment->head->update->canary;
+    return limit - MIN(limit, canary_count(change));
+}
+
+bool trial_is_canary(const struct change *change, const char *name)
+{
+    return change->trial.canaries != NULL &&
+           g_tree_lookup_node(change->trial.canaries, name) != NULL;
+}
+
+/* A stopped or stranded replica would prove nothing as a canary. */
+static bool can_run(const struct state *state, const struct step *step)
+{
+    const struct child_record *child = state_child(state, step->name);
+    if (child == NULL || child->removing) return true;
+    return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->no_node_fits &&
+           (child->node == NULL || !node_is_gone(state_node(state, child->node)));
+}
+
+bool trial_has_candidate(const struct state *state, const struct change *change)
+{
+    for (size_t i = 0; i < change->step_count; i++)
+        if (step_target(change_step(change, i)) != NULL && can_run(state, change_step(change, i)))
+            return true;
+    return false;
+}
+
+bool trial_withholds(const struct state *state, const struct step *step, bool has_candidate)
+{
+    const struct change *change = step->change;
+    if (!trial_needs_promotion(change) || trial_is_canary(change, step->name)) return false;
+    return canaries_left(change) == 0 || (has_candidate && !can_run(state, step));
+}
+
+void trial_note_begin(struct step *step)
+{
+    struct change *change = step->change;
+    if (step_target(step) == NULL) return;
+    change->trial.has_begun |= step_is_testing(step, change->target);
+    if (change->trial.is_limited && needs_canaries(change))
+        trial_add_canary(&change->trial, step->name);
+}
+
+/* A new or stopped service has nothing that canaries could protect. */
+static bool replaces_processes(const struct state *state, const struct change *change)
+{
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        const struct child_record *child = state_child(state, step->name);
+        if (step->disrupts && step_service(step) != NULL && child != NULL &&
+            child->desired == BROOD__DESIRED__DESIRED_RUNNING)
+            return true;
+    }
+    return false;
+}
+
+static void review_canaries(const struct state *state, struct change *change)
+{
+    struct exposure *trial = &change->trial;
+    trial->is_limited = trial->is_limited || replaces_processes(state, change);
+    if (!trial->is_limited) return;
+    size_t others = 0;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        const struct child_record *child = state_child(state, step->name);
+        if (step->action == STEP_ACTION(DELETE))
+            trial->withholds |=
+                step->state == STEP(WAITING) && child != NULL && child->node != NULL;
+        else if (step->action == STEP_ACTION(NONE)) /* an earlier deployment has updated it */
+            trial_add_canary(trial, step->name);
+        else others += !trial_is_canary(change, step->name);
+    }
+    trial->withholds |= others > canaries_left(change);
+}
+
+/* ------------------------------------------------------------------ halting */
+
+static void halt(struct state *state, struct deployment *deployment, Brood__Deployment__Halt cause,
+                 const char *reason)
+{
+    MESSAGE_SET(deployment->head, halt, cause);
+    deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
+}
+
+/* Whether every child that could have proved the target is gone, without having passed. */
+static bool has_lost_its_subjects(const struct change *change)
+{
+    if (!change->trial.has_begun || change->trial.has_passed || change->count == 0) return false;
+    bool only_canaries = trial_needs_promotion(change) && canaries_left(change) == 0;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step_target(step) != NULL && (!only_canaries || trial_is_canary(change, step->name)))
+            return false;
+    }
+    return true;
+}
+
+bool trial_review(struct state *state, struct deployment *deployment)
+{
+    for (size_t i = 0; !deployment_is_rollback(deployment) && i < deployment->change_count; i++) {
+        struct change *change = &deployment->changes[i];
+        if (needs_canaries(change)) review_canaries(state, change);
+        if (!has_lost_its_subjects(change)) continue;
+        g_autofree char *reason =
+            g_strdup_printf("the replicas of '%s' that had the new revision were removed before "
+                            "any of them passed; "
+                            "roll it back, or resume it when their nodes are back",
+                            change->name);
+        halt(state, deployment, HALT(NOTHING_PASSED), reason);
+        return false;
+    }
+    return true;
+}
+
+static void note_lost_node(struct state *state, struct deployment *deployment, const char *node)
+{
+    Brood__Deployment *head = deployment->head;
+    if (head->n_lost_nodes == LIMIT_FAILING) g_free(head->lost_nodes[--head->n_lost_nodes]);
+    head->lost_nodes = g_renew(char *, head->lost_nodes, head->n_lost_nodes + 1);
+    head->lost_nodes[head->n_lost_nodes++] = g_strdup(node);
+    deployment->changed = true;
+    if (head->n_lost_nodes < LOSSES_TO_HALT) return;
+    g_autofree char *reason = g_strdup_printf(
+        "node '%s' and then node '%s' went down while running a new revision; roll it back, or "
+        "resume it if the revision is not the cause",
+        head->lost_nodes[0], node);
+    halt(state, deployment, HALT(NODES_LOST), reason);
+}
+
+void deployments_note_node_loss(struct state *state, const char *node)
+{
+    if (g_tree_nnodes(state->deployments->active) == 0) return;
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
+    g_autoptr(GHashTable) noted = g_hash_table_new(NULL, NULL);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        const struct step *step = state_step(state, child->name);
+        if (step == NULL || child->assigned_generation != child->generation ||
+            !step_is_testing(step, child->spec))
+            continue;
+        struct deployment *deployment = deployment_edit(state, step->change->deployment);
+        if (g_hash_table_add(noted, deployment)) note_lost_node(state, deployment, node);
+    }
+}
+
+/* ----------------------------------------------------- beyond one deployment */
+
+void trial_inherit(const struct state *state, struct deployment *draft)
+{
+    for (size_t i = 0; i < draft->change_count; i++) {
+        struct change *change = &draft->changes[i];
+        const struct change *older = state_change(state, change->name);
+        if (older == NULL || deployment_is_rollback(older->deployment) ||
+            deployment_is_rollback(draft) || !spec_is_same_release(older->target, change->target))
+            continue;
+        const Brood__Deployment *head = older->deployment->head;
+        if (!head->promoted) change->trial = trial_copy(&older->trial);
+        if (head->n_lost_nodes > draft->head->n_lost_nodes)
+            STRINGS_SET(draft->head, lost_nodes, head->lost_nodes, head->n_lost_nodes);
+    }
+}
+
+const struct child_record *trial_find_proven_replica(const struct state *state,
+                                                     const struct service_record *service)
+{
+    if (service->lineage.ran_well) return NULL;
+    struct generation newest = service_generation(service);
+    g_autoptr(GArray) list = history_list(&newest);
+    const struct generation *good = history_last_good(list, NULL);
+    if (good == NULL) return NULL;
+    g_autoptr(GPtrArray) replicas = workload_children(state, service->name);
+    for (guint i = 0; i < replicas->len; i++) {
+        const struct child_record *replica = replicas->pdata[i];
+        if (spec_equal(replica->spec, good->spec)) return replica;
+    }
+    return NULL;
+}

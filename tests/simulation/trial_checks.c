@@ -1,0 +1,128 @@
+#include "tests/simulation/trial_checks.h"
+#include "raft_fsm/store/deployments.h"
+#include "tests/simulation/coverage.h"
+#include "tests/simulation/rollout_checks.h"
+#include "tests/simulation/world.h"
+
+/* What one deployment has done to one service. */
+struct account {
+    GHashTable *touched; /* the names that it has given the new release */
+    GHashTable *nodes;   /* where that release was assigned after the previous entry */
+    unsigned losses;
+    bool replaces, needs_promotion, has_passed, is_halted;
+};
+
+static GHashTable *accounts; /* "deployment/service" → struct account */
+
+static void account_free(void *data)
+{
+    struct account *account = data;
+    g_hash_table_unref(account->touched);
+    g_hash_table_unref(account->nodes);
+    g_free(account);
+}
+
+void trial_checks_open(void)
+{
+    accounts = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, account_free);
+}
+
+void trial_checks_close(void)
+{
+    g_hash_table_unref(accounts);
+}
+
+static struct account *account_of(const struct change *change)
+{
+    g_autofree char *key = g_strconcat(change->deployment->head->id, "/", change->name, NULL);
+    struct account *account = g_hash_table_lookup(accounts, key);
+    if (account != NULL) return account;
+    account = g_new0(struct account, 1);
+    account->touched = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    account->nodes = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    g_hash_table_insert(accounts, g_steal_pointer(&key), account);
+    return account;
+}
+
+static void check_losses(const struct state *state, const struct change *change,
+                         struct account *account)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    account->is_halted = account->is_halted && head->state == DEPLOYMENT(PAUSED);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (at.node->state != BROOD__NODE_STATE__NODE_LOST || at.node->leaving ||
+            !g_hash_table_contains(account->nodes, at.node->name) || ++account->losses < 2)
+            continue;
+        if (head->state != DEPLOYMENT(PAUSED))
+            world_fail("%s continues after %u nodes were lost under it", head->id, account->losses);
+        coverage_count(COVERED_HALTED);
+        account->is_halted = true;
+    }
+    g_hash_table_remove_all(account->nodes);
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct child_record *child =
+            state_child(state, change->deployment->steps[change->first_step + i].name);
+        if (child == NULL || child->node == NULL ||
+            child->assigned_generation != child->generation ||
+            release_of(child->spec) != release_of(change->target))
+            continue;
+        g_hash_table_add(account->nodes, g_strdup(child->node));
+        if (account->is_halted && child->epoch == state_revision(state) &&
+            child->rare->pinned_node == NULL && g_strcmp0(child->previous_node, child->node) != 0)
+            world_fail("%s is halted, and %s moves on to %s", head->id, child->name, child->node);
+    }
+}
+
+static void check_steps(const struct state *state, const struct change *change,
+                        struct account *account)
+{
+    const Brood__Deployment *head = change->deployment->head;
+    bool is_new = head->create_index == state_revision(state);
+    unsigned updates = 0;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = &change->deployment->steps[change->first_step + i];
+        if (step->action == STEP_ACTION(DELETE)) continue;
+        account->has_passed |= step->state == STEP(DONE);
+        updates += step->action == STEP_ACTION(UPDATE);
+        if (step->action != STEP_ACTION(NONE) && step->state == STEP(STARTING))
+            g_hash_table_add(account->touched, g_strdup(step->name));
+    }
+    /* A deployment continues the trial of the one that it supersedes, whose policy may differ. */
+    unsigned limit = head->update->canary;
+    account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
+    account->needs_promotion |= is_new && account->replaces && updates > limit;
+    unsigned touched = g_hash_table_size(account->touched);
+    if (account->replaces && !head->promoted && touched > limit)
+        world_fail("%s has reached %u replicas of %s without a promotion", head->id, touched,
+                   change->name);
+    if (head->state != DEPLOYMENT(SUCCEEDED)) return;
+    if (account->needs_promotion && !head->promoted)
+        world_fail("%s has succeeded without a promotion", head->id);
+    if (touched > 0 && !account->has_passed && head->supersedes == NULL)
+        world_fail("%s has succeeded, and no replica of %s has passed", head->id, change->name);
+}
+
+static bool check_deployment(const struct deployment *deployment, void *state)
+{
+    const Brood__Deployment *head = deployment->head;
+    if (head->modify_index != state_revision(state) || head->kind != DEPLOYMENT_KIND(APPLY) ||
+        head->rolling_back ||
+        !(deployment_is_active(deployment) || head->state == DEPLOYMENT(SUCCEEDED)))
+        return true;
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (change->target == NULL || change->target->service == NULL ||
+            (change->before != NULL && release_of(change->before) == release_of(change->target)))
+            continue;
+        check_losses(state, change, account_of(change));
+        check_steps(state, change, account_of(change));
+    }
+    return true;
+}
+
+void trial_checks_applied(const struct state *state, const Brood__Command *command)
+{
+    /* A recovered cluster does not know what has happened since its copy was made. */
+    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) g_hash_table_remove_all(accounts);
+    state_each_deployment(state, UINT64_MAX, check_deployment, (void *)state);
+}

@@ -1,0 +1,127 @@
+/* How far a revision spreads before it is known to work: canaries, and the loss of nodes. */
+#include "tests/unit/raft_fsm/service_rig.h"
+
+static const Brood__Deployment *head(void)
+{
+    return state_deployment(state, current)->head;
+}
+
+static Brood__Command *logger(int number, const char *update)
+{
+    return apply_manifest("{'update':{%s},'children':[{'name':'log','count':'per_node',"
+                          "'placement':{'require':['node != n1']},'command':['%d']}]}",
+                          update, number);
+}
+
+/* Release 1 of "log" runs on the nodes "a", "b" and so on. */
+static void run_logger(int nodes)
+{
+    for (char name[] = "a"; name[0] < 'a' + nodes; name[0]++)
+        DO(register_node(name, name, "boot"));
+    deploy(logger(1, ""));
+}
+
+START_TEST(no_other_replica_takes_the_place_of_a_canary)
+{
+    run_logger(2);
+    DO(logger(2, "'canary':1"));
+    settle();
+    DO(_i % 2 == 0 ? NODE("a", DRAIN) : NODE("a", LOST));
+    if (_i % 2 == 0) bring_up("log-a");
+    if (_i >= 2) DO(logger(2, "'canary':1,'max_failures':2"));
+    EXPECT("paused: 1/waiting");
+    DO(register_node("c", "c", "boot"));
+    DO(_i % 2 == 0 ? NODE("a", UNDRAIN) : register_node("a", "a", "boot"));
+    settle();
+    EXPECT("paused: 2/done 1/waiting 1/waiting");
+    ck_assert_uint_eq(state_child(state, "log-c")->lineage.revision, 1);
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(the_promotion_is_needed_even_if_only_the_canary_is_left)
+{
+    run_logger(2);
+    DO(logger(2, "'canary':1"));
+    DO(NODE("b", LOST));
+    settle();
+    EXPECT("paused: 2/done");
+    DO(register_node("b", "b", "boot"));
+    EXPECT("paused: 2/done 1/waiting");
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
+START_TEST(a_new_secret_or_count_adds_no_canary)
+{
+    crash("web-2");
+    DO(release(2, "'canary':1"));
+    bring_up("web-2");
+    DO(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'k'}}"));
+    DO(WEB("'scale','count':4"));
+    settle();
+    expect_children("web-0=1 web-1=1 web-2=2k");
+    ck_assert(head()->awaits_promotion);
+}
+END_TEST
+
+START_TEST(a_node_that_joins_after_an_abort_gets_the_proven_revision)
+{
+    run_logger(2);
+    DO(logger(2, "'canary':1"));
+    DO(deployment_request(current, REQUEST(ABORT)));
+    DO(register_node("c", "c", "boot"));
+    expect_children("log-a=2 log-b=1 log-c=1 web-0=1 web-1=1 web-2=1");
+}
+END_TEST
+
+START_TEST(a_release_pauses_if_nothing_is_left_that_could_pass)
+{
+    run_logger(_i + 1);
+    DO(logger(2, _i == 0 ? "" : "'canary':1"));
+    bring_up("log-a");
+    DO(NODE("a", LOST));
+    REFUSED(deployment_request(current, REQUEST(PROMOTE)), CONFLICT);
+    DO(deployment_request(current, REQUEST(RESUME)));
+    EXPECT(_i == 0 ? "paused:" : "paused: 1/waiting");
+    ck_assert_int_eq(head()->halt, HALT(NOTHING_PASSED));
+    DO(register_node("a", "a", "second"));
+    DO(deployment_request(current, REQUEST(RESUME)));
+    settle();
+    EXPECT(_i == 0 ? "succeeded: 2/done" : "paused: 2/done 1/waiting");
+}
+END_TEST
+
+START_TEST(the_second_node_that_goes_down_under_a_new_revision_pauses_the_release)
+{
+    run_logger(4);
+    DO(logger(2, ""));
+    DO(NODE("d", LOST)); /* it has the old revision */
+    bring_up("log-a");
+    DO(NODE("a", LOST));
+    bring_up("log-b");
+    EXPECT("running: 2/watching 1/waiting");
+    DO(_i == 0 ? NODE("b", LOST) : register_node("b", "b", "second"));
+    DO(logger(2, ""));
+    EXPECT(_i == 0 ? "paused: 1/waiting" : "paused: 2/starting 1/waiting");
+    ck_assert(head()->halt == HALT(NODES_LOST) && head()->n_lost_nodes == 2);
+    deploy(deployment_request(current, REQUEST(RESUME)));
+}
+END_TEST
+
+Suite *suite_trials(void)
+{
+    Suite *suite = suite_create("trials");
+    TCase *tests = tcase_create("trials");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, no_other_replica_takes_the_place_of_a_canary, 0, 4);
+    tcase_add_test(tests, the_promotion_is_needed_even_if_only_the_canary_is_left);
+    tcase_add_test(tests, a_new_secret_or_count_adds_no_canary);
+    tcase_add_test(tests, a_node_that_joins_after_an_abort_gets_the_proven_revision);
+    tcase_add_loop_test(tests, a_release_pauses_if_nothing_is_left_that_could_pass, 0, 2);
+    tcase_add_loop_test(
+        tests, the_second_node_that_goes_down_under_a_new_revision_pauses_the_release, 0, 2);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
