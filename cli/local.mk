@@ -7,7 +7,6 @@ cli_libcli_a_SOURCES = \
 	cli/exit_code.c cli/exit_code.h \
 	cli/foreground.c cli/foreground.h \
 	cli/pages.c cli/pages.h \
-	cli/releases.c cli/releases.h \
 	cli/resource.c cli/resource.h \
 	cli/rollout_request.c cli/rollout_request.h \
 	cli/secret_input.c cli/secret_input.h \

@@ -117,15 +117,13 @@ int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *
 {
     g_autoptr(cJSON) deployments = cJSON_CreateArray();
     g_autofree char *text = body != NULL ? cJSON_PrintUnformatted(body) : NULL;
-    bool restores = strcmp(action, "/restore") == 0;
     for (; *ids != NULL; ids++) {
         g_autofree char *path = api_path("/v1/deployments/", *ids, action);
         g_auto(api_response) response = {0};
         struct api_request request = {.method = "POST", .path = path, .body = text};
         if (!api_send(api, &request, &response)) return api_fail(&response);
         const char *id = json_string_or_empty(response.json, "id");
-        if (output_is_for_people() && strcmp(id, *ids) != 0)
-            printf("%s %s %s\n", id, restores ? "restores the release of" : "rolls back", *ids);
+        if (output_is_for_people() && strcmp(id, *ids) != 0) printf("%s rolls back %s\n", id, *ids);
         cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     }
     return follow(api, deployments, goal_of(action), waits);
@@ -142,6 +140,19 @@ static int follow_id(struct api *api, const char *id, enum goal goal)
     if (wait_options.no_wait) wait_refresh(api, path, &response);
     cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     return follow(api, deployments, goal, !wait_options.no_wait);
+}
+
+int rollout_roll_back_release(struct api *api, const cJSON *body)
+{
+    g_autofree char *text = cJSON_PrintUnformatted(body);
+    g_auto(api_response) response = {0};
+    struct api_request request = {.method = "POST", .path = "/v1/rollback", .body = text};
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    const char *id = json_string_or_empty(response.json, "id");
+    const char *undone = json_string(response.json, "rollback_of"), *to = json_string(body, "to");
+    if (output_is_for_people() && undone != NULL) printf("%s rolls back %s\n", id, undone);
+    if (output_is_for_people() && to != NULL) printf("%s restores the release of %s\n", id, to);
+    return follow_id(api, id, GOAL_ROLLED_BACK);
 }
 
 int rollout_change(struct api *api, struct resource *resource, const char *method,

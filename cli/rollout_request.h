@@ -25,6 +25,8 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
 /* POSTs `action`, such as "/pause", to each deployment of the NULL-terminated `ids`. With `waits`,
  * follows the deployments in the responses to their ends. `body` may be NULL. */
 int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *body, bool waits);
+/* POSTs `body` to /v1/rollback, and waits for the rollback unless --no-wait was given. */
+int rollout_roll_back_release(struct api *api, const cJSON *body);
 /* Follows each deployment to its end. */
 int rollout_watch(struct api *api, char **ids);
 

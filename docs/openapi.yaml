@@ -1765,8 +1765,8 @@ paths:
     post:
       operationId: applyManifest
       tags: ["apply"]
-      summary: "Apply a manifest: many children, all or nothing"
-      description: "The manifest is accepted as one log entry, which creates a deployment. With `update`, `after` or `start_first`, the deployment changes the children step by step; otherwise all change at once (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
+      summary: "Apply one or more manifests as one release"
+      description: "The body is a Manifest, or several in the form Manifests. It is accepted or rejected as a whole, and creates one deployment (docs/guides/rollouts.md). An entry with `count` is a service, whose replicas are NAME-0, NAME-1 and so on; a lower count removes replicas even without `prune`. The `supervisor` is created if it does not exist. Supervisor settings from an earlier manifest are reset if this one omits them. `prune` removes the services and children of the `owner`, or else of the supervisor, that the manifest omits, except temporary ones. A child of another owner or supervisor is rejected with 409 `conflict`, unless `adopt` is true. `dry_run` only returns the plan. A request with a repeated Idempotency-Key also only returns a plan, which lists the remaining work. A token without the right `deploy` can use `dry_run` for the objects that it may read; the values of secrets are then not compared (docs/guides/tokens.md)."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1785,6 +1785,7 @@ paths:
         content:
           application/json:
             schema: {"$ref": "#/components/schemas/Manifest"}
+            x-alternative-schema: {"$ref": "#/components/schemas/Manifests"}
             example: {"supervisor": "shop", "strategy": "one_for_one", "prune": false, "children": [{"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "front", "count": 2}]}
       responses:
         "200":
@@ -2011,14 +2012,13 @@ paths:
           description: "A later release has changed the same service or child, or the deployment only created services or children, or only ran jobs"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/deployments/{id}/restore:
+  /v1/rollback:
     post:
-      operationId: restoreDeployment
+      operationId: rollbackRelease
       tags: ["apply"]
-      summary: "Restore the release of an earlier deployment"
-      description: "A new deployment rolls back all later releases of the same owner and supervisor."
+      summary: "Roll back the releases of an owner or supervisor"
+      description: "Undoes the latest release, or with `to` all releases after that one. The request is accepted or rejected as a whole."
       parameters:
-        - {"name": "id", "in": "path", "required": true, "schema": {"type": "string"}, "example": "d-17"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2026,11 +2026,11 @@ paths:
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
-        required: false
+        required: true
         content:
           application/json:
-            schema: {"$ref": "#/components/schemas/PaceRequest"}
-            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
+            schema: {"$ref": "#/components/schemas/ReleaseRollbackRequest"}
+            example: {"owner": "git:shop", "pace": {"max_parallel": 2, "stable_ms": 0}}
       responses:
         "200":
           description: "The deployment to follow"

@@ -147,8 +147,8 @@ const struct route routes[] = {
           .handle = deployments_rollback, WAITS(ROLLED_BACK)),
     ROUTE(POST, "/v1/deployments/{id}/promote", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
           .handle = deployments_promote, WAITS(DEPLOYED)),
-    ROUTE(POST, "/v1/deployments/{id}/restore", DEPLOY, DEPLOYMENT, .where = ON_LEADER,
-          .handle = deployments_restore, WAITS(DEPLOYED)),
+    ROUTE(POST, "/v1/rollback", DEPLOY, EACH, .where = ON_LEADER,
+          .handle = deployments_rollback_release, WAITS(ROLLED_BACK)),
 
     ROUTE(GET, "/v1/usage", READ, EACH, .where = HERE, .handle = usage_get,
           .parameters = {"node", "name", "service", "history", "timeout_ms"}),

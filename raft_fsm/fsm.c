@@ -69,6 +69,7 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
         if (command_merge_secrets(state, command, &merged, &now.fault))
             check_apply_manifest(state, (merged != NULL ? merged : command)->apply_manifest, &now);
         result->plan = g_steal_pointer(&now.plan);
+        result->supervisors = g_steal_pointer(&now.supervisors);
         result->left_over = g_steal_pointer(&now.left_over);
         apply_result_clear(&now);
     }

@@ -18,7 +18,7 @@ static struct {
 static const struct cli_option apply_options[] = {
     {"check", 0, OPTION_FLAG(&options.check), "Only validate the files; needs no cluster"},
     {"render", 0, OPTION_FLAG(&options.render),
-     "Only print the JSON for POST /v1/apply, one manifest per line; needs no cluster"},
+     "Only print the JSON for POST /v1/apply; needs no cluster"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the plan without applying it"},
     {"if-plan", 0, OPTION_TEXT(&options.if_plan, "ID"),
      "Apply only if the plan still has this ID (plan_id in 'brood diff -o json')"},
@@ -65,7 +65,7 @@ static const struct column plan_columns[] = {
 static void print_plan(const cJSON *report)
 {
     g_autoptr(GString) remarks = g_string_new(NULL);
-    const cJSON *step = NULL, *manifest = NULL;
+    const cJSON *step = NULL;
     cJSON_ArrayForEach(step, json_member(report, "plan"))
     {
         if (json_string(step, "reason") == NULL) continue;
@@ -76,11 +76,10 @@ static void print_plan(const cJSON *report)
     show_table(columns_table(plan_columns, json_member(report, "plan")));
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
            plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
-    cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
+    cJSON_ArrayForEach(step, json_member(report, "supervisors"))
     {
-        if (json_is(manifest, "supervisor_action", "none")) continue;
-        printf("; supervisor %s: %s", json_string_or_empty(manifest, "supervisor"),
-               json_string_or_empty(manifest, "supervisor_action"));
+        if (!json_is(step, "action", "none"))
+            printf("; supervisor %s: %s", name_of(step), json_string_or_empty(step, "action"));
     }
     g_autofree char *left_over = plan_left_over(report);
     printf("%s\n%s%s", options.dry_run ? " (dry run: nothing was changed)" : "", remarks->str,
@@ -90,72 +89,36 @@ static void print_plan(const cJSON *report)
 
 /* ---------------------------------------------------------------- the wait */
 
-static int await_all(struct api *api, cJSON *report, int64_t deadline_ms)
+static int await_release(struct api *api, cJSON *report, int64_t deadline_ms)
 {
-    int worst = EXIT_DONE;
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, json_member(report, "manifests"))
-    {
-        struct wait wait = {.goal =
-                                options.wait == UNTIL_COMPLETED ? GOAL_COMPLETED : GOAL_DEPLOYED,
-                            .deployment = json_string_or_empty(manifest, "deployment"),
-                            .since = (uint64_t)json_number(manifest, "index"),
-                            .deadline_ms = deadline_ms};
-        worst = exit_code_worse(worst, rollout_await(api, wait, report));
-    }
-    return worst;
+    struct wait wait = {.goal = options.wait == UNTIL_COMPLETED ? GOAL_COMPLETED : GOAL_DEPLOYED,
+                        .deployment = json_string_or_empty(report, "deployment"),
+                        .since = (uint64_t)json_number(report, "index"),
+                        .deadline_ms = deadline_ms};
+    return rollout_await(api, wait, report);
 }
 
 /* ---------------------------------------------------------------- the command */
-
-/* "d-17 d-18". */
-static char *deployment_ids(const cJSON *report)
-{
-    GString *ids = g_string_new(NULL);
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, json_member(report, "manifests")) g_string_append_printf(
-        ids, "%s%s", ids->len > 0 ? " " : "", json_string_or_empty(manifest, "deployment"));
-    return g_string_free(ids, FALSE);
-}
-
-/* One manifest is atomic, several are not. So all get a dry run before the first is applied. */
-static int post(struct api *api, const struct manifest_set *set, cJSON **report)
-{
-    int count = cJSON_GetArraySize(set->manifests);
-    if (options.dry_run) return manifest_set_post(set, api, POST_PLAN, options.if_plan, report);
-    g_autoptr(cJSON) trial = NULL;
-    int exit_code = manifest_set_needs_trial(set)
-                        ? manifest_set_post(set, api, POST_TRIAL, options.if_plan, &trial)
-                        : EXIT_DONE;
-    if (exit_code != EXIT_DONE) return exit_code;
-    exit_code = manifest_set_post(set, api, POST_APPLY, options.if_plan, report);
-    int applied = cJSON_GetArraySize(json_member(*report, "manifests"));
-    if (exit_code == EXIT_DONE || applied == 0) return exit_code;
-    g_autofree char *ids = deployment_ids(*report);
-    return command_fail(exit_code,
-                        "%d of %d manifests were applied before the error (deployments: %s)",
-                        applied, count, ids);
-}
 
 static int apply(struct api *api, const struct manifest_set *set, int64_t deadline_ms)
 {
     bool waits = !options.detach && !options.no_wait && !options.dry_run;
     g_autoptr(cJSON) report = NULL;
     if (waits) api_learn_servers(api);
-    int exit_code = post(api, set, &report);
+    int exit_code = manifest_set_post(set, api, options.dry_run, options.if_plan, &report);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *ids = deployment_ids(report), *warnings = plan_warnings(report);
+    const char *id = json_string_or_empty(report, "deployment");
+    g_autofree char *warnings = plan_warnings(report);
     fputs(warnings, stderr);
     if (options.detach && global_options.output != OUTPUT_JSON) {
-        puts(g_strdelimit(ids, " ", '\n'));
+        puts(id);
         return exit_code;
     }
-    if (waits) rollout_catch_interrupts(ids);
+    if (waits) rollout_catch_interrupts(id);
     if (output_is_for_people()) print_plan(report);
-    if (waits) exit_code = await_all(api, report, deadline_ms);
+    if (waits) exit_code = await_release(api, report, deadline_ms);
     else if (output_is_for_people() && !options.dry_run)
-        printf("Not waiting for the rollout; run 'brood ps' or 'brood deployments watch %s'\n",
-               ids);
+        printf("Not waiting for the rollout; run 'brood ps' or 'brood deployments watch %s'\n", id);
     cJSON_AddNumberToObject(report, "exit_code", exit_code);
     const cJSON *step = NULL;
     if (global_options.output == OUTPUT_JSON) show_json(report);
@@ -167,10 +130,10 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
 
 static void print_checked(const struct manifest_set *set)
 {
-    const cJSON *manifest = NULL;
+    g_autoptr(cJSON) body = manifest_set_body(set);
     if (global_options.output == OUTPUT_JSON && !options.render) puts("{\"exit_code\":0}");
     else if (!options.render) puts("valid");
-    else cJSON_ArrayForEach(manifest, set->manifests) show_json(manifest);
+    else show_json(body);
 }
 
 static int run_apply(const struct invocation *call)
@@ -196,10 +159,9 @@ const struct command apply_command = {
     .summary = "Create and update services and children from manifests",
     .usage = "-f FILE|DIR [OPTION...]",
     .description = "Creates and updates children from manifests. A manifest is a child spec, a\n"
-                   "list of specs, or {\"supervisor\": NAME, \"children\": [...]}. Files for the\n"
-                   "same supervisor are merged into one manifest, and each manifest is one\n"
-                   "deployment. All manifests are validated first; then each succeeds or fails\n"
-                   "independently. An entry with a 'count' is a service.\n\n"
+                   "list of specs, or {\"supervisor\": NAME, \"children\": [...]}. All files form\n"
+                   "one release, which is checked, rolled out and, after a failure, rolled back\n"
+                   "as a whole. An entry with a 'count' is a service.\n\n"
                    "  brood apply -f deploy --var release=1.4.2 --rolling 1\n\n"
                    "The exit code is 0 if the release is running, 4 if another\n"
                    "release superseded it, 5 if a child cannot be placed on any node, 6 if the\n"

@@ -220,16 +220,14 @@ static cJSON *diff_of_new(const Brood__ChildSpec *spec)
 }
 
 /* Returns NULL if the difference cannot be determined. */
-static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifest)
+static cJSON *diff_of_supervisor(struct api *api, const Brood__SupervisorSpec *spec)
 {
-    if (manifest->supervisor_spec == NULL) return NULL;
-    g_autofree char *path = api_path("/v1/supervisors/", manifest->supervisor, "");
+    g_autofree char *path = api_path("/v1/supervisors/", spec->name, "");
     g_auto(api_response) response = {0};
     if (!api_get(api, path, &response)) return NULL;
     message_autofree ProtobufCMessage *now =
         api_decode(&response, &brood__supervisor_spec__descriptor);
-    message_autofree Brood__SupervisorSpec *next =
-        supervisor_canonical_copy(manifest->supervisor_spec);
+    message_autofree Brood__SupervisorSpec *next = supervisor_canonical_copy(spec);
     if (now == NULL) return NULL;
     g_autoptr(cJSON) from = json_encode(now), to = json_encode(&next->base);
     return json_diff(from, to);
@@ -238,20 +236,22 @@ static cJSON *diff_of_supervisor(struct api *api, const struct manifest *manifes
 /* The servers' plan has values only for children that exist. A reviewer wants the others too. */
 static void add_values(struct api *api, const struct manifest_set *set, cJSON *report)
 {
-    cJSON *result = json_member(report, "manifests")->child;
-    for (const cJSON *json = set->manifests->child; json != NULL;
-         json = json->next, result = result->next) {
-        struct manifest manifest;
-        struct fault fault;
-        if (!manifest_from_json(json, &manifest, &fault)) continue;
-        cJSON_AddItemToObject(result, "supervisor_diff", diff_of_supervisor(api, &manifest));
-        for (size_t i = 0; i < manifest.count; i++) {
-            cJSON *step = json_named(json_member(report, "plan"), manifest.children[i]->name);
-            if (json_is(step, "action", "create"))
-                cJSON_ReplaceItemInObject(step, "diff", diff_of_new(manifest.children[i]));
-        }
-        manifest_clear(&manifest);
+    g_autoptr(cJSON) body = manifest_set_body(set);
+    struct manifest manifest;
+    if (!manifest_from_json(body, &manifest, &(struct fault){0})) return;
+    for (size_t i = 0; i < manifest.part_count; i++) {
+        const Brood__SupervisorSpec *spec = manifest.parts[i]->supervisor_spec;
+        cJSON *step =
+            spec != NULL ? json_named(json_member(report, "supervisors"), spec->name) : NULL;
+        if (step != NULL && json_member(step, "diff") == NULL)
+            cJSON_AddItemToObject(step, "diff", diff_of_supervisor(api, spec));
     }
+    for (size_t i = 0; i < manifest.count; i++) {
+        cJSON *step = json_named(json_member(report, "plan"), manifest.children[i]->name);
+        if (json_is(step, "action", "create"))
+            cJSON_ReplaceItemInObject(step, "diff", diff_of_new(manifest.children[i]));
+    }
+    manifest_clear(&manifest);
 }
 
 static int find_differences(const struct invocation *call, cJSON **report)
@@ -262,7 +262,7 @@ static int find_differences(const struct invocation *call, cJSON **report)
     if (call->count > 0) return diff_generations(api, call, report);
     manifest_set_autoclear struct manifest_set set = {0};
     exit_code = manifest_set_read(&set, false);
-    if (exit_code == EXIT_DONE) exit_code = manifest_set_post(&set, api, POST_PLAN, NULL, report);
+    if (exit_code == EXIT_DONE) exit_code = manifest_set_post(&set, api, true, NULL, report);
     if (exit_code == EXIT_DONE) add_values(api, &set, *report);
     return exit_code;
 }

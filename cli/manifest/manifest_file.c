@@ -228,11 +228,9 @@ static cJSON *find_manifest(const cJSON *manifests, const char *supervisor, cons
     return NULL;
 }
 
-/* The joined manifest must have one update policy and stay within the limit, except that pruning
- * needs all children in one. */
+/* The joined manifest must have one update policy and stay within the limit. */
 static bool may_join(const cJSON *to, const cJSON *from)
 {
-    if (json_true(to, "prune") || json_true(from, "prune")) return true;
     const cJSON *policy = json_member(to, "update"), *other = json_member(from, "update");
     if (policy != NULL && other != NULL && !cJSON_Compare(policy, other, true)) return false;
     double count = 0;

@@ -17,9 +17,8 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
 bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GError **error);
 
 /* Once all is read: manifests of the same supervisor become one, and a child without a manifest
- * goes into that of its supervisor, where there is one. Applied separately, each could be rejected
- * for lacking the other's children, or prune them. Manifests with different values of `update` stay
- * apart, unless one of them prunes. False: they contradict each other. */
+ * goes into that of its supervisor, where there is one. They then share their settings.
+ * Manifests with different values of `update` stay apart. False: they contradict each other. */
 bool manifests_join(cJSON *manifests, GHashTable *files, GError **error);
 
 /* Pure. Locates what a server refused: "shop.yaml: child 'web'" if `*field` (a JSON Pointer, or

@@ -28,7 +28,7 @@ const struct cli_option manifest_set_options[] = {
      "Remove unlisted children that belong to a manifest's owner (or to its supervisor, if the "
      "manifest has no owner)"},
     {"allow-empty", 0, OPTION_FIELD(&options.of_manifest, field_flag, "allow_empty", NULL),
-     "Prune even if a manifest lists no children"},
+     "Prune even a supervisor for which the manifests list nothing"},
     {"adopt", 0, OPTION_FIELD(&options.of_manifest, field_flag, "adopt", NULL),
      "Take over children that belong to another supervisor or owner"},
     {"message", 'm', OPTION_FIELD(&options.of_manifest, field_text, "message", "TEXT"),
@@ -68,14 +68,28 @@ void manifest_set_clear(struct manifest_set *set)
 
 /* ---------------------------------------------------------------- errors */
 
-/* Prints the error, with its file if the manifest caused it. */
+/* The manifest into which a field of the body points, or NULL. Makes `*field` relative to it. */
+static const cJSON *manifest_at(const struct manifest_set *set, const char **field)
+{
+    static const char list[] = "/manifests/";
+    if (set->manifests->child->next == NULL) return set->manifests->child;
+    if (*field == NULL || !g_str_has_prefix(*field, list)) return NULL;
+    char *end = NULL;
+    guint64 position = g_ascii_strtoull(*field + strlen(list), &end, 10);
+    *field = end;
+    return cJSON_GetArrayItem(set->manifests, (int)MIN(position, G_MAXINT));
+}
+
+/* Prints the error, with its file if a manifest caused it. `manifest` is NULL if the error
+ * refers to the whole body. */
 static int refuse(const struct manifest_set *set, const cJSON *manifest,
                   const struct api_response *response)
 {
     bool blamed = response->status == 400 || response->status == 404 || response->status == 409 ||
                   response->status == 413;
-    if (!blamed) return api_fail(response);
     const char *field = json_string(response->json, "field");
+    if (manifest == NULL) manifest = manifest_at(set, &field);
+    if (!blamed || manifest == NULL) return api_fail(response);
     g_autofree char *place = manifest_place(manifest, set->files, &field);
     g_autofree char *message = api_problem_message(response, field);
     cJSON_AddStringToObject(response->json, "place", place);
@@ -168,62 +182,38 @@ static int add_options(struct manifest_set *set)
         overlay(manifest, settings);
         if (json_member(manifest, "by") == NULL) add_text(manifest, "by", g_get_user_name());
         cJSON_ArrayForEach(child, json_member(manifest, "children"))
+        {
             overlay(child, options.of_child);
-    }
-    return EXIT_DONE;
-}
-
-/* Validates each, and that no two name the same child. Notes in `supervisors` those they use. */
-static int check_all(const struct manifest_set *set, GHashTable *supervisors)
-{
-    g_autoptr(GHashTable) names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    const cJSON *json = NULL;
-    cJSON_ArrayForEach(json, set->manifests)
-    {
-        struct manifest manifest;
-        struct fault fault = {.code = FAULT_NONE};
-        if (!manifest_from_json(json, &manifest, &fault)) return refuse_here(set, json, &fault);
-        if (manifest.supervisor != NULL)
-            g_hash_table_add(supervisors, g_strdup(manifest.supervisor));
-        for (size_t i = 0; i < manifest.count; i++) {
-            const Brood__ChildSpec *spec = manifest.children[i];
-            g_hash_table_add(supervisors, g_strdup(spec->supervisor));
-            if (!g_hash_table_add(names, g_strdup(spec->name)))
-                fault_set(&fault, FAULT_INVALID, "", "'%s' is also defined in another manifest",
-                          spec->name);
+            cJSON *update = json_member(child, "update");
+            if (cJSON_IsObject(update)) overlay(update, json_member(settings, "update"));
         }
-        manifest_clear(&manifest);
-        if (fault.code != FAULT_NONE) return refuse_here(set, json, &fault);
     }
     return EXIT_DONE;
 }
 
-/* Each manifest prunes its own supervisor. The first of an owner also prunes the supervisors that
- * no file names any more: if two did, one deployment would supersede the other. */
-static void keep_supervisors(cJSON *manifests, GHashTable *supervisors)
+cJSON *manifest_set_body(const struct manifest_set *set)
 {
-    g_autoptr(GList) names = g_list_sort(g_hash_table_get_keys(supervisors), (GCompareFunc)strcmp);
-    g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
-    cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, manifests)
-    {
-        const char *owner = json_string(manifest, "owner");
-        if (owner == NULL) continue;
-        cJSON *kept = json_member(manifest, "keep_supervisors");
-        if (kept == NULL) kept = cJSON_AddArrayToObject(manifest, "keep_supervisors");
-        bool first = g_hash_table_add(owners, (char *)owner);
-        if (!first) cJSON_AddItemToArray(kept, cJSON_CreateString("*"));
-        for (const GList *name = names; first && name != NULL; name = name->next)
-            cJSON_AddItemToArray(kept, cJSON_CreateString(name->data));
-    }
+    const cJSON *first = set->manifests->child;
+    if (first->next == NULL) return cJSON_CreateObjectReference(first->child);
+    cJSON *body = cJSON_CreateObject();
+    cJSON_AddItemReferenceToObject(body, "manifests", set->manifests);
+    return body;
+}
+
+static int check_all(const struct manifest_set *set)
+{
+    g_autoptr(cJSON) body = manifest_set_body(set);
+    struct manifest manifest;
+    struct fault fault;
+    if (!manifest_from_json(body, &manifest, &fault)) return refuse_here(set, NULL, &fault);
+    manifest_clear(&manifest);
+    return EXIT_DONE;
 }
 
 int manifest_set_read(struct manifest_set *set, bool offline)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
                                  .files = g_hash_table_new_full(NULL, NULL, NULL, g_free)};
-    g_autoptr(GHashTable) supervisors =
-        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
@@ -239,47 +229,10 @@ int manifest_set_read(struct manifest_set *set, bool offline)
         return command_fail(EXIT_USAGE, "%s", error->message);
     if (set->manifests->child == NULL) return command_fail(EXIT_USAGE, "the manifest is empty");
     exit_code = add_options(set);
-    if (exit_code == EXIT_DONE) exit_code = check_all(set, supervisors);
-    if (exit_code == EXIT_DONE && cJSON_GetArraySize(set->manifests) > 1)
-        keep_supervisors(set->manifests, supervisors);
-    return exit_code;
+    return exit_code == EXIT_DONE ? check_all(set) : exit_code;
 }
 
 /* ---------------------------------------------------------------- posting */
-
-static void move_list(cJSON *report, cJSON *result, const char *key)
-{
-    g_autoptr(cJSON) list = cJSON_DetachItemFromObjectCaseSensitive(result, key);
-    for (cJSON *item; (item = cJSON_DetachItemFromArray(list, 0)) != NULL;)
-        cJSON_AddItemToArray(json_member(report, key), item);
-}
-
-/* Takes ownership of `result`. */
-static void add_result(cJSON *report, cJSON *result, const cJSON *manifest, GHashTable *files)
-{
-    const char *field = NULL, *supervisor = json_string(manifest, "supervisor");
-    g_autofree char *file = manifest_place(manifest, files, &field);
-    g_autoptr(cJSON) origin = cJSON_CreateObject(), sum = cJSON_CreateObject();
-    add_text(origin, "supervisor", supervisor);
-    add_text(origin, "file", file);
-    cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(result, "plan"))
-    {
-        if (!json_is(step, "action", "delete")) overlay(step, origin);
-    }
-    overlay(result, origin);
-    move_list(report, result, "plan");
-    move_list(report, result, "left_over");
-    const char *before = json_string(report, "plan_id");
-    g_autofree char *ids =
-        g_strconcat(before, *before == '\0' ? "" : ",", json_string(result, "plan_id"), NULL);
-    add_text(sum, "plan_id", ids);
-    if (json_true(result, "changed")) cJSON_AddTrueToObject(sum, "changed");
-    if (json_string(report, "deployment") == NULL)
-        add_text(sum, "deployment", json_string(result, "deployment"));
-    overlay(report, sum);
-    cJSON_AddItemToArray(json_member(report, "manifests"), result);
-}
 
 static char *apply_path(bool dry_run, const char *plan_id)
 {
@@ -292,45 +245,17 @@ static char *apply_path(bool dry_run, const char *plan_id)
     return g_string_free(path, FALSE);
 }
 
-/* A child that went to another file's supervisor would be removed by one manifest and updated by
- * the other. */
-static int check_no_overlap(const cJSON *report)
+/* A manifest that prunes what may be listed in another of its owner's files; or NULL. */
+static const cJSON *find_blind_prune(const struct manifest_set *set)
 {
-    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(report, "plan"))
+    const cJSON *manifest = NULL;
+    cJSON_ArrayForEach(manifest, set->manifests)
     {
-        const char *name = json_string_or_empty(step, "name");
-        if (g_hash_table_add(names, (char *)name)) continue;
-        return command_fail(
-            EXIT_CONFLICT,
-            "'%s' is moving to another supervisor, and its old manifest would prune it; first "
-            "apply the manifests without pruning",
-            name);
+        if (set->may_be_partial && json_true(manifest, "prune") &&
+            json_string(manifest, "owner") != NULL)
+            break;
     }
-    return EXIT_DONE;
-}
-
-/* Manifests that share a supervisor each report the others' entries as left over. */
-static void drop_listed(cJSON *report)
-{
-    g_autoptr(GHashTable) names = g_hash_table_new(g_str_hash, g_str_equal);
-    cJSON *left_over = json_member(report, "left_over"), *item = NULL;
-    cJSON_ArrayForEach(item, json_member(report, "plan"))
-        g_hash_table_add(names, (char *)json_string_or_empty(item, "name"));
-    for (cJSON *name = left_over->child, *next = NULL; name != NULL; name = next) {
-        next = name->next;
-        if (g_hash_table_contains(names, name->valuestring))
-            cJSON_Delete(cJSON_DetachItemViaPointer(left_over, name));
-        else g_hash_table_add(names, name->valuestring);
-    }
-}
-
-/* What an owner's manifest omits may be in another of that owner's files. */
-static bool prunes_blindly(const struct manifest_set *set, const cJSON *manifest)
-{
-    return set->may_be_partial && json_true(manifest, "prune") &&
-           json_string(manifest, "owner") != NULL;
+    return manifest;
 }
 
 static int check_pruning(const struct manifest_set *set, const cJSON *manifest, const cJSON *result)
@@ -342,7 +267,7 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
         if (json_is(step, "action", "delete"))
             cJSON_AddItemToArray(names, cJSON_CreateString(json_string_or_empty(step, "name")));
     }
-    if (names->child == NULL || !prunes_blindly(set, manifest)) return EXIT_DONE;
+    if (names->child == NULL) return EXIT_DONE;
     const char *field = NULL;
     g_autofree char *place = manifest_place(manifest, set->files, &field),
                     *list = words_text(names);
@@ -353,34 +278,30 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
         place, list, json_string(manifest, "owner"));
 }
 
-bool manifest_set_needs_trial(const struct manifest_set *set)
+static int post(const struct manifest_set *set, struct api *api, const char *path,
+                bool retries_conflict, cJSON **report)
 {
-    return cJSON_GetArraySize(set->manifests) > 1 || prunes_blindly(set, set->manifests->child);
+    g_autoptr(cJSON) json = manifest_set_body(set);
+    g_autofree char *body = cJSON_PrintUnformatted(json);
+    struct api_request request = {
+        .method = "POST", .path = path, .body = body, .retries_conflict = retries_conflict};
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &request, &response)) return refuse(set, NULL, &response);
+    *report = g_steal_pointer(&response.json);
+    return EXIT_DONE;
 }
 
-int manifest_set_post(const struct manifest_set *set, struct api *api, enum manifest_post how,
-                      const char *plan_ids, cJSON **report)
+int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
+                      const char *plan_id, cJSON **report)
 {
-    *report = cJSON_Parse("{\"deployment\":null,\"changed\":false,\"plan_id\":\"\",\"plan\":[],"
-                          "\"left_over\":[],\"manifests\":[]}");
-    g_auto(GStrv) ids = plan_ids == NULL ? NULL : g_strsplit(plan_ids, ",", -1);
-    if (ids != NULL && (int)g_strv_length(ids) != cJSON_GetArraySize(set->manifests))
-        return command_fail(EXIT_CONFLICT,
-                            "--if-plan: the plan was created for a different set of manifests");
-    size_t position = 0;
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, set->manifests)
-    {
-        g_autofree char *path = apply_path(how != POST_APPLY, ids == NULL ? NULL : ids[position++]);
-        g_autofree char *body = cJSON_PrintUnformatted(manifest);
-        struct api_request request = {
-            .method = "POST", .path = path, .body = body, .retries_conflict = how != POST_PLAN};
-        g_auto(api_response) response = {0};
-        if (!api_send(api, &request, &response)) return refuse(set, manifest, &response);
-        int exit_code = how == POST_APPLY ? EXIT_DONE : check_pruning(set, manifest, response.json);
+    const cJSON *pruning = find_blind_prune(set);
+    if (pruning != NULL) {
+        g_autofree char *path = apply_path(true, plan_id);
+        g_autoptr(cJSON) trial = NULL;
+        int exit_code = post(set, api, path, !dry_run, &trial);
+        if (exit_code == EXIT_DONE) exit_code = check_pruning(set, pruning, trial);
         if (exit_code != EXIT_DONE) return exit_code;
-        add_result(*report, g_steal_pointer(&response.json), manifest, set->files);
     }
-    drop_listed(*report);
-    return how == POST_APPLY ? EXIT_DONE : check_no_overlap(*report);
+    g_autofree char *path = apply_path(dry_run, plan_id);
+    return post(set, api, path, !dry_run, report);
 }

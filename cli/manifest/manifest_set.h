@@ -11,7 +11,7 @@ extern const struct cli_option manifest_set_options[];
 bool manifest_set_is_given(void);
 
 struct manifest_set {
-    cJSON *manifests;  /* as POST /v1/apply takes them */
+    cJSON *manifests;  /* an array */
     GHashTable *files; /* see manifests_read */
     /* It may be only a part of an owner's files: no directory was given, and no --prune. */
     bool may_be_partial;
@@ -24,19 +24,13 @@ void manifest_set_clear(struct manifest_set *set);
  * `offline`: it will not be posted, so the sources of secrets are not read. */
 int manifest_set_read(struct manifest_set *set, bool offline);
 
-/* Must a dry run succeed before the first manifest is applied? */
-bool manifest_set_needs_trial(const struct manifest_set *set);
+/* The body for POST /v1/apply, for cJSON_Delete. It borrows from the set. */
+cJSON *manifest_set_body(const struct manifest_set *set);
 
-enum manifest_post {
-    POST_PLAN,
-    POST_TRIAL, /* a dry run that waits, as an apply does, for a supervisor being removed */
-    POST_APPLY,
-};
-/* Posts the manifests in turn, up to the first that is refused. Returns the exit code.
- * `plan_ids`  NULL, or the "plan_id" of an earlier report: refused if that plan no longer holds
- * `*report`   for cJSON_Delete, the responses so far as one: "changed", "plan_id", "plan" and
- *             "left_over" of all, "deployment" of the first, and the rest of each in "manifests" */
-int manifest_set_post(const struct manifest_set *set, struct api *api, enum manifest_post how,
-                      const char *plan_ids, cJSON **report);
+/* Posts the manifests as one release, and returns the exit code. On success, `*report` is the
+ * response, for cJSON_Delete. `plan_id` is NULL, or that of an earlier report, which must still
+ * hold. */
+int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
+                      const char *plan_id, cJSON **report);
 
 #endif

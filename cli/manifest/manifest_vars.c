@@ -206,7 +206,11 @@ static const ProtobufCFieldDescriptor *field_of(const ProtobufCMessageDescriptor
     if (type == NULL) return NULL;
     const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(
         type, g_str_has_suffix(type->short_name, "Entry") ? "value" : key);
+    if (field == NULL && type == &brood__child_spec__descriptor && strcmp(key, "update") == 0)
+        return field_of(&brood__release__descriptor, key);
     if (field != NULL || type != &brood__apply_manifest__descriptor) return field;
+    if (strcmp(key, "adopt") == 0) return field_of(&brood__entry_rule__descriptor, key);
+    if (strcmp(key, "prune") == 0) return field_of(&brood__apply_manifest__part__descriptor, key);
     field = field_of(&brood__release__descriptor, key);
     return field != NULL ? field : field_of(&brood__supervisor_spec__descriptor, key);
 }

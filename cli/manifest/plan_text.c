@@ -136,17 +136,17 @@ static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON 
     return next;
 }
 
-static void add_supervisors(GString *text, enum plan_style style, const cJSON *manifests)
+static void add_supervisors(GString *text, enum plan_style style, const cJSON *supervisors)
 {
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, manifests)
+    const cJSON *supervisor = NULL;
+    cJSON_ArrayForEach(supervisor, supervisors)
     {
-        const char *action = json_string_or_empty(manifest, "supervisor_action");
+        const char *action = json_string_or_empty(supervisor, "action");
         if (strcmp(action, "none") == 0) continue;
-        g_autofree char *line = g_strdup_printf(
-            "supervisor %s: %s", json_string_or_empty(manifest, "supervisor"), action);
+        g_autofree char *line =
+            g_strdup_printf("supervisor %s: %s", json_string_or_empty(supervisor, "name"), action);
         add_line(text, style, strcmp(action, "create") == 0 ? '+' : '!', line);
-        add_diff(text, style, json_member(manifest, "supervisor_diff"));
+        add_diff(text, style, json_member(supervisor, "diff"));
     }
 }
 
@@ -154,12 +154,12 @@ char *plan_text(const cJSON *report, enum plan_style style)
 {
     GString *text = g_string_new(NULL);
     const char *bold = style == PLAN_MARKDOWN ? "**" : "";
-    add_supervisors(text, style, json_member(report, "manifests"));
+    add_supervisors(text, style, json_member(report, "supervisors"));
     for (const cJSON *step = cJSON_GetArrayItem(json_member(report, "plan"), 0); step != NULL;)
         step = add_steps(text, style, step);
     if (style == PLAN_MARKDOWN && text->len > 0)
         g_string_append(g_string_prepend(text, "```diff\n"), "```\n\n");
-    if (json_member(report, "manifests") != NULL) {
+    if (json_member(report, "supervisors") != NULL) {
         g_autofree char *left_over = plan_left_over(report);
         g_string_append_printf(
             text, "%s%u to create, %u to update, %u to delete, %u unchanged%s\n%s", bold,

@@ -14,6 +14,8 @@ struct mark {
 struct timer {
     uint64_t number, modify_index; /* of the deployment */
     struct mark progress;
+    uint64_t deadline_ms;
+    uint64_t due_ms, stable_ms; /* when the next step passes (UINT64_MAX: none), and its period */
     GArray *watched; /* struct mark, oldest first: steps became ready up to these revisions */
 };
 
@@ -74,6 +76,28 @@ static void note_watched(struct timer *timer, const struct deployment *deploymen
     timer->modify_index = deployment->head->modify_index;
 }
 
+static void find_next_due(struct timer *timer, const struct deployment *deployment)
+{
+    uint64_t index = UINT64_MAX;
+    timer->deadline_ms = (uint64_t)deployment_deadline_ms(deployment);
+    timer->due_ms = UINT64_MAX;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        uint64_t stable_ms = (uint64_t)step->change->update->stable_ms;
+        if (step->state != STEP(WATCHING) ||
+            (step->since_index >= index && stable_ms >= timer->stable_ms))
+            continue;
+        for (guint j = 0; j < timer->watched->len; j++) {
+            struct mark mark = g_array_index(timer->watched, struct mark, j);
+            if (mark.seen_ms + stable_ms >= timer->due_ms) break;
+            if (mark.index < step->since_index) continue;
+            timer->due_ms = mark.seen_ms + stable_ms;
+            timer->stable_ms = stable_ms;
+            index = step->since_index;
+        }
+    }
+}
+
 struct tick {
     struct rollout_timers *timers;
     const struct state *state;
@@ -86,16 +110,19 @@ static bool tick_deployment(const struct deployment *deployment, void *data)
     const Brood__Deployment *head = deployment->head;
     struct timer *timer = timer_of(tick->timers, head->create_index);
     uint64_t now_ms = tick->timers->counted_ms, stable_index = 0;
-    if (timer->modify_index != head->modify_index) note_watched(timer, deployment, now_ms);
+    if (timer->modify_index != head->modify_index) {
+        note_watched(timer, deployment, now_ms);
+        find_next_due(timer, deployment);
+    }
     if (timer->progress.index != deployment->progress_index)
         timer->progress = (struct mark){deployment->progress_index, now_ms};
-    for (guint i = 0; i < timer->watched->len; i++) {
+    for (guint i = 0; now_ms >= timer->due_ms && i < timer->watched->len; i++) {
         struct mark mark = g_array_index(timer->watched, struct mark, i);
-        if (now_ms - mark.seen_ms < (uint64_t)head->update->stable_ms) break;
+        if (now_ms - mark.seen_ms < timer->stable_ms) break;
         stable_index = mark.index;
     }
     uint64_t idle_ms = now_ms - timer->progress.seen_ms;
-    uint64_t deadline_ms = (uint64_t)head->update->deadline_ms;
+    uint64_t deadline_ms = timer->deadline_ms;
     bool late = head->state == DEPLOYMENT(RUNNING) && idle_ms >= deadline_ms &&
                 idle_ms - deadline_ms >= deployment_grace_ms(tick->state, deployment);
     if (stable_index == 0 && !late) return true;
@@ -103,6 +130,7 @@ static bool tick_deployment(const struct deployment *deployment, void *data)
         commands_add(tick->commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
     timeout->deployment = timer->number;
     MESSAGE_SET(timeout, stable_index, stable_index);
+    MESSAGE_SET(timeout, stable_ms, (int64_t)timer->stable_ms);
     if (late) MESSAGE_SET(timeout, deadline_index, timer->progress.index);
     return true;
 }

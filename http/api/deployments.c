@@ -1,5 +1,4 @@
-/* deployments.c — /v1/deployments: list, read, pause, resume, promote, abort, roll back, restore.
- */
+/* deployments.c — /v1/deployments: list, read, pause, resume, promote, abort, roll back. */
 #include "http/api/deployments.h"
 #include "controlplane/decide/verdict/verdict.h"
 #include "http/api/handlers.h"
@@ -207,8 +206,8 @@ static bool list_one(const struct deployment *deployment, void *data)
     const struct listing *listing = data;
     struct list *list = listing->list;
     const Brood__Deployment *head = deployment->head;
-    if (!passes(list->request, "owner", head->owner) ||
-        !passes(list->request, "supervisor", head->supervisor) ||
+    if (!deployment_concerns(deployment, request_parameter(list->request, "owner"),
+                             request_parameter(list->request, "supervisor")) ||
         !passes(list->request, "state", state_text((int)head->state)))
         return true;
     if (!access_deployment(listing->state, list->request->caller.rules, BROOD__RULE__RIGHT__READ,
@@ -262,13 +261,6 @@ static void submit(struct request *request, Brood__DeploymentRequest__Kind kind,
                   request_done);
 }
 
-static void submit_with_body(struct request *request, Brood__DeploymentRequest__Kind kind)
-{
-    message_autofree Brood__RestartRequest *body =
-        request_decode(request, &brood__restart_request__descriptor);
-    if (body != NULL) submit(request, kind, body);
-}
-
 void deployments_pause(struct request *request)
 {
     if (request_check_empty(request)) submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE, NULL);
@@ -293,10 +285,27 @@ void deployments_abort(struct request *request)
 
 void deployments_rollback(struct request *request)
 {
-    submit_with_body(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
+    message_autofree Brood__RestartRequest *body =
+        request_decode(request, &brood__restart_request__descriptor);
+    if (body != NULL) submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK, body);
 }
 
-void deployments_restore(struct request *request)
+void deployments_rollback_release(struct request *request)
 {
-    submit_with_body(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE);
+    message_autofree Brood__ReleaseRollbackRequest *body =
+        request_decode(request, &brood__release_rollback_request__descriptor);
+    if (body == NULL) return;
+    Brood__DeploymentRequest command = BROOD__DEPLOYMENT_REQUEST__INIT;
+    message_borrow_fields(&command.base, &body->base);
+    command.kind = body->to != NULL ? BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE
+                                    : BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK;
+    command.deployment = body->to != NULL ? deployment_number(body->to) : 0;
+    if (body->to != NULL && command.deployment == 0)
+        response_problem(request, FAULT_INVALID, "/to",
+                         "'to' must be a deployment id, such as d-17");
+    else if (body->owner == NULL && body->supervisor == NULL)
+        response_problem(request, FAULT_INVALID, "/owner", "'owner' or 'supervisor' is required");
+    else
+        request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &command),
+                      request_done);
 }

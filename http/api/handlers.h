@@ -38,7 +38,7 @@ route_handler manifests_apply;
 route_handler revisions_get;
 /* deployments.c */
 route_handler deployments_list, deployments_get, deployments_pause, deployments_resume,
-    deployments_abort, deployments_rollback, deployments_promote, deployments_restore;
+    deployments_abort, deployments_rollback, deployments_promote, deployments_rollback_release;
 route_interest deployments_interest, deployment_interest;
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_cordon, nodes_uncordon,

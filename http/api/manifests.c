@@ -1,4 +1,4 @@
-/* manifests.c — POST /v1/apply: a manifest of many children as one command, all or nothing. */
+/* manifests.c — POST /v1/apply: the manifests of a release as one command, all or nothing. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
@@ -43,7 +43,10 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     response->left_over = g_new(char *, response->n_left_over);
     for (size_t i = 0; i < response->n_left_over; i++)
         response->left_over[i] = g_strdup(result->left_over->pdata[i]);
-    response->supervisor_action = g_strdup(result->supervisor_action);
+    response->n_supervisors = result->supervisors != NULL ? result->supervisors->len : 0;
+    response->supervisors = g_new(Brood__SupervisorStep *, response->n_supervisors);
+    for (size_t i = 0; i < response->n_supervisors; i++)
+        response->supervisors[i] = message_copy(result->supervisors->pdata[i]);
     response->index = result->revision;
     return response;
 }
@@ -121,7 +124,9 @@ static bool check_time_zones(const struct manifest *manifest, struct fault *faul
         if (schedule == NULL || !g_hash_table_add(checked, schedule->time_zone)) continue;
         char at[32];
         g_snprintf(at, sizeof at, "/children/%zu", i);
-        if (!children_check_time_zone(manifest->children[i], at, fault)) return false;
+        if (children_check_time_zone(manifest->children[i], at, fault)) continue;
+        manifest_locate_fault(manifest, fault);
+        return false;
     }
     return true;
 }

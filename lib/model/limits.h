@@ -7,8 +7,9 @@
 #define LIMIT_NAME_SIZE 63
 #define LIMIT_BODY_BYTES (1024u * 1024) /* a request's body: a spec is a few hundred bytes */
 #define LIMIT_MANIFEST_BYTES (8u * 1024 * 1024)
-#define LIMIT_MANIFEST_CHILDREN 1000       /* they share one log entry */
-#define LIMIT_JSON_DEPTH 32                /* the deepest message of the schema has five levels */
+#define LIMIT_MANIFEST_CHILDREN 1000
+#define LIMIT_RELEASE_CHILDREN 10000 /* in all manifests of an apply, which share one log entry */
+#define LIMIT_JSON_DEPTH 32          /* the deepest message of the schema has five levels */
 #define LIMIT_COMMAND_BYTES (1024u * 1024) /* a log entry; libraft sends one in one message */
 #define LIMIT_SPEC_BYTES (256u * 1024)     /* a packed spec */
 /* Command and environment of a child: one message to the warden. */

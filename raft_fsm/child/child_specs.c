@@ -178,17 +178,14 @@ static void update_assigned(struct state *state, struct child_record *next,
 }
 
 void child_update(struct state *state, const struct child_record *old,
-                  const Brood__ChildSpec *message, struct spec *spec, const Brood__PlanStep *step)
+                  const Brood__ChildSpec *message, struct spec *spec)
 {
     struct arena arena;
     arena_begin(&arena);
     const Brood__ChildSpec *stored = child_unpack_spec(old, old->spec, &arena.allocator);
     const Brood__ChildSpec *before = stored;
-    Brood__PlanStep alone = BROOD__PLAN_STEP__INIT;
-    if (step == NULL) {
-        plan_update(state, old, stored, message, &alone);
-        step = &alone;
-    }
+    Brood__PlanStep step = BROOD__PLAN_STEP__INIT;
+    plan_update(state, old, stored, message, &step);
     if (old->prefetch != NULL)
         before = child_unpack_spec(old, child_assigned_spec(old), &arena.allocator);
     struct child_record *next = child_copy(old);
@@ -201,13 +198,13 @@ void child_update(struct state *state, const struct child_record *old,
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
     if (!spec->channel) handoff_drop_state(state, next, "its spec no longer has a channel");
-    if (next->node == NULL) update_idle(state, next, step, is_new_work, changes_life);
-    else update_assigned(state, next, step, restarts);
+    if (next->node == NULL) update_idle(state, next, &step, is_new_work, changes_life);
+    else update_assigned(state, next, &step, restarts);
     runs_follow_spec(state, old, next, is_new_work);
     schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);
     child_store(state, next, "updated");
-    g_free(alone.reason);
+    g_free(step.reason);
     arena_end(&arena);
 }
 
@@ -218,7 +215,7 @@ void child_change_spec(struct state *state, const struct child_record *child,
     struct arena arena;
     arena_begin(&arena);
     struct child_record *old = child_ref(child); /* the unpacked spec borrows its name */
-    child_update(state, old, child_unpack_spec(old, spec, &arena.allocator), spec_ref(spec), NULL);
+    child_update(state, old, child_unpack_spec(old, spec, &arena.allocator), spec_ref(spec));
     child_unref(old);
     arena_end(&arena);
 }

@@ -4,10 +4,10 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Gives the stored child `old` a different spec, with the effects in `step`. If `step` is NULL,
- * they are planned here. Takes ownership of `spec`, the stored form of `message`. */
+/* Gives the stored child `old` a different spec. Takes ownership of `spec`, the stored form of
+ * `message`. */
 void child_update(struct state *state, const struct child_record *old,
-                  const Brood__ChildSpec *message, struct spec *spec, const Brood__PlanStep *step);
+                  const Brood__ChildSpec *message, struct spec *spec);
 /* Gives a child the spec of its deployment, which it then shares. */
 void child_change_spec(struct state *state, const struct child_record *child,
                        const struct spec *spec);

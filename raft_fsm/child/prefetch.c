@@ -45,15 +45,10 @@ bool prefetch_has_changes(const struct child_record *child, const Brood__ChildSt
 }
 
 /* A prefetch that a rollout left unfinished waits for the next deployment. Nothing paces it
- * meanwhile, so all replicas would restart at once when the source becomes available again. A
- * deployment that is no longer stored may have been a rollout. */
+ * meanwhile, so all replicas would restart at once when the source becomes available again. */
 static bool waits_for_rollout(const struct state *state, const struct child_record *child)
 {
-    const struct step *step = state_step(state, child->name);
-    if (step != NULL) return step->change->deployment->gradual;
-    if (child->lineage.deployment == 0) return false;
-    const struct deployment *ended = state_deployment(state, child->lineage.deployment);
-    return ended == NULL || ended->gradual;
+    return state_step(state, child->name) != NULL || child->lineage.deployment != 0;
 }
 
 void prefetch_apply_status(struct state *state, struct child_record *next,

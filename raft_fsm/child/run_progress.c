@@ -152,6 +152,30 @@ void runs_cancel_waiting(struct state *state, struct child_record *next, const c
     }
 }
 
+#define REASON_WITHDRAWN "it was cancelled, because its release was rolled back or aborted"
+
+/* The job is left failed rather than stopped, so that the next apply runs it. */
+static void cancel_withdrawn(const struct state *state, struct child_record *next)
+{
+    Brood__Run *run = child_open_run(next, 0);
+    if (run == NULL || !run->withdrawn || next->node != NULL || !child_wants_to_run(next)) return;
+    while ((run = child_open_run(next, 0)) != NULL && run->withdrawn)
+        end_run(state, next, run, RUN(STOPPED), REASON_WITHDRAWN);
+    if (run != NULL) return; /* it was requested later */
+    child_set_idle(next, ON_STARTED);
+    child_give_up(state, next, REASON_WITHDRAWN);
+    next->rare->turn = TURN(NONE);
+}
+
+void run_withdraw(struct state *state, const struct child_record *job)
+{
+    struct child_record *next = child_copy(job);
+    Brood__Run *run;
+    for (unsigned i = 0; (run = child_open_run(next, i)) != NULL; i++)
+        MESSAGE_SET(run, withdrawn, true);
+    child_store(state, next, "state");
+}
+
 void run_begin_after_stop(struct state *state, struct child_record *next)
 {
     const Brood__Run *run = child_current_run(next);
@@ -244,7 +268,7 @@ static bool may_retry(const struct child_record *old, const struct child_record 
                       const struct spec *spec, const Brood__Run *run)
 {
     return spec_is_job(spec) && next->state == BROOD__CHILD_STATE__FAILED &&
-           run->attempts <= spec->retries && old->rare->given_up == NULL &&
+           run->attempts <= spec->retries && !run->withdrawn && old->rare->given_up == NULL &&
            next->rare->turn == TURN(NONE);
 }
 
@@ -320,6 +344,7 @@ void runs_follow_child(const struct state *state, struct child_record *next)
 {
     bool has_runs = child_assigned_spec(next)->restart != BROOD__RESTART_POLICY__PERMANENT;
     Brood__Run *run;
+    if (has_runs) cancel_withdrawn(state, next);
     if (!has_runs) {
         while ((run = child_open_run(next, 0)) != NULL)
             end_run(state, next, run, RUN(STOPPED), "the restart policy was changed to permanent");

@@ -27,6 +27,9 @@ void run_omit(struct state *state, struct child_record *next, const struct omiss
 void run_replace(struct state *state, struct child_record *next, const char *reason);
 /* Ends the runs of a scheduled job that wait for a node, a retry or their turn, as stopped. */
 void runs_cancel_waiting(struct state *state, struct child_record *next, const char *reason);
+/* The release that began the job's current run was rolled back or aborted. An attempt that has a
+ * node may finish, but no other begins. Stores the child. */
+void run_withdraw(struct state *state, const struct child_record *job);
 /* If the child is being stopped in order to start again, queues the run that it will start as. A
  * client learns that run from the response to its request. */
 void run_begin_after_stop(struct state *state, struct child_record *next);

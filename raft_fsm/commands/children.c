@@ -83,15 +83,15 @@ bool check_put_child(const struct state *state, const Brood__PutChild *command,
     return true;
 }
 
-void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
-                    const Brood__PlanStep *step, struct apply_result *result)
+/* Takes ownership of `spec`, the stored form of `message`. */
+static void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
+                           struct apply_result *result)
 {
     const struct child_record *old = state_child(state, message->name);
     result->created = old == NULL || old->removing;
     result->changed = result->created || !spec_equal(old->spec, spec);
-    if (result->created)
-        child_create(state, message->name, spec, &(struct child_origin){.deployed = step != NULL});
-    else if (result->changed) child_update(state, old, message, spec, step);
+    if (result->created) child_create(state, message->name, spec, &(struct child_origin){0});
+    else if (result->changed) child_update(state, old, message, spec);
     else spec_unref(spec);
 }
 
@@ -111,7 +111,7 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
-    child_put_spec(state, command->spec, spec_new(command->spec), NULL, result);
+    child_put_spec(state, command->spec, spec_new(command->spec), result);
     if (command->begins_run && start_again(state, state_child(state, command->spec->name)))
         result->changed = true;
     child_unref(result->child);

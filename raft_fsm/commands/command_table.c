@@ -182,6 +182,7 @@ void state_try(const struct state *state, const Brood__Command *command,
 {
     memset(result, 0, sizeof *result);
     result->revision = state->revision;
+    result->caller = command->caller;
     result->is_preview = access_is_preview(state, command);
     message_autofree Brood__Command *merged = NULL;
     if (command_merge_secrets(state, command, &merged, &result->fault))

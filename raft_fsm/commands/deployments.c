@@ -6,6 +6,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/tokens.h"
 
 #define REQUEST(kind) BROOD__DEPLOYMENT_REQUEST__KIND__##kind
 
@@ -40,7 +41,8 @@ static bool check_still_undone(const struct state *state, const struct deploymen
     for (size_t i = 0; i < undone->change_count; i++) {
         const struct change *change = &undone->changes[i];
         struct workload now;
-        if (change_is_irreversible(change) || !state_workload(state, change->name, &now) ||
+        if (change->unchanged || change_is_irreversible(change) ||
+            !state_workload(state, change->name, &now) ||
             now.newest.lineage.deployment == undone->head->create_index ||
             !spec_is_same_release(now.newest.spec, change->target) ||
             spec_is_same_release(now.newest.spec, change->before))
@@ -89,18 +91,52 @@ static bool check_active(const Brood__Deployment *head, Brood__DeploymentRequest
     return true;
 }
 
+static struct release_filter filter_of(const struct state *state, const Brood__Caller *caller,
+                                       const Brood__DeploymentRequest *command)
+{
+    const char *id = caller != NULL ? caller->token : NULL;
+    const struct token_record *record = id != NULL ? state_token(state, id) : NULL;
+    return release_filter_of(state, command, record != NULL ? record->token : NULL);
+}
+
+/* The deployment that the request names, or else the latest release. NULL with a fault. */
+static const struct deployment *find_deployment(const struct state *state, uint64_t number,
+                                                const struct release_filter *filter,
+                                                struct fault *fault)
+{
+    const struct deployment *found =
+        number != 0 ? state_deployment(state, number) : release_latest(state, filter);
+    if (found == NULL && number != 0) {
+        fault_set(fault, FAULT_NOT_FOUND, "", "deployment 'd-%" G_GUINT64_FORMAT "' not found",
+                  number);
+    } else if (found == NULL) {
+        fault_set(fault, FAULT_NOT_FOUND, "", "no matching release found");
+    } else if (number == 0 && found->head->kind == DEPLOYMENT_KIND(ROLLBACK)) {
+        /* A pipeline that is retried must not bring the bad release back. */
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "the latest release, %s, is a rollback; use --to ('to' in the API) to choose "
+                  "which release to restore",
+                  found->head->id);
+    } else if (number == 0 && found->head->state == DEPLOYMENT(ROLLED_BACK)) {
+        fault_set(fault, FAULT_CONFLICT, "", "the latest release has already been rolled back");
+    } else {
+        return found;
+    }
+    return NULL;
+}
+
 /* Sets `*draft` if the request makes a new deployment. */
 static bool check(const struct state *state, const Brood__DeploymentRequest *command,
                   struct apply_result *result, struct deployment **draft)
 {
     struct fault *fault = &result->fault;
-    const struct deployment *deployment = state_deployment(state, command->deployment);
-    if (deployment == NULL) {
-        return fault_set(fault, FAULT_NOT_FOUND, "",
-                         "deployment 'd-%" G_GUINT64_FORMAT "' not found", command->deployment);
-    }
+    struct release_filter filter =
+        filter_of(state, result->caller != NULL ? result->caller : state->caller, command);
+    const struct deployment *deployment =
+        find_deployment(state, command->deployment, &filter, fault);
+    if (deployment == NULL) return false;
     const Brood__Deployment *head = deployment->head;
-    result->deployment = command->deployment;
+    result->deployment = head->create_index;
     if (!check_pace(command->pace, fault) || !author_check(command->by, fault)) return false;
     if (has_no_effect(head, command))
         return command->kind != REQUEST(ROLLBACK) || head->rolling_back ||
@@ -119,7 +155,7 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
         return true;
     }
     *draft = command->kind == REQUEST(RESTORE)
-                 ? rollback_to_deployment(state, deployment, command->pace, fault)
+                 ? rollback_to_deployment(state, deployment, &filter, command->pace, fault)
                  : rollback_of_deployment(state, deployment, command->pace, fault);
     return result->changed = *draft != NULL;
 }
@@ -160,14 +196,38 @@ void deployment_roll_back(struct state *state, struct deployment *deployment,
     else if (deployment->head->state == DEPLOYMENT(PAUSED)) resume(state, deployment);
 }
 
+/* Begins the rollback of the deployment `number`, or of those after it, and cancels what they have
+ * not begun. Returns the number of the rollback. */
+static uint64_t begin_rollback(struct state *state, const Brood__DeploymentRequest *command,
+                               uint64_t number, struct deployment *draft)
+{
+    draft->head->by = g_strdup(command->by);
+    uint64_t rollback = rollback_begin(state, draft);
+    if (command->kind == REQUEST(ROLLBACK)) {
+        rollout_withdraw_runs(state, state_deployment(state, number));
+        return rollback;
+    }
+    struct release_filter filter = filter_of(state, state->caller, command);
+    g_autoptr(GPtrArray) later = releases_after(state, &filter, number);
+    g_ptr_array_remove(later, draft);
+    /* Ending one deployment may edit another, which must not invalidate the pointer to it. */
+    for (guint i = 0; i < later->len; i++)
+        later->pdata[i] = deployment_edit(state, later->pdata[i]);
+    for (guint i = 0; i < later->len; i++) {
+        rollout_withdraw_runs(state, later->pdata[i]);
+        if (deployment_is_active(later->pdata[i]))
+            rollout_end(state, later->pdata[i], DEPLOYMENT(ABORTED), REASON_ROLLBACK);
+    }
+    return rollback;
+}
+
 void apply_deployment_request(struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result)
 {
     struct deployment *draft = NULL;
     if (!check(state, command, result, &draft) || !result->changed) return;
     if (draft != NULL) {
-        draft->head->by = g_strdup(command->by);
-        result->deployment = rollback_begin(state, draft);
+        result->deployment = begin_rollback(state, command, result->deployment, draft);
         return;
     }
     struct deployment *deployment =
@@ -179,6 +239,7 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), "it was paused on request");
         break;
     case REQUEST(ABORT):
+        rollout_withdraw_runs(state, deployment);
         rollout_end(state, deployment, DEPLOYMENT(ABORTED), "it was aborted on request");
         break;
     case REQUEST(PROMOTE):
@@ -187,9 +248,10 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
         break;
     case REQUEST(RESUME): resume(state, deployment); break;
     default:
-        deployment_roll_back(state, deployment, command->pace,
-                             deployment->head->rolling_back ||
-                                 result->deployment != command->deployment);
+        deployment_roll_back(
+            state, deployment, command->pace,
+            deployment->head->rolling_back ||
+                (command->deployment != 0 && result->deployment != command->deployment));
         break;
     }
 }
@@ -210,7 +272,7 @@ void deployments_pause_all(struct state *state)
     GTree *active = state->deployments->active;
     for (GTreeNode *at = g_tree_node_first(active); at != NULL;) {
         struct deployment *deployment = deployment_edit(state, g_tree_node_key(at));
-        if (deployment->gradual) {
+        if (!deployment_only_watches(deployment)) {
             deployment_enter(state, deployment, DEPLOYMENT(PAUSED),
                              "the cluster was recovered from an older copy");
         }

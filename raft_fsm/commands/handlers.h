@@ -30,10 +30,6 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result);
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result);
-/* Creates or updates a child from a valid spec, according to `step`. If `step` is NULL, the change
- * is planned here. Takes ownership of `spec`, the stored form of `message`. */
-void child_put_spec(struct state *state, const Brood__ChildSpec *message, struct spec *spec,
-                    const Brood__PlanStep *step, struct apply_result *result);
 
 /* ---- services.c */
 bool check_service_request(const struct state *state, const Brood__ServiceRequest *command,

@@ -1,5 +1,5 @@
-/* manifest.c — checks a manifest as a whole, and applies it: its supervisor, its services and
- * children, their order. */
+/* manifest.c — checks the manifests of a release as a whole, and applies them: supervisors,
+ * services and children, their order. */
 #include "lib/model/manifest/manifest.h"
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
@@ -8,7 +8,6 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/admission.h"
-#include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/commands/handlers.h"
@@ -25,7 +24,9 @@ struct checking {
     GHashTable *rules;   /* name → Brood__EntryRule */
     GHashTable *named;   /* its entries, the children that they adopt, and what it prunes */
     GHashTable *joining; /* supervisor → how many children it gains */
-    size_t leaving;      /* children that its own supervisor loses */
+    GHashTable *leaving; /* supervisor → how many it loses */
+    const Brood__ApplyManifest__Part *part; /* whose omissions are being searched */
+    const char *emptied; /* a supervisor that is pruned without the necessary confirmation */
     size_t new_children, new_services;
 };
 
@@ -33,6 +34,12 @@ static int32_t count_of(const struct checking *checking, const char *name)
 {
     const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, name);
     return rule != NULL ? rule->count : 0;
+}
+
+static bool may_adopt(const struct checking *checking, const char *entry)
+{
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, entry);
+    return rule != NULL && rule->adopt;
 }
 
 /* ------------------------------------------------------------------ entries */
@@ -43,7 +50,8 @@ static bool check_owner(const struct checking *checking, const char *name, const
 {
     struct fault *fault = &checking->result->fault;
     const char *what = old->service != NULL ? "service" : "child";
-    if (checking->command->adopt || (old->owner != NULL && g_strcmp0(old->owner, spec->owner) == 0))
+    if (may_adopt(checking, spec->name) ||
+        (old->owner != NULL && g_strcmp0(old->owner, spec->owner) == 0))
         return true;
     if (old->owner != NULL) {
         return fault_set(
@@ -83,7 +91,8 @@ static void add_joining(struct checking *checking, char *supervisor, size_t coun
 
 static void add_leaving(struct checking *checking, const struct spec *spec, size_t count)
 {
-    if (g_strcmp0(spec->supervisor, checking->command->supervisor) == 0) checking->leaving += count;
+    count += GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, spec->supervisor));
+    g_hash_table_insert(checking->leaving, (char *)spec->supervisor, GSIZE_TO_POINTER(count));
 }
 
 /* Replicas share the secrets of their service, so a child's own would be lost. */
@@ -112,7 +121,7 @@ static void describe_policy(const struct checking *checking, struct workload old
                             Brood__PlanStep *step)
 {
     const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, old.name);
-    if (!workload_has_policy(&old, checking->command->release->update, old.start_first))
+    if (!workload_has_policy(&old, rule != NULL ? rule->update : NULL, old.start_first))
         add_change(step, "update");
     if (old.start_first != (rule != NULL && rule->start_first)) add_change(step, "start_first");
 }
@@ -254,30 +263,24 @@ static bool check_predecessors(const struct checking *checking)
 /* ------------------------------------------------------------------ pruning */
 
 /* A job without a schedule is never pruned: its record is what keeps it from running again. */
-static bool may_prune(const Brood__ApplyManifest *command, const struct spec *spec)
+static bool may_prune(const Brood__ApplyManifest__Part *part, const struct spec *spec)
 {
-    const Brood__Release *release = command->release;
-    if (g_strcmp0(spec->owner, release->owner) != 0 ||
-        (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && !spec->scheduled))
-        return false;
-    if (g_strcmp0(spec->supervisor, command->supervisor) == 0) return true;
-    for (size_t i = 0; i < release->n_keep_supervisors; i++)
-        if (strcmp(release->keep_supervisors[i], "*") == 0 ||
-            strcmp(release->keep_supervisors[i], spec->supervisor) == 0)
-            return false;
-    return release->owner != NULL;
+    return manifest_part_covers(part, spec) &&
+           (spec->restart != BROOD__RESTART_POLICY__TEMPORARY || spec->scheduled);
 }
 
 /* An omitted object is deleted with `prune`, and otherwise reported. Returns false at the limit. */
 static bool note_omitted(struct checking *checking, const char *name, const struct spec *spec)
 {
     struct apply_result *result = checking->result;
-    if (!may_prune(checking->command, spec) || !g_hash_table_add(checking->named, (char *)name))
+    if (!may_prune(checking->part, spec) || !g_hash_table_add(checking->named, (char *)name))
         return true;
-    if (!checking->command->prune) {
+    if (!checking->part->prune) {
         g_ptr_array_add(result->left_over, g_strdup(name));
         return result->left_over->len < LIMIT_MANIFEST_CHILDREN;
     }
+    if (!checking->part->allow_empty && !g_hash_table_contains(checking->joining, spec->supervisor))
+        checking->emptied = spec->supervisor;
     Brood__PlanStep *step = plan_step_new(name, "delete");
     if (spec->service != NULL) {
         const struct service_record *service = state_service(checking->state, name);
@@ -303,15 +306,35 @@ static bool visit_omitted_child(const struct child_record *child, void *data)
            note_omitted(checking, child->name, child->spec);
 }
 
-/* A manifest with neither an owner nor a supervisor omits nothing. */
-static void find_omitted(struct checking *checking)
+/* Searches for the manifests that prune, or for the others. One with neither an owner nor a
+ * supervisor omits nothing. */
+static void find_omitted(struct checking *checking, bool prune)
 {
-    const char *owner = checking->command->release->owner;
-    const char *supervisor = checking->command->supervisor;
-    if (owner == NULL && supervisor == NULL) return;
-    state_each_service(checking->state, NULL, visit_omitted_service, checking);
-    if (owner != NULL) state_each_owned(checking->state, owner, visit_omitted_child, checking);
-    else state_each_supervised(checking->state, supervisor, visit_omitted_child, checking);
+    const struct state *state = checking->state;
+    g_autoptr(GHashTable) owners = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < checking->command->n_parts; i++) {
+        const Brood__ApplyManifest__Part *part = checking->part = checking->command->parts[i];
+        if ((part->prune != 0) != prune ||
+            (part->owner != NULL ? !g_hash_table_add(owners, part->owner)
+                                 : part->supervisor == NULL))
+            continue;
+        state_each_service(state, NULL, visit_omitted_service, checking);
+        if (part->owner != NULL)
+            state_each_owned(state, part->owner, visit_omitted_child, checking);
+        else state_each_supervised(state, part->supervisor, visit_omitted_child, checking);
+    }
+}
+
+/* A supervisor that is missing altogether suggests a forgotten file or a wrong variable. */
+static bool plan_pruning(struct checking *checking)
+{
+    find_omitted(checking, true);
+    find_omitted(checking, false);
+    return checking->emptied == NULL ||
+           fault_set(&checking->result->fault, FAULT_CONFLICT, "/prune",
+                     "'prune' would empty the supervisor '%s', because the release lists nothing "
+                     "for it; confirm with --allow-empty ('allow_empty' in the API)",
+                     checking->emptied);
 }
 
 /* State directory → the name of the bound child or service that has it and is pruned. */
@@ -354,54 +377,77 @@ static void warn_of_renames(const struct checking *checking)
 
 /* --------------------------------------------------------------- supervisor */
 
-/* The manifest's PutSupervisor; its spec is NULL if there is none. A manifest that names a
- * supervisor without settings creates it, or resets what an earlier manifest set; that spec is
+/* The first manifest that names the supervisor, or NULL. Any others have the same settings. */
+static const Brood__ApplyManifest__Part *part_naming(const Brood__ApplyManifest *command,
+                                                     const char *supervisor)
+{
+    for (size_t i = 0; supervisor != NULL && i < command->n_parts; i++)
+        if (g_strcmp0(command->parts[i]->supervisor, supervisor) == 0) return command->parts[i];
+    return NULL;
+}
+
+/* The release's PutSupervisor for a name; its spec is NULL if there is none. A manifest that names
+ * a supervisor without settings creates it, or resets what an earlier manifest set; that spec is
  * built in `plain`. Settings made by a PUT stay. */
 static Brood__PutSupervisor supervisor_to_put(const struct state *state,
-                                              const Brood__ApplyManifest *command,
+                                              const Brood__ApplyManifest *command, const char *name,
                                               Brood__SupervisorSpec *plain)
 {
+    const Brood__ApplyManifest__Part *part = part_naming(command, name);
     Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
     MESSAGE_SET(&put, by_manifest, true);
-    put.spec = command->supervisor_spec;
-    if (put.spec != NULL || command->supervisor == NULL) return put;
-    const struct supervisor_record *there = state_supervisor(state, command->supervisor);
+    put.spec = part != NULL ? part->supervisor_spec : NULL;
+    if (put.spec != NULL || part == NULL) return put;
+    const struct supervisor_record *there = state_supervisor(state, name);
     if (there != NULL && !there->by_manifest) return put;
     brood__supervisor_spec__init(plain);
-    plain->name = command->supervisor;
+    plain->name = part->supervisor;
     put.spec = plain;
     return put;
 }
 
-/* Checks against the settings that the supervisor will have once the manifest is applied. */
-static bool check_room(const struct state *state, const Brood__ApplyManifest *command,
-                       const char *supervisor, size_t joining, size_t pruned, struct fault *fault)
+/* Checks against the settings that the supervisor will have once the release is applied. */
+static bool check_room(const struct checking *checking, const char *supervisor)
 {
-    bool named = g_strcmp0(command->supervisor, supervisor) == 0;
-    struct room_request room = {.supervisor = supervisor,
-                                .joining = joining,
-                                .leaving = named ? pruned : 0,
-                                .field = "/children"};
     Brood__SupervisorSpec plain;
-    const Brood__SupervisorSpec *spec = supervisor_to_put(state, command, &plain).spec;
-    if (spec != NULL && strcmp(spec->name, supervisor) == 0) room.spec = spec;
-    return check_supervisor_room(state, &room, fault);
+    struct room_request room = {
+        .supervisor = supervisor,
+        .spec = supervisor_to_put(checking->state, checking->command, supervisor, &plain).spec,
+        .joining = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor)),
+        .leaving = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->leaving, supervisor)),
+        .field = "/children"};
+    return check_supervisor_room(checking->state, &room, &checking->result->fault);
 }
 
-static bool check_its_supervisor(const struct state *state, const Brood__ApplyManifest *command,
-                                 struct apply_result *result)
+static bool plan_supervisors(const struct state *state, const Brood__ApplyManifest *command,
+                             struct apply_result *result)
 {
-    Brood__SupervisorSpec plain;
-    Brood__PutSupervisor put = supervisor_to_put(state, command, &plain);
-    struct apply_result inner = {0};
-    bool fits = put.spec == NULL || check_put_supervisor(state, &put, &inner);
-    result->supervisor_action = inner.created ? "create" : inner.changed ? "update" : "none";
-    if (!fits) {
-        result->fault = inner.fault;
-        g_strlcpy(result->fault.field, "/supervisor", sizeof result->fault.field);
+    size_t count = (size_t)g_tree_nnodes(state->supervisors);
+    result->supervisors = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < command->n_parts; i++) {
+        const char *name = command->parts[i]->supervisor;
+        if (part_naming(command, name) != command->parts[i]) continue;
+        Brood__SupervisorSpec plain;
+        Brood__PutSupervisor put = supervisor_to_put(state, command, name, &plain);
+        if (put.spec != NULL && g_strcmp0(put.spec->name, name) != 0)
+            return fault_set(&result->fault, FAULT_INVALID, "/supervisor",
+                             "the settings are those of another supervisor");
+        struct apply_result inner = {0};
+        bool fits = put.spec == NULL || check_put_supervisor(state, &put, &inner);
+        if (fits && inner.created && ++count > LIMIT_SUPERVISORS)
+            fits = fault_set(&inner.fault, FAULT_LIMIT, "",
+                             "the cluster would exceed the limit of %d supervisors",
+                             LIMIT_SUPERVISORS);
+        Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
+        step->name = g_strdup(name);
+        step->action = g_strdup(inner.created ? "create" : inner.changed ? "update" : "none");
+        g_ptr_array_add(result->supervisors, step);
+        if (!fits)
+            fault_set(&result->fault, inner.fault.code, "/supervisor", "%s", inner.fault.detail);
+        apply_result_clear(&inner);
+        if (!fits) return false;
     }
-    apply_result_clear(&inner);
-    return fits;
+    return true;
 }
 
 /* Most entries have the supervisor of the one before them, which need not be checked again. */
@@ -420,17 +466,16 @@ static bool check_rooms(const struct checking *checking)
     const struct change *replaced = NULL;
     for (size_t i = 0; i < command->n_children; i++) {
         if (replaced == NULL) replaced = state_change(state, command->children[i]->name);
-        if (repeats_supervisor(command, i)) continue;
-        const char *supervisor = command->children[i]->supervisor;
-        size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(checking->joining, supervisor));
-        if (!check_room(state, command, supervisor, count, checking->leaving, fault)) return false;
+        if (!repeats_supervisor(command, i) &&
+            !check_room(checking, command->children[i]->supervisor))
+            return false;
     }
     if (checking->new_services > 0 &&
         state_service_count(state) + checking->new_services > LIMIT_SERVICES)
         return fault_set(fault, FAULT_LIMIT, "/children",
                          "the cluster would exceed the limit of %d services", LIMIT_SERVICES);
     return check_cluster_room(state, checking->new_children, "/children", fault) &&
-           (!manifest_is_gradual(command) || check_deployment_room(state, replaced, fault));
+           check_deployment_room(state, replaced, fault);
 }
 
 /* -------------------------------------------------------------------- order */
@@ -471,9 +516,8 @@ static bool will_be_ordered(const struct checking *checking, const char *name)
 {
     Brood__SupervisorSpec plain;
     const Brood__SupervisorSpec *put =
-        supervisor_to_put(checking->state, checking->command, &plain).spec;
-    if (put != NULL && strcmp(put->name, name) == 0)
-        return put->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+        supervisor_to_put(checking->state, checking->command, name, &plain).spec;
+    if (put != NULL) return put->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
     const struct supervisor_record *supervisor = state_supervisor(checking->state, name);
     return supervisor != NULL && supervisor_is_ordered(supervisor);
 }
@@ -502,11 +546,22 @@ static bool check_bound_followers(const struct checking *checking)
     return true;
 }
 
-static bool changes_order(const struct state *state, const Brood__ApplyManifest *command)
+/* A new order of its children counts as an update of a supervisor. Sets `changed` if there is one.
+ */
+static void plan_order(const struct state *state, const Brood__ApplyManifest *command,
+                       struct apply_result *result)
 {
-    g_autoptr(GArray) siblings = g_array_new(FALSE, FALSE, sizeof(struct sibling));
-    g_strfreev(ordered_children(state, command, siblings));
-    return !siblings_are_in_order(siblings);
+    g_autoptr(GArray) all = g_array_new(FALSE, FALSE, sizeof(struct sibling));
+    g_strfreev(ordered_children(state, command, all));
+    result->changed = !siblings_are_in_order(all);
+    for (guint i = 0; result->changed && i < result->supervisors->len; i++) {
+        Brood__SupervisorStep *step = result->supervisors->pdata[i];
+        g_autoptr(GArray) own = g_array_new(FALSE, FALSE, sizeof(struct sibling));
+        for (guint j = 0; j < all->len; j++)
+            if (strcmp(g_array_index(all, struct sibling, j).supervisor, step->name) == 0)
+                g_array_append_val(own, g_array_index(all, struct sibling, j));
+        if (!siblings_are_in_order(own)) string_set(&step->action, "update");
+    }
 }
 
 /* ------------------------------------------------------------------ plan id */
@@ -565,15 +620,13 @@ static uint64_t plan_id_of(const struct state *state, const Brood__ApplyManifest
                            const struct apply_result *result)
 {
     g_autoptr(GChecksum) sum = g_checksum_new(G_CHECKSUM_SHA256);
-    Brood__Release release = BROOD__RELEASE__INIT;
-    Brood__ApplyManifest settings = BROOD__APPLY_MANIFEST__INIT;
-    release.update = command->release->update;
-    settings.release = &release;
-    settings.supervisor_spec = command->supervisor_spec;
-    settings.rules = command->rules;
-    settings.n_rules = command->n_rules;
-    sum_message(sum, &settings.base);
-    sum_text(sum, result->supervisor_action);
+    for (size_t i = 0; i < command->n_rules; i++)
+        sum_message(sum, &command->rules[i]->base);
+    for (size_t i = 0; i < command->n_parts; i++)
+        if (command->parts[i]->supervisor_spec != NULL)
+            sum_message(sum, &command->parts[i]->supervisor_spec->base);
+    for (guint i = 0; i < result->supervisors->len; i++)
+        sum_message(sum, result->supervisors->pdata[i]);
     for (guint i = 0; i < result->plan->len; i++) {
         const Brood__PlanStep *step = result->plan->pdata[i];
         sum_step(sum, state, step);
@@ -597,7 +650,9 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
                          "the plan has changed since it was reviewed: the manifest or the current "
                          "specs are different");
     result->plan_id = id;
-    result->changed = strcmp(result->supervisor_action, "none") != 0;
+    for (guint i = 0; i < result->supervisors->len && !result->changed; i++)
+        result->changed =
+            strcmp(((Brood__SupervisorStep *)result->supervisors->pdata[i])->action, "none") != 0;
     for (guint i = 0; i < result->plan->len && !result->changed; i++)
         result->changed = strcmp(((Brood__PlanStep *)result->plan->pdata[i])->action, "none") != 0;
     return true;
@@ -627,64 +682,43 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
                          ": the last change was at index %" G_GUINT64_FORMAT,
                          command->if_index, state->specs_index);
     }
-    if (!check_its_supervisor(state, command, result)) return false;
+    if (!plan_supervisors(state, command, result)) return false;
     result->plan = g_ptr_array_new_with_free_func(message_free);
     result->left_over = g_ptr_array_new_with_free_func(g_free);
     g_autoptr(GHashTable) rules = manifest_rules_by_name(command->rules, command->n_rules);
     g_autoptr(GHashTable) named = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) joining = g_hash_table_new(g_str_hash, g_str_equal);
-    struct checking checking = {state, command, result, rules, named, .joining = joining};
-    if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking))
+    g_autoptr(GHashTable) leaving = g_hash_table_new(g_str_hash, g_str_equal);
+    struct checking checking = {state, command, result, rules, named, joining, .leaving = leaving};
+    if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking) ||
+        !plan_pruning(&checking))
         return false;
-    find_omitted(&checking);
     warn_of_renames(&checking);
     if (!check_rooms(&checking) || !check_bound_followers(&checking)) return false;
-    if (strcmp(result->supervisor_action, "none") == 0 && changes_order(state, command))
-        result->supervisor_action = "update";
+    plan_order(state, command, result);
     return check_plan(state, command, result);
 }
 
-static void put_its_supervisor(struct state *state, const Brood__ApplyManifest *command)
+static void put_supervisor(struct state *state, const Brood__ApplyManifest *command,
+                           const Brood__SupervisorStep *step)
 {
     Brood__SupervisorSpec plain;
-    Brood__PutSupervisor put = supervisor_to_put(state, command, &plain);
+    Brood__PutSupervisor put = supervisor_to_put(state, command, step->name, &plain);
     struct apply_result inner = {0};
     if (put.spec == NULL) return;
     apply_put_supervisor(state, &put, &inner);
     apply_result_clear(&inner);
 }
 
-/* Without `update`, the children that are not replicas change exactly as planned. */
-static void change_children(struct state *state, const Brood__ApplyManifest *command,
-                            const struct apply_result *result)
-{
-    state->deployments->acting = result->deployment;
-    for (guint i = 0; i < result->plan->len; i++) {
-        const Brood__PlanStep *step = g_ptr_array_index(result->plan, i);
-        const struct change *change = state_change(state, step->name);
-        struct apply_result inner = {0};
-        if (i >= command->n_children) {
-            /* A service may have a child of its name, if that was to replace it or the reverse. */
-            const struct child_record *child = state_child(state, step->name);
-            if (child != NULL && !child->removing) child_remove(state, child);
-        } else if (!step->service && strcmp(step->action, "none") != 0) {
-            child_put_spec(state, command->children[i], spec_ref(change->target), step, &inner);
-        }
-    }
-    state->deployments->acting = 0;
-}
-
 void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
     if (!check_apply_manifest(state, command, result)) return;
-    struct manifest_plan plan = {.steps = result->plan,
-                                 .has_changes = result->changed,
-                                 .updates_supervisor =
-                                     g_strcmp0(result->supervisor_action, "update") == 0};
+    struct manifest_plan plan = {
+        .steps = result->plan, .has_changes = result->changed, .supervisors = result->supervisors};
     result->deployment = deployment_of_manifest(state, command, &plan);
-    put_its_supervisor(state, command);
-    if (!manifest_is_gradual(command)) change_children(state, command, result);
+    for (guint i = 0; i < result->supervisors->len; i++)
+        put_supervisor(state, command, result->supervisors->pdata[i]);
     char **order = ordered_children(state, command, NULL);
     if (order != NULL) siblings_set_order(state, order);
     /* The deployment needs it for the children that it creates later. */

@@ -289,10 +289,14 @@ static bool may_follow_rule(struct trial *trial, const Brood__EntryRule *rule)
            blame(trial, "/name");
 }
 
+/* The failure of any entry with that policy, which is the default, rolls back the whole release. */
 static bool rolls_back_by_itself(const Brood__ApplyManifest *manifest)
 {
-    const Brood__UpdatePolicy *update = manifest->release->update;
-    return update != NULL && update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__ROLLBACK;
+    for (size_t i = 0; i < manifest->n_rules; i++) {
+        const Brood__UpdatePolicy *update = manifest->rules[i]->update;
+        if (update == NULL || update->on_failure == ON_FAILURE(ROLLBACK)) return true;
+    }
+    return manifest->n_rules < manifest->n_children;
 }
 
 /* The author of a release can make it fail, and so effectively writes the fallback spec too. */
@@ -305,7 +309,6 @@ static bool may_fall_back(struct trial *trial, const char *name)
     bool allowed =
         spec_equal(fallback.before, now.newest.spec) || may_write(trial, name, fallback.before);
     spec_unref(fallback.before);
-    message_free(fallback.update_before);
     if (allowed) return true;
     if (trial->fault != NULL)
         g_strlcat(trial->fault->detail, " (needed to restore the previous spec in a rollback)",
@@ -314,30 +317,33 @@ static bool may_fall_back(struct trial *trial, const char *name)
 }
 
 /* The deployment is listed under that supervisor, even if it changes nothing. */
-static bool may_name_supervisor(struct trial *trial, const Brood__ApplyManifest *manifest)
+static bool may_name_supervisor(struct trial *trial, const Brood__ApplyManifest *manifest,
+                                const char *supervisor)
 {
-    if (manifest->supervisor == NULL) return true;
+    if (supervisor == NULL) return true;
     for (size_t i = 0; i < manifest->n_children; i++)
-        if (strcmp(manifest->children[i]->supervisor, manifest->supervisor) == 0) return true;
-    return access_supervisor(trial->token, DEPLOY, manifest->supervisor, trial->fault) ||
+        if (strcmp(manifest->children[i]->supervisor, supervisor) == 0) return true;
+    return access_supervisor(trial->token, DEPLOY, supervisor, trial->fault) ||
            blame(trial, "/supervisor");
 }
 
 /* Only the plan says what is pruned, and whether the supervisor changes. */
 static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
 {
-    const char *supervisor = command->apply_manifest->supervisor;
     struct apply_result plan;
     state_try(trial->state, command, &plan);
-    bool allowed = supervisor == NULL || plan.supervisor_action == NULL ||
-                   strcmp(plan.supervisor_action, "none") == 0 ||
-                   may_change_supervisor(trial, supervisor);
+    bool allowed = true;
+    for (guint i = 0; allowed && plan.supervisors != NULL && i < plan.supervisors->len; i++) {
+        const Brood__SupervisorStep *step = plan.supervisors->pdata[i];
+        allowed = strcmp(step->action, "none") == 0 || may_change_supervisor(trial, step->name);
+    }
+    bool prunes = plan.plan != NULL && plan.plan->len > command->apply_manifest->n_children;
+    bool may_return = prunes || rolls_back_by_itself(command->apply_manifest);
     for (guint i = 0; allowed && plan.plan != NULL && i < plan.plan->len; i++) {
         const Brood__PlanStep *step = plan.plan->pdata[i];
         bool is_pruned = i >= command->apply_manifest->n_children;
         allowed = !is_pruned || may_alter(trial, step->name) || blame(trial, "/prune");
-        if (allowed && rolls_back_by_itself(command->apply_manifest))
-            allowed = may_fall_back(trial, step->name);
+        if (allowed && may_return) allowed = may_fall_back(trial, step->name);
     }
     apply_result_clear(&plan);
     return allowed;
@@ -366,13 +372,21 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
         if (!may_put(trial, manifest->children[i])) return false;
     for (size_t i = 0; i < manifest->n_rules; i++)
         if (!may_follow_rule(trial, manifest->rules[i])) return false;
-    if (token_allows_all(trial->token, DEPLOY) && !manifest->prune &&
-        !rolls_back_by_itself(manifest))
-        return true;
     struct superseding superseding = {trial, manifest, true};
     state_each_active_deployment(trial->state, may_supersede, &superseding);
     if (!superseding.allowed) return blame(trial, "/prune");
-    return may_name_supervisor(trial, manifest) && may_follow_plan(trial, command);
+    for (size_t i = 0; i < manifest->n_parts; i++)
+        if (!may_name_supervisor(trial, manifest, manifest->parts[i]->supervisor)) return false;
+    return may_follow_plan(trial, command);
+}
+
+static bool may_restore_supervisors(struct trial *trial, const struct deployment *deployment)
+{
+    for (guint i = 0; i < deployment->supervisors_before->len; i++) {
+        const Brood__SupervisorSpec *spec = deployment->supervisors_before->pdata[i];
+        if (!may_change_supervisor(trial, spec->name)) return false;
+    }
+    return true;
 }
 
 /* Running a deployment, forwards or as a rollback, counts as writing the resulting specs. */
@@ -387,41 +401,60 @@ static bool may_carry_out(struct trial *trial, const struct deployment *deployme
                                 change->rule != NULL && change->rule->start_first))
             return false;
     }
-    return !returns || deployment->supervisor_before == NULL ||
-           may_change_supervisor(trial, deployment->supervisor_before->name);
+    return !returns || may_restore_supervisors(trial, deployment);
 }
 
 /* Frees the draft of a rollback. Without one, the command is refused anyway. */
 static bool may_begin_rollback(struct trial *trial, struct deployment *draft)
 {
-    bool allowed =
-        draft == NULL || (may_carry_out(trial, draft, false) &&
-                          (draft->supervisor_before == NULL ||
-                           may_change_supervisor(trial, draft->supervisor_before->name)));
+    bool allowed = draft == NULL ||
+                   (may_carry_out(trial, draft, false) && may_restore_supervisors(trial, draft));
     deployment_unref(draft);
     return allowed;
+}
+
+static bool may_halt(struct trial *trial, const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->change_count; i++)
+        if (!access_name(trial->state, trial->token, DEPLOY, deployment->changes[i].name,
+                         trial->fault))
+            return false;
+    return true;
+}
+
+/* The later releases are aborted, and the runs of their jobs are withdrawn. */
+static bool may_return_to(struct trial *trial, const struct deployment *ended,
+                          const struct release_filter *filter)
+{
+    g_autoptr(GPtrArray) later = releases_after(trial->state, filter, ended->head->create_index);
+    for (guint i = 0; i < later->len; i++) {
+        const struct deployment *undone = later->pdata[i];
+        if (!access_deployment(trial->state, trial->token, DEPLOY, undone->head->create_index,
+                               trial->fault) ||
+            !may_halt(trial, undone))
+            return false;
+    }
+    return may_begin_rollback(
+        trial, rollback_to_deployment(trial->state, ended, filter, NULL, &(struct fault){0}));
 }
 
 static bool may_steer(struct trial *trial, const Brood__Command *command)
 {
     const Brood__DeploymentRequest *request = command->deployment_request;
-    const struct deployment *deployment = state_deployment(trial->state, request->deployment);
+    struct release_filter filter = release_filter_of(trial->state, request, trial->token);
+    const struct deployment *deployment = request->deployment != 0
+                                              ? state_deployment(trial->state, request->deployment)
+                                              : release_latest(trial->state, &filter);
     if (deployment == NULL) return true;
-    if (!access_deployment(trial->state, trial->token, DEPLOY, request->deployment, trial->fault))
+    if (!access_deployment(trial->state, trial->token, DEPLOY, deployment->head->create_index,
+                           trial->fault))
         return false;
     switch (request->kind) {
     case BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK: return may_carry_out(trial, deployment, true);
-    case BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE:
-        return may_begin_rollback(
-            trial, rollback_to_deployment(trial->state, deployment, NULL, &(struct fault){0}));
+    case BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE: return may_return_to(trial, deployment, &filter);
     case BROOD__DEPLOYMENT_REQUEST__KIND__RESUME:
     case BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE: return may_carry_out(trial, deployment, false);
-    default:
-        for (size_t i = 0; i < deployment->change_count; i++)
-            if (!access_name(trial->state, trial->token, DEPLOY, deployment->changes[i].name,
-                             trial->fault))
-                return false;
-        return true;
+    default: return may_halt(trial, deployment);
     }
 }
 

@@ -23,10 +23,11 @@ struct apply_result {
     /* Apply manifest: char *, services and children that it omits but does not prune,
      * LIMIT_MANIFEST_CHILDREN at most; freed with the result. */
     GPtrArray *left_over;
-    bool is_preview;     /* set by state_try before the check: see access_is_preview */
-    uint64_t plan_id;    /* Apply manifest: changes whenever the plan does */
-    uint64_t deployment; /* the number of the one that was made, joined or requested; 0: none */
-    const char *supervisor_action; /* Apply manifest: "create", "update" or "none" */
+    bool is_preview;             /* set by state_try before the check: see access_is_preview */
+    const Brood__Caller *caller; /* set by state_try for the check, in place of state->caller */
+    uint64_t plan_id;            /* Apply manifest: changes whenever the plan does */
+    uint64_t deployment;    /* the number of the one that was made, joined or requested; 0: none */
+    GPtrArray *supervisors; /* Apply manifest: Brood__SupervisorStep *; freed with the result */
 };
 void apply_result_clear(struct apply_result *result);
 

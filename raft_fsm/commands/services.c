@@ -210,7 +210,8 @@ static bool plan_restart(const struct state *state, const struct workload *workl
 {
     const struct change *change = state_change(state, workload->name);
     if (change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RESTART) &&
-        change->deployment->gradual && change->deployment->head->kind != DEPLOYMENT_KIND(SCALE))
+        !deployment_only_watches(change->deployment) &&
+        change->deployment->head->kind != DEPLOYMENT_KIND(SCALE))
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' is being deployed by %s: wait for that deployment, or abort it",
                          workload->name, change->deployment->head->id);
@@ -261,8 +262,8 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
     intent->count = workload->count;
     if (intent->target == NULL) return false;
     if (spec_equal(intent->target, stored)) return true;
-    /* A deployment that is not gradual would restart all replicas at once. */
-    if (change != NULL && change->deployment->gradual &&
+    /* A first release could not roll the secret back. */
+    if (change != NULL && !deployment_only_watches(change->deployment) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(RESTART)) {
         intent->change = change;

@@ -8,30 +8,34 @@
 #include "raft_fsm/rollout/service_changes.h"
 #include <string.h>
 
-/* How long a manifest without `update` is watched. Its children start together, and one may crash
- * until another is running. */
-#define PLAIN_STABLE_MS 2000
-#define PLAIN_MAX_FAILURES 3
+/* The children of a first release start together, and one may crash until another is running. */
+#define FIRST_MAX_FAILURES 3
 
-bool manifest_is_gradual(const Brood__ApplyManifest *command)
+bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec)
 {
-    for (size_t i = 0; i < command->n_rules; i++)
-        if (command->rules[i]->n_after > 0 || command->rules[i]->start_first) return true;
-    return command->release->update != NULL;
+    return g_strcmp0(spec->owner, part->owner) == 0 &&
+           (part->owner != NULL || g_strcmp0(spec->supervisor, part->supervisor) == 0);
 }
 
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older)
 {
-    return command->prune && older->gradual && older->change_count > 0 && older->head->release &&
-           g_strcmp0(older->head->owner, command->release->owner) == 0 &&
-           g_strcmp0(older->head->supervisor, command->supervisor) == 0;
+    if (!older->head->release || deployment_only_watches(older)) return false;
+    for (size_t i = 0; i < command->n_parts; i++) {
+        const Brood__ApplyManifest__Part *part = command->parts[i];
+        for (size_t j = 0; part->prune && j < older->change_count; j++) {
+            const struct change *change = &older->changes[j];
+            if (!change->unchanged && change->target != NULL &&
+                manifest_part_covers(part, change->target))
+                return true;
+        }
+    }
+    return false;
 }
 
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault)
 {
-    return state->deployments->gradual < LIMIT_ROLLOUTS ||
-           (replaced != NULL && replaced->deployment->gradual) ||
+    return g_tree_nnodes(state->deployments->active) < LIMIT_ROLLOUTS || replaced != NULL ||
            fault_set(fault, FAULT_LIMIT, "",
                      "the cluster has reached the limit of %d running or paused rollouts",
                      LIMIT_ROLLOUTS);
@@ -39,22 +43,18 @@ bool check_deployment_room(const struct state *state, const struct change *repla
 
 /* ------------------------------------------------------------------- drafts */
 
-Brood__UpdatePolicy plain_update_policy(void)
-{
-    Brood__UpdatePolicy plain = BROOD__UPDATE_POLICY__INIT;
-    MESSAGE_SET(&plain, max_parallel, 0);
-    MESSAGE_SET(&plain, stable_ms, PLAIN_STABLE_MS);
-    MESSAGE_SET(&plain, max_failures, PLAIN_MAX_FAILURES);
-    MESSAGE_SET(&plain, on_failure, ON_FAILURE(CONTINUE));
-    return plain;
-}
-
 void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace)
 {
-    Brood__UpdatePolicy *update = deployment->head->update;
-    if (pace != NULL && pace->has_max_parallel)
-        MESSAGE_SET(update, max_parallel, pace->max_parallel);
-    if (pace != NULL && pace->has_stable_ms) MESSAGE_SET(update, stable_ms, pace->stable_ms);
+    Brood__Deployment *head = deployment->head;
+    if (pace == NULL || !(pace->has_max_parallel || pace->has_stable_ms)) return;
+    if (head->pace == NULL) head->pace = message_new(&brood__pace__descriptor);
+    if (pace->has_max_parallel) MESSAGE_SET(head->pace, max_parallel, pace->max_parallel);
+    if (pace->has_stable_ms) MESSAGE_SET(head->pace, stable_ms, pace->stable_ms);
+    GPtrArray *previous = deployment->policies;
+    deployment->policies = g_ptr_array_new_with_free_func(message_free);
+    for (size_t i = 0; i < deployment->change_count; i++)
+        change_set_update(&deployment->changes[i], deployment->changes[i].update);
+    g_ptr_array_unref(previous);
 }
 
 void deployment_set_token(const struct state *state, struct deployment *deployment)
@@ -63,12 +63,11 @@ void deployment_set_token(const struct state *state, struct deployment *deployme
 }
 
 struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
-                                    const Brood__UpdatePolicy *update, const Brood__Pace *pace)
+                                    const Brood__Pace *pace)
 {
     Brood__Deployment *head = message_new(&brood__deployment__descriptor);
     head->id = deployment_id(state->revision);
     head->reason = g_strdup("");
-    head->update = message_copy(&update->base);
     head->caller = g_strdup(state->caller != NULL ? state->caller->name : NULL);
     head->created_at = state->at_ms;
     head->create_index = state->revision;
@@ -84,25 +83,25 @@ struct deployment *workload_draft(const struct state *state, const struct worklo
 {
     Brood__UpdatePolicy update = BROOD__UPDATE_POLICY__INIT;
     if (workload->update != NULL) update = *workload->update;
-    else MESSAGE_SET(&update, stable_ms, PLAIN_STABLE_MS);
     /* These are not undone just because an instance is slow to find a node, or to stop. */
     if (kind == DEPLOYMENT_KIND(SCALE) || kind == DEPLOYMENT_KIND(REMOVE))
         MESSAGE_SET(&update, on_failure, ON_FAILURE(CONTINUE));
-    struct deployment *draft = deployment_draft(state, kind, &update, pace);
-    draft->gradual = true;
+    struct deployment *draft = deployment_draft(state, kind, pace);
     draft->head->supervisor = g_strdup(workload->newest.spec->supervisor);
     draft->head->owner = g_strdup(workload->newest.spec->owner);
     Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
     rule.name = (char *)workload->name;
+    rule.update = (Brood__UpdatePolicy *)workload->update;
     MESSAGE_SET(&rule, start_first, workload->start_first);
-    deployment_add_change(draft,
-                          &(struct change){.name = rule.name,
-                                           .rule = &rule,
-                                           .before = workload->newest.spec,
-                                           .update_before = (Brood__UpdatePolicy *)workload->update,
-                                           .count = workload->count,
-                                           .count_before = workload->count,
-                                           .revision_before = workload->newest.number});
+    deployment_add_change(draft, &(struct change){.name = rule.name,
+                                                  .rule = &rule,
+                                                  .before = workload->newest.spec,
+                                                  .update = &update,
+                                                  .update_before = rule.update,
+                                                  .start_first_before = rule.start_first,
+                                                  .count = workload->count,
+                                                  .count_before = workload->count,
+                                                  .revision_before = workload->newest.number});
     return draft;
 }
 
@@ -110,6 +109,14 @@ static void fall_back_to(struct change *change, const struct spec *spec, uint64_
 {
     change->before = spec_ref(spec);
     change->revision_before = number;
+}
+
+void change_set_policy_before(const struct state *state, struct change *change)
+{
+    struct workload now;
+    if (!state_workload(state, change->name, &now)) return;
+    if (now.update != NULL) change->update_before = message_copy(&now.update->base);
+    change->start_first_before = now.start_first;
 }
 
 void change_set_fallback(const struct state *state, struct change *change)
@@ -122,7 +129,6 @@ void change_set_fallback(const struct state *state, struct change *change)
                            : older != NULL ? older->count_before
                                            : 1;
     change->was_stopped = workload.stopped;
-    if (workload.update != NULL) change->update_before = message_copy(&workload.update->base);
     if (workload_ran_well(state, &workload)) {
         fall_back_to(change, workload.newest.spec, workload.newest.number);
     } else if (older != NULL && older->before != NULL && older->deployment->head->release &&
@@ -180,36 +186,23 @@ static void inherit_surge_replicas(struct state *state, struct deployment *draft
 
 /* ---------------------------------------------------------------- beginning */
 
-/* If `release` is NULL, the service keeps its policy, or its previous policy is restored. */
-static void put_service(struct state *state, const struct change *change,
-                        const Brood__Release *release)
+void change_put_service(struct state *state, const struct change *change)
 {
     if (change->target == NULL) return;
-    if (change->target->service == NULL) {
-        if (release != NULL)
-            child_put_policy(state, change->name, release->update,
-                             change->rule != NULL && change->rule->start_first);
-        return;
-    }
-    const struct service_record *old = state_service(state, change->name);
+    const Brood__EntryRule *rule = change->rule;
+    bool returns = change->deployment->head->rolling_back && !change_is_irreversible(change);
     struct service_settings settings = {.spec = change->target,
                                         .count = change->count,
-                                        .update = release != NULL ? release->update
-                                                  : old != NULL   ? old->update
-                                                                  : change->update_before,
-                                        .start_first =
-                                            release == NULL && old != NULL
-                                                ? old->start_first
-                                                : change->rule != NULL && change->rule->start_first,
+                                        .update = returns        ? change->update_before
+                                                  : rule != NULL ? rule->update
+                                                                 : NULL,
+                                        .start_first = returns ? change->start_first_before
+                                                               : rule != NULL && rule->start_first,
                                         .stopped = change->was_stopped,
                                         .deployment = change->deployment->head->create_index,
                                         .returns_to = change->returns_to};
-    service_put(state, &settings);
-}
-
-void change_put_service(struct state *state, const struct change *change)
-{
-    put_service(state, change, NULL);
+    if (change->target->service != NULL) service_put(state, &settings);
+    else child_put_policy(state, change->name, settings.update, settings.start_first);
 }
 
 static bool is_release(const struct deployment *deployment)
@@ -218,14 +211,15 @@ static bool is_release(const struct deployment *deployment)
     if (kind != DEPLOYMENT_KIND(APPLY)) return kind == DEPLOYMENT_KIND(ROLLBACK);
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
-        if (!change_is_irreversible(change) && (change->before == NULL || change->target == NULL ||
-                                                !spec_equal(change->before, change->target)))
+        if (!change->unchanged && !change_is_irreversible(change) &&
+            (change->before == NULL || change->target == NULL ||
+             !spec_equal(change->before, change->target)))
             return true;
     }
-    return deployment->supervisor_before != NULL;
+    return deployment->supervisors_before->len > 0;
 }
 
-static void begin(struct state *state, struct deployment *draft, const Brood__Release *release)
+static void begin(struct state *state, struct deployment *draft)
 {
     for (size_t i = 0; i < draft->change_count; i++) {
         struct workload workload;
@@ -234,7 +228,7 @@ static void begin(struct state *state, struct deployment *draft, const Brood__Re
             workload_record_good_run(state, name, workload.newest.spec);
     }
     for (size_t i = 0; i < draft->change_count; i++)
-        claim_name(state, draft->changes[i].name, draft->head);
+        if (!draft->changes[i].unchanged) claim_name(state, draft->changes[i].name, draft->head);
     for (size_t i = 0; i < draft->step_count; i++)
         claim_name(state, draft->steps[i].name, draft->head);
     MESSAGE_SET(draft->head, release, is_release(draft));
@@ -242,17 +236,18 @@ static void begin(struct state *state, struct deployment *draft, const Brood__Re
     state_load_deployment(state, draft);
     deployment_announce(state, deployment_edit(state, draft), "created");
     for (size_t i = 0; i < draft->change_count; i++)
-        put_service(state, &draft->changes[i], release);
+        change_put_service(state, &draft->changes[i]);
 }
 
 uint64_t deployment_begin(struct state *state, struct deployment *draft)
 {
     g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; i < draft->change_count; i++)
-        change_derive_steps(state, &draft->changes[i], true, taken);
+        if (!draft->changes[i].unchanged)
+            change_derive_steps(state, &draft->changes[i], true, taken);
     inherit_surge_replicas(state, draft);
     trial_inherit(state, draft);
-    begin(state, draft, NULL);
+    begin(state, draft);
     return state->revision;
 }
 
@@ -276,21 +271,27 @@ static struct deployment *draft_of(const struct state *state, const Brood__Apply
                                    const struct manifest_plan *plan)
 {
     const Brood__Release *release = command->release;
-    Brood__UpdatePolicy plain = plain_update_policy();
     Brood__Pace pace = BROOD__PACE__INIT;
     if (command->has_stable_ms) MESSAGE_SET(&pace, stable_ms, command->stable_ms);
-    struct deployment *draft = deployment_draft(
-        state, DEPLOYMENT_KIND(APPLY), release->update != NULL ? release->update : &plain, &pace);
-    draft->head->supervisor = g_strdup(command->supervisor);
-    draft->head->owner = g_strdup(release->owner);
+    struct deployment *draft = deployment_draft(state, DEPLOYMENT_KIND(APPLY), &pace);
+    const char *supervisor = NULL, *owner = NULL;
+    for (size_t i = 0; i < command->n_parts; i++) {
+        const Brood__ApplyManifest__Part *part = command->parts[i];
+        supervisor =
+            i == 0 || g_strcmp0(supervisor, part->supervisor) == 0 ? part->supervisor : NULL;
+        owner = i == 0 || g_strcmp0(owner, part->owner) == 0 ? part->owner : NULL;
+    }
+    draft->head->supervisor = g_strdup(supervisor);
+    draft->head->owner = g_strdup(owner);
     draft->head->message = g_strdup(release->message);
     draft->head->git_sha = g_strdup(release->git_sha);
     draft->head->by = g_strdup(release->by);
-    const struct supervisor_record *supervisor =
-        command->supervisor != NULL ? state_supervisor(state, command->supervisor) : NULL;
-    if (supervisor != NULL && plan->updates_supervisor)
-        draft->supervisor_before = message_copy(&supervisor->spec->base);
-    draft->gradual = manifest_is_gradual(command);
+    for (guint i = 0; i < plan->supervisors->len; i++) {
+        const Brood__SupervisorStep *step = plan->supervisors->pdata[i];
+        if (strcmp(step->action, "update") == 0)
+            g_ptr_array_add(draft->supervisors_before,
+                            message_copy(&state_supervisor(state, step->name)->spec->base));
+    }
     draft->digest = digest_of(command);
     return draft;
 }
@@ -319,6 +320,52 @@ static void keep_adopted(struct change *change)
     }
 }
 
+/* Whether the entry's spec and count are those that are stored. */
+static bool is_stored(const struct state *state, const struct change *change)
+{
+    struct workload now;
+    return change->target != NULL && state_workload(state, change->name, &now) &&
+           spec_equal(now.newest.spec, change->target) &&
+           (now.service == NULL || now.service->count == change->count);
+}
+
+bool change_is_current(const struct state *state, const struct change *change)
+{
+    const Brood__EntryRule *rule = change->rule;
+    struct workload now;
+    return is_stored(state, change) && state_change(state, change->name) == NULL &&
+           state_workload(state, change->name, &now) &&
+           workload_has_policy(&now, rule != NULL ? rule->update : NULL,
+                               rule != NULL && rule->start_first);
+}
+
+/* Whether a rollback of the change would bring back something that has worked. */
+static bool has_way_back(const struct state *state, const struct change *change)
+{
+    struct workload now;
+    if (change->unchanged || change->before == NULL || !state_workload(state, change->name, &now))
+        return false;
+    if (workload_ran_well(state, &now) || change->revision_before != now.newest.number) return true;
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    for (guint i = 0; i < children->len; i++)
+        if (child_is_up(children->pdata[i])) return true;
+    return false;
+}
+
+/* Rolling back a first release would restore nothing, and delete the children whose state and
+ * output explain the failure. */
+static void set_first_release_defaults(const struct state *state, struct deployment *draft)
+{
+    for (size_t i = 0; i < draft->change_count; i++)
+        if (has_way_back(state, &draft->changes[i])) return;
+    for (guint i = 0; i < draft->policies->len; i++) {
+        Brood__UpdatePolicy *update = draft->policies->pdata[i];
+        if (!update->has_max_failures) MESSAGE_SET(update, max_failures, FIRST_MAX_FAILURES);
+        if (!update->has_on_failure && update->canary == 0)
+            MESSAGE_SET(update, on_failure, ON_FAILURE(CONTINUE));
+    }
+}
+
 /* Also adds each spec to the digest, now that all are at hand in packed form. */
 static void add_changes(const struct state *state, struct deployment *draft,
                         const Brood__ApplyManifest *command, const struct manifest_plan *plan)
@@ -328,14 +375,11 @@ static void add_changes(const struct state *state, struct deployment *draft,
     for (guint i = 0; i < plan->steps->len; i++) {
         const Brood__PlanStep *planned = plan->steps->pdata[i];
         Brood__EntryRule *rule = g_hash_table_lookup(rules, planned->name);
-        Brood__EntryRule own = rule != NULL ? *rule : (Brood__EntryRule)BROOD__ENTRY_RULE__INIT;
-        own.name = planned->name;
-        own.update = command->release->update;
-        if (own.update != NULL) rule = &own;
         bool is_unchanged = strcmp(planned->action, "none") == 0;
         struct change *change = deployment_add_change(
             draft, &(struct change){.name = planned->name,
                                     .rule = rule,
+                                    .update = rule != NULL ? rule->update : NULL,
                                     .count = rule != NULL && rule->has_count ? rule->count : 1});
         if (i < command->n_children) {
             change->target = target_of(state, command->children[i], is_unchanged);
@@ -343,11 +387,14 @@ static void add_changes(const struct state *state, struct deployment *draft,
             draft->digest = hash_bytes(draft->digest, change->target->packed, change->target->size);
         }
         change_set_fallback(state, change);
-        change_derive_steps(state, change, !is_unchanged || !(draft->gradual && plan->has_changes),
-                            taken);
+        change_set_policy_before(state, change);
+        if (change->target == NULL) change_set_update(change, change->update_before);
+        bool stays = is_stored(state, change);
+        change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
-        if (is_unchanged && change->step_count == 0) deployment_drop_change(draft);
+        change->unchanged = stays && change->step_count == 0;
     }
+    set_first_release_defaults(state, draft);
 }
 
 struct search {
@@ -364,24 +411,24 @@ static bool find_digest(const struct deployment *deployment, void *data)
 
 /* Whether `earlier`, a deployment of the same manifest, does or did all that `wanted` would do. */
 static bool covers(const struct state *state, const struct deployment *earlier,
-                   const struct deployment *wanted)
+                   const struct deployment *wanted, const struct manifest_plan *plan)
 {
     const Brood__Deployment *head = earlier->head;
     /* A deployment without changes may be visible only to its creator. */
     if (earlier->change_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
         return false;
     if (!deployment_is_active(earlier)) {
-        return head->state == DEPLOYMENT(SUCCEEDED) && wanted->change_count == 0 &&
-               wanted->supervisor_before == NULL &&
-               g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
+        return head->state == DEPLOYMENT(SUCCEEDED) && wanted->step_count == 0 &&
+               !plan->has_changes && g_strcmp0(head->git_sha, wanted->head->git_sha) == 0 &&
                g_strcmp0(head->message, wanted->head->message) == 0;
     }
     if (head->rolling_back || head->n_failing > 0) return false;
     for (size_t i = 0; i < wanted->change_count; i++) {
         const struct change *change = &wanted->changes[i], *its = state_change(state, change->name);
         bool is_service = change->target != NULL && change->target->service != NULL;
-        if (is_service && (its == NULL || its->deployment != earlier || its->target == NULL ||
-                           its->count != change->count || !spec_equal(its->target, change->target)))
+        if (is_service && !change->unchanged &&
+            (its == NULL || its->deployment != earlier || its->target == NULL ||
+             its->count != change->count || !spec_equal(its->target, change->target)))
             return false;
     }
     for (size_t i = 0; i < wanted->step_count; i++) {
@@ -396,14 +443,14 @@ static bool covers(const struct state *state, const struct deployment *earlier,
 struct rivals {
     const Brood__ApplyManifest *command;
     const struct deployment *draft;
-    GPtrArray *names; /* one of each */
+    GArray *numbers; /* uint64_t */
 };
 
 static bool find_rival(const struct deployment *older, void *data)
 {
     const struct rivals *rivals = data;
     if (manifest_prunes_rollout(rivals->command, older) && older->digest != rivals->draft->digest)
-        g_ptr_array_add(rivals->names, g_strdup(older->changes[0].name));
+        g_array_append_val(rivals->numbers, older->head->create_index);
     return true;
 }
 
@@ -412,9 +459,8 @@ uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest 
 {
     struct deployment *draft = draft_of(state, command, plan);
     add_changes(state, draft, command, plan);
-    g_autoptr(GPtrArray) rivals = g_ptr_array_new_with_free_func(g_free);
-    if (command->prune)
-        state_each_active_deployment(state, find_rival, &(struct rivals){command, draft, rivals});
+    g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
+    state_each_active_deployment(state, find_rival, &(struct rivals){command, draft, rivals});
     struct search search = {.digest = draft->digest};
     state_each_deployment(state, UINT64_MAX, find_digest, &search);
     /* Include the unchanged names too: another release may be about to change them. */
@@ -422,20 +468,21 @@ uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest 
         const struct deployment *holder = holder_of(state, command->children[i]->name);
         if (holder != NULL && holder != search.found &&
             holder->head->kind != DEPLOYMENT_KIND(RESTART))
-            g_ptr_array_add(rivals, g_strdup(command->children[i]->name));
+            g_array_append_val(rivals, holder->head->create_index);
     }
-    if (rivals->len == 0 && search.found != NULL && covers(state, search.found, draft)) {
+    if (rivals->len == 0 && search.found != NULL && covers(state, search.found, draft, plan)) {
         deployment_unref(draft);
         return search.found->head->create_index;
     }
-    uint64_t same = search.found != NULL ? search.found->head->create_index : 0;
+    if (search.found != NULL) g_array_prepend_val(rivals, search.found->head->create_index);
     inherit_surge_replicas(state, draft);
     trial_inherit(state, draft);
-    if (same != 0 && deployment_is_active(state_deployment(state, same)))
-        supersede(state, state_deployment(state, same), draft->head);
-    for (guint i = 0; i < rivals->len; i++)
-        claim_name(state, rivals->pdata[i], draft->head);
+    for (guint i = 0; i < rivals->len; i++) {
+        const struct deployment *rival =
+            state_deployment(state, g_array_index(rivals, uint64_t, i));
+        if (deployment_is_active(rival)) supersede(state, rival, draft->head);
+    }
     if (plan->has_changes) state->specs_index = state->revision;
-    begin(state, draft, command->release);
+    begin(state, draft);
     return state->revision;
 }

@@ -5,6 +5,7 @@
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/access.h"
 #include <string.h>
 
 /* A draft, with an index of its changes. */
@@ -12,16 +13,28 @@ struct returning {
     const struct state *state;
     struct deployment *draft;
     GHashTable *positions; /* name → that of its change, plus 1 */
+    const char *adopted;   /* one of its names that another owner has taken over; or NULL */
 };
 
 static void returning_begin(struct returning *returning, const struct state *state,
-                            const Brood__UpdatePolicy *update, bool gradual,
                             const Brood__Pace *pace)
 {
-    *returning =
-        (struct returning){state, deployment_draft(state, DEPLOYMENT_KIND(ROLLBACK), update, pace),
-                           g_hash_table_new(g_str_hash, g_str_equal)};
-    returning->draft->gradual = gradual || returning->draft->head->update->max_parallel > 0;
+    *returning = (struct returning){state, deployment_draft(state, DEPLOYMENT_KIND(ROLLBACK), pace),
+                                    g_hash_table_new(g_str_hash, g_str_equal), NULL};
+}
+
+/* Sets the policy that is stored with the change's target. `update` may be NULL. */
+static void return_to_policy(struct change *change, const Brood__UpdatePolicy *update,
+                             bool start_first)
+{
+    message_free(change->rule->update);
+    change->rule->update = update != NULL ? message_copy(&update->base) : NULL;
+    MESSAGE_SET(change->rule, start_first, start_first);
+}
+
+static bool has_owner(const struct spec *spec, const char *owner)
+{
+    return spec != NULL && g_strcmp0(spec->owner, owner) == 0;
 }
 
 /* The change of that name. A new one leaves everything as it is. */
@@ -32,21 +45,25 @@ static struct change *change_of(struct returning *returning, const char *name,
     size_t position = GPOINTER_TO_SIZE(g_hash_table_lookup(returning->positions, name));
     if (position != 0) return &draft->changes[position - 1];
     struct workload workload;
-    struct change change = {.name = (char *)name, .rule = model->rule, .count = model->count};
+    Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
+    rule.name = (char *)name;
+    struct change change = {.name = (char *)name,
+                            .rule = model->rule != NULL ? model->rule : &rule,
+                            .update = model->update,
+                            .count = model->count};
     if (state_workload(returning->state, name, &workload)) {
         change.target = change.before = workload.newest.spec;
         change.revision_before = workload.newest.number;
+        const char *owner = workload.newest.spec->owner;
+        if (owner != NULL && !has_owner(model->target, owner) && !has_owner(model->before, owner))
+            returning->adopted = name;
     } else {
         change.was_stopped = model->was_stopped;
-        change.update_before = model->update_before;
     }
-    if (workload.service != NULL) {
-        change.count = workload.service->count;
-        /* Superseding a deployment that was removing the service may remove its record. */
-        change.update_before = workload.service->update;
-    }
+    if (workload.service != NULL) change.count = workload.service->count;
     change.count_before = change.count;
     struct change *added = deployment_add_change(draft, &change);
+    change_set_policy_before(returning->state, added);
     g_hash_table_insert(returning->positions, added->name, GSIZE_TO_POINTER(draft->change_count));
     return added;
 }
@@ -62,11 +79,28 @@ static void return_to(const struct state *state, struct change *change, const st
     change->returns_to = number;
 }
 
+/* For an entry whose spec the release has left alone. A later change by someone else is kept. */
+static void undo_policy(struct returning *returning, const struct change *undone)
+{
+    bool is_known = g_hash_table_contains(returning->positions, undone->name);
+    if (!is_known && !change_is_current(returning->state, undone)) return;
+    struct change *change = change_of(returning, undone->name, undone);
+    if (!is_known) change->unchanged = true;
+    return_to_policy(change, undone->update_before, undone->start_first_before);
+}
+
 /* A count that was changed later is kept. */
 static void undo_change(struct returning *returning, const struct change *undone)
 {
     if (change_is_irreversible(undone)) return;
+    if (undone->unchanged) {
+        undo_policy(returning, undone);
+        return;
+    }
     struct change *change = change_of(returning, undone->name, undone);
+    change->unchanged = false;
+
+    return_to_policy(change, undone->update_before, undone->start_first_before);
     bool is_service = change->target != NULL && change->target->service != NULL;
     if (!is_service || change->count == undone->count) change->count = undone->count_before;
     return_to(returning->state, change, undone->target, undone->before, undone->revision_before);
@@ -89,7 +123,7 @@ static bool check_names(const struct state *state, const struct change *change, 
 static bool check_target(const struct state *state, const struct change *change,
                          struct fault *fault)
 {
-    if (change->target == NULL) return true;
+    if (change->target == NULL || change->unchanged) return true;
     struct room_request room = {.supervisor = change->target->supervisor, .field = ""};
     if (!check_supervisor_room(state, &room, fault) || !check_names(state, change, fault) ||
         !workload_check_keeps_data(state, change->name, change->target->service != NULL,
@@ -107,33 +141,50 @@ static struct deployment *returning_end(struct returning *returning, struct faul
     struct deployment *draft = returning->draft;
     g_hash_table_unref(returning->positions);
     const struct change *replaced = NULL;
-    bool is_possible = true;
+    bool is_possible =
+        returning->adopted == NULL ||
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "cannot roll back '%s': another owner has taken it over", returning->adopted);
     for (size_t i = 0; is_possible && i < draft->change_count; i++) {
         is_possible = check_target(state, &draft->changes[i], fault);
         if (replaced == NULL) replaced = state_change(state, draft->changes[i].name);
     }
-    if (is_possible && (!draft->gradual || check_deployment_room(state, replaced, fault)))
-        return draft;
+    if (is_possible && check_deployment_room(state, replaced, fault)) return draft;
     deployment_unref(draft);
     return NULL;
 }
 
-/* Until the draft begins, `supervisor_before` holds the settings to return to. */
-static void undo_settings(struct returning *returning, const struct deployment *undone)
+static gboolean is_same_supervisor(const void *a, const void *b)
 {
-    if (undone->supervisor_before == NULL) return;
-    message_free(returning->draft->supervisor_before);
-    returning->draft->supervisor_before = message_copy(&undone->supervisor_before->base);
+    const Brood__SupervisorSpec *left = a, *right = b;
+    return strcmp(left->name, right->name) == 0;
+}
+
+/* Until the draft begins, `supervisors_before` holds the settings to return to. */
+static void undo_deployment(struct returning *returning, const struct deployment *undone)
+{
+    for (size_t i = 0; i < undone->change_count; i++)
+        undo_change(returning, &undone->changes[i]);
+    GPtrArray *settings = returning->draft->supervisors_before;
+    for (guint i = 0, known; i < undone->supervisors_before->len; i++) {
+        const ProtobufCMessage *spec = undone->supervisors_before->pdata[i];
+        if (g_ptr_array_find_with_equal_func(settings, spec, is_same_supervisor, &known))
+            g_ptr_array_remove_index(settings, known);
+        g_ptr_array_add(settings, message_copy(spec));
+    }
 }
 
 uint64_t rollback_begin(struct state *state, struct deployment *draft)
 {
-    message_autofree Brood__SupervisorSpec *settings = g_steal_pointer(&draft->supervisor_before);
-    const struct supervisor_record *supervisor =
-        settings != NULL ? state_supervisor(state, settings->name) : NULL;
-    if (supervisor != NULL) draft->supervisor_before = message_copy(&supervisor->spec->base);
+    g_autoptr(GPtrArray) settings = draft->supervisors_before;
+    draft->supervisors_before = g_ptr_array_new_with_free_func(message_free);
+    for (guint i = 0; i < settings->len; i++) {
+        const Brood__SupervisorSpec *spec = settings->pdata[i];
+        const struct supervisor_record *now = state_supervisor(state, spec->name);
+        if (now != NULL) g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
+    }
     uint64_t number = deployment_begin(state, draft);
-    rollout_restore_supervisor(state, settings);
+    rollout_restore_supervisors(state, settings);
     return number;
 }
 
@@ -143,7 +194,7 @@ static void returning_begin_like(struct returning *returning, const struct state
                                  const struct deployment *ended, const Brood__Pace *pace,
                                  const char *relation)
 {
-    returning_begin(returning, state, ended->head->update, ended->gradual, pace);
+    returning_begin(returning, state, pace);
     Brood__Deployment *head = returning->draft->head;
     head->supervisor = g_strdup(ended->head->supervisor);
     head->owner = g_strdup(ended->head->owner);
@@ -155,7 +206,7 @@ static bool check_has_past(const struct deployment *ended, struct fault *fault)
     const char *created = NULL;
     for (size_t i = 0; i < ended->change_count; i++) {
         const struct change *change = &ended->changes[i];
-        if (change_is_irreversible(change)) continue;
+        if (change->unchanged || change_is_irreversible(change)) continue;
         if (change->before == NULL) created = change->name;
         else if (change->target == NULL || !spec_equal(change->before, change->target) ||
                  (change->target->service != NULL && change->count != change->count_before))
@@ -166,7 +217,7 @@ static bool check_has_past(const struct deployment *ended, struct fault *fault)
                          "%s only created children or services, such as '%s', so there is no "
                          "earlier spec to return to; run 'brood rm' to remove them",
                          ended->head->id, created);
-    return ended->supervisor_before != NULL ||
+    return ended->supervisors_before->len > 0 ||
            fault_set(fault, FAULT_CONFLICT, "",
                      "%s changed nothing that can be rolled back (jobs are never rolled back)",
                      ended->head->id);
@@ -209,37 +260,72 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
     }
     if (!check_has_past(ended, fault)) return NULL;
     for (size_t i = 0; i < ended->change_count; i++)
-        if (!change_is_irreversible(&ended->changes[i]) &&
+        if (!ended->changes[i].unchanged && !change_is_irreversible(&ended->changes[i]) &&
             !check_is_latest(state, &ended->changes[i], fault))
             return NULL;
     struct returning returning;
     returning_begin_like(&returning, state, ended, pace, "of");
     returning.draft->head->rollback_of = g_strdup(ended->head->id);
-    for (size_t i = 0; i < ended->change_count; i++)
-        undo_change(&returning, &ended->changes[i]);
-    undo_settings(&returning, ended);
+    undo_deployment(&returning, ended);
     return returning_end(&returning, fault);
 }
 
-struct later {
-    struct returning *returning;
-    const Brood__Deployment *head;
+struct release_filter release_filter_of(const struct state *state,
+                                        const Brood__DeploymentRequest *request,
+                                        const Brood__Token *token)
+{
+    const struct deployment *named = state_deployment(state, request->deployment);
+    if (request->owner != NULL || request->supervisor != NULL || named == NULL)
+        return (struct release_filter){request->owner, request->supervisor, token};
+    const Brood__Deployment *head = named->head;
+    return (struct release_filter){head->owner, head->owner == NULL ? head->supervisor : NULL,
+                                   token};
+}
+
+static bool is_selected(const struct release_filter *filter, const struct deployment *deployment)
+{
+    return (filter->owner != NULL || filter->supervisor != NULL) &&
+           deployment_concerns(deployment, filter->owner, filter->supervisor);
+}
+
+struct selection {
+    const struct state *state;
+    const struct release_filter *filter;
+    uint64_t after;
+    GPtrArray *found;
 };
 
-/* Called newest first, so the result is the state before the oldest of these deployments. */
-static bool undo_later(const struct deployment *deployment, void *data)
+/* Any team can name any owner, and must not be able to block another team's rollback that way. */
+static bool select_release(const struct deployment *deployment, void *data)
 {
-    const struct later *later = data;
+    const struct selection *selection = data;
     const Brood__Deployment *head = deployment->head;
-    if (head->create_index <= later->head->create_index) return false;
-    if ((head->kind != DEPLOYMENT_KIND(APPLY) && head->kind != DEPLOYMENT_KIND(ROLLBACK)) ||
-        g_strcmp0(head->owner, later->head->owner) != 0 ||
-        g_strcmp0(head->supervisor, later->head->supervisor) != 0)
-        return true;
-    for (size_t i = 0; i < deployment->change_count; i++)
-        undo_change(later->returning, &deployment->changes[i]);
-    undo_settings(later->returning, deployment);
+    if (head->create_index <= selection->after) return false;
+    if ((head->kind == DEPLOYMENT_KIND(APPLY) || head->kind == DEPLOYMENT_KIND(ROLLBACK)) &&
+        is_selected(selection->filter, deployment) &&
+        access_deployment(selection->state, selection->filter->token, BROOD__RULE__RIGHT__READ,
+                          head->create_index, NULL))
+        g_ptr_array_add(selection->found, (void *)deployment);
     return true;
+}
+
+GPtrArray *releases_after(const struct state *state, const struct release_filter *filter,
+                          uint64_t after)
+{
+    struct selection selection = {state, filter, after, g_ptr_array_new()};
+    state_each_deployment(state, UINT64_MAX, select_release, &selection);
+    return selection.found;
+}
+
+const struct deployment *release_latest(const struct state *state,
+                                        const struct release_filter *filter)
+{
+    g_autoptr(GPtrArray) all = releases_after(state, filter, 0);
+    for (guint i = 0; i < all->len; i++) {
+        const struct deployment *deployment = all->pdata[i];
+        if (deployment->head->release) return deployment;
+    }
+    return NULL;
 }
 
 /* The newest generation that the deployment has made; 0 if that is not kept. */
@@ -258,24 +344,27 @@ static uint64_t generation_made(const struct state *state, const struct change *
 }
 
 struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
+                                          const struct release_filter *filter,
                                           const Brood__Pace *pace, struct fault *fault)
 {
-    const Brood__Deployment *head = ended->head;
-    if (head->owner == NULL && head->supervisor == NULL) {
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "cannot return to %s: its manifest has neither an owner nor a supervisor, so "
-                  "brood cannot determine which later deployments to undo",
-                  head->id);
+    if (!is_selected(filter, ended)) {
+        fault_set(fault, FAULT_NOT_FOUND, "/to", "%s is not a release of this owner or supervisor",
+                  ended->head->id);
         return NULL;
     }
     struct returning returning;
     returning_begin_like(&returning, state, ended, pace, "to");
-    state_each_deployment(state, UINT64_MAX, undo_later, &(struct later){&returning, head});
+    /* Newest first, so the result is the state before the oldest of them. */
+    g_autoptr(GPtrArray) later = releases_after(state, filter, ended->head->create_index);
+    for (guint i = 0; i < later->len; i++)
+        undo_deployment(&returning, later->pdata[i]);
     for (size_t i = 0; i < ended->change_count; i++) {
         const struct change *own = &ended->changes[i];
         if (own->target == NULL || change_is_job(own)) continue;
-        return_to(state, change_of(&returning, own->name, own), NULL, own->target,
-                  generation_made(state, own));
+        struct change *change = change_of(&returning, own->name, own);
+        change->unchanged = change->unchanged && spec_equal(change->target, own->target);
+        if (!change->unchanged)
+            return_to(state, change, NULL, own->target, generation_made(state, own));
     }
     return returning_end(&returning, fault);
 }
@@ -344,20 +433,21 @@ struct deployment *rollback_of_workload(const struct state *state,
     g_autoptr(GArray) list = history_list(&workload.newest);
     const struct generation *chosen = choose_generation(list, request, fault);
     if (chosen == NULL) return NULL;
-    Brood__UpdatePolicy plain = plain_update_policy();
-    const Brood__UpdatePolicy *update = workload.update != NULL ? workload.update : &plain;
     Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
     rule.name = request->name;
+    rule.update = (Brood__UpdatePolicy *)workload.update;
     MESSAGE_SET(&rule, start_first, workload.start_first);
     struct returning returning;
-    returning_begin(&returning, state, update, rule.start_first, request->pace);
+    returning_begin(&returning, state, request->pace);
     Brood__Deployment *head = returning.draft->head;
     head->supervisor = g_strdup(workload.newest.spec->supervisor);
     head->owner = g_strdup(workload.newest.spec->owner);
     head->message = g_strdup_printf("rollback of '%s' to revision %" G_GUINT64_FORMAT,
                                     request->name, chosen->number);
-    struct change *change =
-        change_of(&returning, request->name, &(struct change){.rule = &rule, .count = 1});
+    struct change *change = change_of(
+        &returning, request->name,
+        &(struct change){
+            .rule = &rule, .update = rule.update, .target = workload.newest.spec, .count = 1});
     return_to(state, change, workload.newest.spec, chosen->spec, chosen->number);
     return returning_end(&returning, fault);
 }

@@ -13,9 +13,11 @@
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/prefetch.h"
+#include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/tokens.h"
 #include <string.h>
@@ -32,8 +34,7 @@ void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__S
 static bool has_quit(const struct state *state, const struct step *step,
                      const struct child_record *child)
 {
-    return step->change->deployment->gradual && !change_is_job(step->change) &&
-           child_has_quit(state, child);
+    return !change_is_job(step->change) && child_has_quit(state, child);
 }
 
 static const struct child_record *subject_of(const struct state *state, const struct step *step)
@@ -124,15 +125,22 @@ static bool reload_has_failed(const struct step *step, const struct child_record
            child->rare->reload_index >= head->create_index && !head->rolling_back;
 }
 
+/* A job without dependencies or a policy is only started: it may run for longer than any deadline.
+ */
+static bool must_complete(const struct change *change)
+{
+    return change_is_job(change) && change->rule != NULL &&
+           (change->rule->update != NULL || change->rule->n_after > 0);
+}
+
 static void judge_starting(struct state *state, struct step *step, const struct child_record *child)
 {
-    const struct deployment *deployment = step->change->deployment;
     if (child->state == BROOD__CHILD_STATE__COMPLETED ||
         child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
         step_pass(state, step);
-    } else if (child_is_up(child) && !(deployment->gradual && change_is_job(step->change))) {
+    } else if (child_is_up(child) && !must_complete(step->change)) {
         bool known_to_work = step->trusted && step->failures == 0;
-        if (known_to_work || deployment->head->update->stable_ms == 0) step_pass(state, step);
+        if (known_to_work || step->change->update->stable_ms == 0) step_pass(state, step);
         else step_enter(state, step, STEP(WATCHING));
     }
 }
@@ -157,7 +165,7 @@ static void judge(struct state *state, struct step *step)
     bool given_up = (child->state == BROOD__CHILD_STATE__FAILED || has_quit(state, step, child)) &&
                     child->desired == BROOD__DESIRED__DESIRED_RUNNING;
     if (given_up || prefetch_has_failed(child) ||
-        step->failures >= step->change->deployment->head->update->max_failures) {
+        step->failures >= step->change->update->max_failures) {
         g_autofree char *reason = failure_of(state, child);
         step_fail(state, step, child, reason);
     } else if (step->state != STEP(DONE) && change_has_stopped_job(step->change, child)) {
@@ -167,9 +175,6 @@ static void judge(struct state *state, struct step *step)
         step_fail(state, step, NULL, reason);
     } else if (reload_has_failed(step, child)) {
         step_fail(state, step, child, child->rare->reload_error);
-    } else if (!step->change->deployment->gradual && child->prefetch != NULL &&
-               child->prefetch->done) {
-        prefetch_retry(state, child); /* a rollout has left it; its node's response now stops it */
     } else if (step->state == STEP(STARTING) &&
                child->rare->reloaded_index >= child->rare->reload_index) {
         judge_starting(state, step, child);
@@ -391,7 +396,7 @@ static void record_outcome(struct state *state, const struct deployment *deploym
         return;
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
-        if (has_run_well(state, change) && !change_starts_no_run(change))
+        if (!change->unchanged && has_run_well(state, change) && !change_starts_no_run(change))
             workload_record_good_run(state, change->name, change->target);
     }
 }
@@ -401,7 +406,7 @@ static void remove_emptied_services(struct state *state, const struct deployment
 {
     for (size_t i = 0; i < ended->change_count; i++) {
         const struct change *change = &ended->changes[i];
-        if ((change->target == NULL || change->target->service == NULL) &&
+        if (!change->unchanged && (change->target == NULL || change->target->service == NULL) &&
             state_service(state, change->name) != NULL &&
             !service_has_replicas(state, change->name))
             state_remove_service(state, change->name);
@@ -424,20 +429,39 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
     remove_emptied_services(state, deployment);
 }
 
-void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *settings)
+void rollout_restore_supervisors(struct state *state, const GPtrArray *settings)
 {
-    const struct supervisor_record *supervisor =
-        settings != NULL ? state_supervisor(state, settings->name) : NULL;
-    if (supervisor != NULL && !supervisor->removing && !supervisor_has_spec(supervisor, settings))
-        supervisor_put(state, settings, true);
+    for (guint i = 0; i < settings->len; i++) {
+        Brood__SupervisorSpec *spec = settings->pdata[i];
+        const struct supervisor_record *supervisor = state_supervisor(state, spec->name);
+        if (supervisor != NULL && !supervisor->removing && !supervisor_has_spec(supervisor, spec))
+            supervisor_put(state, spec, true);
+    }
+}
+
+void rollout_withdraw_runs(struct state *state, const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i], *holder = state_step(state, step->name);
+        const struct child_record *job = state_child(state, step->name);
+        if (job == NULL || !change_is_job(step->change) || !spec_is_job(job->spec) ||
+            !spec_is_same_release(job->spec, step->change->target))
+            continue;
+        /* The run may belong to a later release, or have been started by hand. */
+        const Brood__Run *run = child_current_run(job);
+        if (run != NULL &&
+            (holder != NULL ? holder == step : run->create_index <= deployment->head->modify_index))
+            run_withdraw(state, job);
+    }
 }
 
 void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason)
 {
     deployment->head->rolling_back = true;
     rollout_restart_siblings(state, deployment);
+    rollout_withdraw_runs(state, deployment);
     deployment_reverse(state, deployment);
-    rollout_restore_supervisor(state, deployment->supervisor_before);
+    rollout_restore_supervisors(state, deployment->supervisors_before);
     deployment_enter(state, deployment, DEPLOYMENT(RUNNING), reason);
 }
 
@@ -548,6 +572,19 @@ static void pace(struct state *state, struct deployment *deployment)
     pacer_close(&pacer);
 }
 
+/* The entries that have failed decide for the whole release. If they disagree, a pause leaves the
+ * choice to the operator. */
+static Brood__UpdatePolicy__OnFailure failure_action(const struct deployment *deployment)
+{
+    Brood__UpdatePolicy__OnFailure action = ON_FAILURE(CONTINUE);
+    for (size_t i = 0; i < deployment->step_count && action != ON_FAILURE(PAUSE); i++) {
+        const struct step *step = &deployment->steps[i];
+        if (step->state == STEP(FAILED) && step->change->update->on_failure != ON_FAILURE(CONTINUE))
+            action = step->change->update->on_failure;
+    }
+    return action;
+}
+
 /* A rollback that fails stops immediately: continuing would take down what still works. */
 static void handle_failure(struct state *state, struct deployment *deployment, bool has_open_steps)
 {
@@ -555,13 +592,14 @@ static void handle_failure(struct state *state, struct deployment *deployment, b
     bool returns = deployment_is_rollback(deployment);
     g_autofree char *reason =
         last_failure(head, returns ? "the rollback has stopped, because " : "");
-    bool has_no_way_back = returns || (head->kind == DEPLOYMENT_KIND(RESTART) &&
-                                       head->update->on_failure != ON_FAILURE(PAUSE));
-    if (has_no_way_back || (head->update->on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
+    Brood__UpdatePolicy__OnFailure on_failure = failure_action(deployment);
+    bool has_no_way_back =
+        returns || (head->kind == DEPLOYMENT_KIND(RESTART) && on_failure != ON_FAILURE(PAUSE));
+    if (has_no_way_back || (on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
         rollout_end(state, deployment, DEPLOYMENT(FAILED), reason);
-    } else if (head->update->on_failure == ON_FAILURE(ROLLBACK)) {
+    } else if (on_failure == ON_FAILURE(ROLLBACK)) {
         if (keeps_token(state, deployment, reason)) rollout_roll_back(state, deployment, reason);
-    } else if (head->update->on_failure == ON_FAILURE(PAUSE)) {
+    } else if (on_failure == ON_FAILURE(PAUSE)) {
         deployment_enter(state, deployment, DEPLOYMENT(PAUSED), reason);
     } else {
         pace(state, deployment);
@@ -594,8 +632,7 @@ void deployment_advance(struct state *state, struct deployment *deployment)
     bool has_open_steps =
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
     if (counts[STEP(FAILED)] > 0) handle_failure(state, deployment, has_open_steps);
-    else if (!has_open_steps || deployment->gradual || counts[STEP(WAITING)] > 0)
-        pace(state, deployment);
+    else pace(state, deployment);
 }
 
 /* --------------------------------------------------------------------- time */
@@ -617,7 +654,7 @@ static void miss_deadline(struct state *state, struct deployment *deployment)
             child != NULL ? child_condition(child) : g_strdup(deployment->head->reason);
         g_autofree char *reason =
             g_strdup_printf("the deadline of %" G_GINT64_FORMAT " ms has passed; %s",
-                            deployment->head->update->deadline_ms, why);
+                            step->change->update->deadline_ms, why);
         step_fail(state, step, child, reason);
     }
     deployment->progress_index = state->revision;
@@ -630,7 +667,8 @@ bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *co
     struct deployment *deployment = deployment_edit(state, found);
     for (size_t i = 0; i < deployment->step_count; i++) {
         struct step *step = &deployment->steps[i];
-        if (step->state == STEP(WATCHING) && step->since_index <= command->stable_index)
+        if (step->state == STEP(WATCHING) && step->since_index <= command->stable_index &&
+            (!command->has_stable_ms || step->change->update->stable_ms <= command->stable_ms))
             step_pass(state, step);
     }
     if (deployment->head->state == DEPLOYMENT(RUNNING) &&

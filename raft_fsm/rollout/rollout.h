@@ -11,12 +11,12 @@
 #define ON_FAILURE(what) BROOD__UPDATE_POLICY__ON_FAILURE__##what
 
 /* ---- deploy.c: how a deployment begins */
-/* Does it replace children a few at a time, instead of all at once? */
-bool manifest_is_gradual(const Brood__ApplyManifest *command);
+/* Whether the spec has the manifest's owner or, if neither has one, its supervisor. */
+bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct spec *spec);
 /* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
  * active deployment, which may be about to create more, even if the two have no name in common. */
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
-/* Checks the limit on gradual deployments. Superseding the gradual deployment of `replaced` (which
+/* Checks the limit on active deployments. Superseding the deployment of `replaced` (which
  * may be NULL) is always allowed. */
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault);
@@ -25,31 +25,34 @@ struct manifest_plan {
     const GPtrArray
         *steps; /* Brood__PlanStep *: one for each entry, then one for each pruned name */
     bool has_changes;
-    bool updates_supervisor;
+    const GPtrArray *supervisors; /* Brood__SupervisorStep * */
 };
 /* Called before any child is changed. Returns the number of the deployment that carries out the
  * plan. That is a new one, unless the same manifest is being deployed or has been. */
 uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
                                 const struct manifest_plan *plan);
-/* The policy of a deployment whose manifest has no `update`: all at once, and only watched. */
-Brood__UpdatePolicy plain_update_policy(void);
-/* An empty draft for the current command, with a copy of `update`. `pace` may be NULL. */
+/* An empty draft for the current command. `pace` may be NULL. */
 struct deployment *deployment_draft(const struct state *state, Brood__Deployment__Kind kind,
-                                    const Brood__UpdatePolicy *update, const Brood__Pace *pace);
+                                    const Brood__Pace *pace);
 /* A draft with the workload's policy and one change, whose `before` is the newest revision. The
  * caller sets the target, unless it removes the workload. `pace` may be NULL. */
 struct deployment *workload_draft(const struct state *state, const struct workload *workload,
                                   Brood__Deployment__Kind kind, const Brood__Pace *pace);
+/* Overrides the policy of each change with the fields that `pace` has. Accepts NULL. */
 void deployment_set_pace(struct deployment *deployment, const Brood__Pace *pace);
 /* Makes the deployment act for the token of the current command, or for no token. */
 void deployment_set_token(const struct state *state, struct deployment *deployment);
 /* Sets in a change of a draft what a rollback returns to: the last generation that ran well, or the
  * newest one if none did. */
 void change_set_fallback(const struct state *state, struct change *change);
+/* Records in a change of a draft the policy that is stored at present. */
+void change_set_policy_before(const struct state *state, struct change *change);
 /* Takes ownership of a draft without steps. Aborts the deployments that have one of its names,
  * gives its services their targets, and returns its number. */
 uint64_t deployment_begin(struct state *state, struct deployment *draft);
-/* Stores the target and count of a change in its service's record, if it is a service. */
+/* Whether the change's target, count and policy are stored, and no deployment holds its name. */
+bool change_is_current(const struct state *state, const struct change *change);
+/* Stores the target, count and policy of a change in its service's record, if it is a service. */
 void change_put_service(struct state *state, const struct change *change);
 
 /* ---- steps.c: from changes to steps */
@@ -70,8 +73,25 @@ void deployment_reverse(struct state *state, struct deployment *deployment);
 /* Rolls back an ended deployment. */
 struct deployment *rollback_of_deployment(const struct state *state, const struct deployment *ended,
                                           const Brood__Pace *pace, struct fault *fault);
-/* Rolls back everything that its owner has deployed to its supervisor after an ended deployment. */
+/* Selects the deployments that concern an owner, a supervisor, or both. */
+struct release_filter {
+    const char *owner, *supervisor; /* NULL: any */
+    const Brood__Token *token;      /* what it may not read is ignored; NULL: nothing is */
+};
+/* The filter of a request, which borrows from the arguments. */
+struct release_filter release_filter_of(const struct state *state,
+                                        const Brood__DeploymentRequest *request,
+                                        const Brood__Token *token);
+/* The selected applies and rollbacks with a number above `after`, newest first. The caller unrefs
+ * the array, which borrows them. */
+GPtrArray *releases_after(const struct state *state, const struct release_filter *filter,
+                          uint64_t after);
+/* The newest of them that has changed something other than a job; NULL if there is none. */
+const struct deployment *release_latest(const struct state *state,
+                                        const struct release_filter *filter);
+/* Rolls back all selected releases after an ended deployment. */
 struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
+                                          const struct release_filter *filter,
                                           const Brood__Pace *pace, struct fault *fault);
 /* Returns a workload to an earlier revision, or undoes its removal: ServiceRequest ROLLBACK. */
 struct deployment *rollback_of_workload(const struct state *state,
@@ -92,8 +112,11 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
                  const char *reason);
 /* Reverses an active deployment, which will then end as rolled_back. */
 void rollout_roll_back(struct state *state, struct deployment *deployment, const char *reason);
-/* Gives a supervisor these settings again, if it exists. Accepts NULL. */
-void rollout_restore_supervisor(struct state *state, Brood__SupervisorSpec *settings);
+/* Withdraws the unfinished runs that the deployment has begun: see run_withdraw. An active
+ * deployment must come from deployment_edit. */
+void rollout_withdraw_runs(struct state *state, const struct deployment *deployment);
+/* Restores each Brood__SupervisorSpec in the array, if its supervisor exists. */
+void rollout_restore_supervisors(struct state *state, const GPtrArray *settings);
 /* Starts the children that a supervisor with `on_limit: stop_all` has stopped along with a failed
  * step. */
 void rollout_restart_siblings(struct state *state, const struct deployment *deployment);

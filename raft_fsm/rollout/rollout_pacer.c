@@ -256,6 +256,12 @@ static enum pacer_decision check_room(struct pacer *pacer, const struct step *st
 
 /* ---------------------------------------------------------------- all of it */
 
+/* The entries of a release share their turns, except those that are replaced all at once. */
+static bool takes_turn(const struct step *step)
+{
+    return step->disrupts && step->change->update->max_parallel > 0;
+}
+
 /* Does a waiting step count for max_parallel, because it has a surge replica? */
 static bool keeps_turn(const struct pacer *pacer, const struct step *step)
 {
@@ -270,7 +276,7 @@ static void count_step(struct pacer *pacer, const struct step *step)
     bool waits = step->state == STEP(WAITING);
     bool begun = step->state == STEP(STARTING) || step->state == STEP(WATCHING);
     bool replaces = step->action == STEP_ACTION(CREATE) || step->action == STEP_ACTION(UPDATE);
-    pacer->busy += step->disrupts && (begun || keeps_turn(pacer, step));
+    pacer->busy += takes_turn(step) && (begun || keeps_turn(pacer, step));
     pacer->moving = pacer->moving || begun;
     pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
     pacer->failed = pacer->failed || step->state == STEP(FAILED);
@@ -286,7 +292,7 @@ void pacer_open(struct pacer *pacer, const struct state *state, const struct dep
                             .tallies = g_new0(struct tally, deployment->change_count),
                             .stranded = g_hash_table_new(NULL, NULL)};
     budget_open(&pacer->budget, state, judge_absence, pacer);
-    for (size_t i = 0; deployment->gradual && i < deployment->change_count; i++)
+    for (size_t i = 0; i < deployment->change_count; i++)
         find_stranded(pacer, &deployment->changes[i]);
     for (size_t i = 0; i < deployment->change_count; i++) {
         if (!trial_needs_promotion(&deployment->changes[i])) continue;
@@ -326,18 +332,16 @@ enum pacer_decision pacer_may_stop(struct pacer *pacer, const struct step *step,
 {
     enum pacer_decision decision = child_serves(child) ? check_surge(pacer, step, child) : PACER_GO;
     return decision == PACER_GO
-               ? check_budget(pacer, step, child, pacer->deployment->head->update->max_parallel)
+               ? check_budget(pacer, step, child, step->change->update->max_parallel)
                : decision;
 }
 
 /* Pruned objects are deleted last, once their replacements work. A surplus replica waits only for
- * its own service, even in an apply without `update`. */
+ * its own service. */
 static enum pacer_decision may_delete(struct pacer *pacer, const struct step *step,
                                       const struct child_record *child)
 {
-    const struct deployment *deployment = pacer->deployment;
     if (step->change->target == NULL) {
-        if (!deployment->gradual) return PACER_GO;
         return pacer->failed                               ? PACER_NEVER
                : pacer->open > 0 || pacer->needs_promotion ? PACER_WAIT
                                                            : PACER_GO;
@@ -347,16 +351,15 @@ static enum pacer_decision may_delete(struct pacer *pacer, const struct step *st
     const struct tally *tally = tally_of(pacer, step->change);
     if (tally->has_failed) return PACER_NEVER;
     if (trial_needs_promotion(step->change) || tally->replacing > 0) return PACER_WAIT;
-    return check_budget(pacer, step, child,
-                        deployment->gradual ? deployment->head->update->max_parallel : 1);
+    return check_budget(pacer, step, child, step->change->update->max_parallel);
 }
 
 /* A job gets its new program only when its present run has ended. Once stored, that program would
  * run even if the rollout had failed in the meantime. */
 static bool waits_for_run(const struct step *step, const struct child_record *child)
 {
-    if (!step->change->deployment->gradual || step->action != STEP_ACTION(UPDATE) ||
-        !change_is_job(step->change) || child == NULL || !child_is_left_to_finish(child))
+    if (step->action != STEP_ACTION(UPDATE) || !change_is_job(step->change) || child == NULL ||
+        !child_is_left_to_finish(child))
         return false;
     message_autofree Brood__ChildSpec *now = spec_unpack(child_assigned_spec(child));
     message_autofree Brood__ChildSpec *target = spec_unpack(step->change->target);
@@ -366,9 +369,8 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
 static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child)
 {
-    const Brood__Deployment *head = pacer->deployment->head;
-    bool needs_turn = step->disrupts && !keeps_turn(pacer, step);
-    bool full = head->update->max_parallel > 0 && pacer->busy >= head->update->max_parallel;
+    bool needs_turn = takes_turn(step) && !keeps_turn(pacer, step);
+    bool full = pacer->busy >= step->change->update->max_parallel;
     bool repairs = deployment_is_rollback(pacer->deployment) && !child_is_up(child);
     if (needs_turn && full && !repairs) return PACER_WAIT;
     const struct order_decision *order = order_of(pacer, step->change);

@@ -89,17 +89,6 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     return child->prefetch != NULL || needs_watching(derivation, child);
 }
 
-/* An apply without `update` changes a child that is not a replica directly, before the first
- * step. */
-static bool begins_at_once(const struct change *change, const struct step *step)
-{
-    const struct deployment *deployment = change->deployment;
-    if (deployment->gradual || deployment_is_rollback(deployment)) return false;
-    return step->action == STEP_ACTION(NONE) ||
-           (strcmp(step->name, change->name) == 0 &&
-            (step->action != STEP_ACTION(DELETE) || change->target == NULL));
-}
-
 static const struct step *take_former(struct derivation *derivation, const char *name)
 {
     const struct step *former = NULL;
@@ -127,7 +116,7 @@ static void append_skipped(struct derivation *derivation, const struct step *for
 /* While a child is being replaced, its surge replica may be all that serves. */
 static void append_new(struct derivation *derivation, struct step *step, const struct step *former)
 {
-    step->state = begins_at_once(derivation->change, step) ? STEP(STARTING) : STEP(WAITING);
+    step->state = STEP(WAITING);
     step->since_index = derivation->state->revision;
     if (former != NULL) step->failures = former->failures;
     if (former != NULL && former->surge == SURGE_SERVING && step->action != STEP_ACTION(DELETE)) {
@@ -368,10 +357,12 @@ void deployment_reverse(struct state *state, struct deployment *deployment)
     replacement_begin(&replacement, state, deployment);
     for (size_t i = 0; i < deployment->change_count; i++) {
         struct change *change = &deployment->changes[i];
-        if (change_is_irreversible(change)) keep_steps(&replacement, change, true);
+        if (change->unchanged || change_is_irreversible(change))
+            keep_steps(&replacement, change, true);
         else reverse_change(&replacement, change);
     }
     replacement_end(&replacement);
     for (size_t i = 0; i < deployment->change_count; i++)
-        change_put_service(state, &deployment->changes[i]);
+        if (!deployment->changes[i].unchanged || change_is_current(state, &deployment->changes[i]))
+            change_put_service(state, &deployment->changes[i]);
 }

@@ -13,7 +13,7 @@
 bool needs_canaries(const struct change *change)
 {
     const Brood__Deployment *head = change->deployment->head;
-    return head->update->canary > 0 && !head->promoted && !head->rolling_back &&
+    return change->update->canary > 0 && !head->promoted && !head->rolling_back &&
            head->kind == DEPLOYMENT_KIND(APPLY);
 }
 
@@ -29,7 +29,7 @@ static size_t canary_count(const struct change *change)
 
 static size_t canaries_left(const struct change *change)
 {
-    size_t limit = change->deployment->head->update->canary;
+    size_t limit = change->update->canary;
     return limit - MIN(limit, canary_count(change));
 }
 

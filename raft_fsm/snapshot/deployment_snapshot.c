@@ -45,6 +45,9 @@ static void fill_change(Brood__SnapshotDeployment__Change *message, const struct
     brood__snapshot_deployment__change__init(message);
     message->name = change->name;
     message->rule = change->rule;
+    message->update = (Brood__UpdatePolicy *)change->update;
+    message->start_first_before = change->start_first_before;
+    message->unchanged = change->unchanged;
     message->update_before = change->update_before;
     message->count = change->count;
     message->count_before = change->count_before;
@@ -87,11 +90,11 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.n_changes = count;
     message.order = deployment->order;
     message.n_order = deployment->order != NULL ? g_strv_length(deployment->order) : 0;
-    message.supervisor_before = deployment->supervisor_before;
+    message.supervisors_before = (Brood__SupervisorSpec **)deployment->supervisors_before->pdata;
+    message.n_supervisors_before = deployment->supervisors_before->len;
     message.token = deployment->token;
     message.digest = deployment->digest;
     message.progress_index = deployment->progress_index;
-    message.gradual = deployment->gradual;
     message.blocked_by = deployment->blocked_by;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
@@ -143,6 +146,9 @@ static bool restore_change(const struct state *state, struct deployment *deploym
         deployment_add_change(deployment, &(struct change){
                                               .name = message->name,
                                               .rule = message->rule,
+                                              .update = message->update,
+                                              .start_first_before = message->start_first_before,
+                                              .unchanged = message->unchanged,
                                               .update_before = message->update_before,
                                               .count = message->count,
                                               .count_before = message->count_before,
@@ -175,15 +181,15 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
         deployment_number(message->head->id) != number || state_deployment(state, number) != NULL)
         return "a deployment cannot be read";
     struct deployment *deployment = deployment_new(message_copy(&message->head->base));
-    if (message->supervisor_before != NULL)
-        deployment->supervisor_before = message_copy(&message->supervisor_before->base);
+    for (size_t i = 0; i < message->n_supervisors_before; i++)
+        g_ptr_array_add(deployment->supervisors_before,
+                        message_copy(&message->supervisors_before[i]->base));
     if (message->n_order > 0) deployment->order = g_new0(char *, message->n_order + 1);
     for (size_t i = 0; i < message->n_order; i++)
         deployment->order[i] = g_strdup(message->order[i]);
     deployment->token = g_strdup(message->token);
     deployment->digest = message->digest;
     deployment->progress_index = message->progress_index;
-    deployment->gradual = message->gradual;
     deployment->blocked_by = message->blocked_by;
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, deployment, message->changes[i])) continue;

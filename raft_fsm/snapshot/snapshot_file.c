@@ -5,9 +5,9 @@
 #include <gnutls/crypto.h>
 #include <string.h>
 
-#define FORMAT 2
+#define FORMAT 3
 #define FILE_PREFIX "brood snapshot "
-#define FIRST_LINE FILE_PREFIX "2\n" /* with FORMAT */
+#define FIRST_LINE FILE_PREFIX "3\n" /* with FORMAT */
 #define LINE_MAX_BYTES 32
 #define LENGTH_BYTES 4 /* before each record */
 #define DIGEST_BYTES 32

@@ -147,7 +147,7 @@ static void deployments_note_child(struct state *state, const struct child_recor
     if (old->want_down && next->node == NULL && old->epoch < step->since_index)
         deployment->progress_index = state->revision;
     step->failures += new_failures(old, next);
-    if (cuts_trial_short(step, old, next)) step->failures = deployment->head->update->max_failures;
+    if (cuts_trial_short(step, old, next)) step->failures = step->change->update->max_failures;
     if (step->state == STEP(WATCHING) &&
         (!child_is_up(next) || child_fencing_token(old) != child_fencing_token(next)))
         step_set_state(step, STEP(STARTING));

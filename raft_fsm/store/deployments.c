@@ -21,6 +21,8 @@ struct deployment *deployment_new(Brood__Deployment *head)
     g_atomic_ref_count_init(&deployment->references);
     deployment->head = head;
     deployment->names = g_string_chunk_new(256);
+    deployment->policies = g_ptr_array_new_with_free_func(message_free);
+    deployment->supervisors_before = g_ptr_array_new_with_free_func(message_free);
     return deployment;
 }
 
@@ -48,6 +50,20 @@ struct exposure trial_copy(const struct exposure *trial)
     return copy;
 }
 
+void change_set_update(struct change *change, const Brood__UpdatePolicy *update)
+{
+    const Brood__Pace *pace = change->deployment->head->pace;
+    GPtrArray *policies = change->deployment->policies;
+    Brood__UpdatePolicy own = BROOD__UPDATE_POLICY__INIT;
+    if (update != NULL) own = *update;
+    if (pace != NULL && pace->has_max_parallel) MESSAGE_SET(&own, max_parallel, pace->max_parallel);
+    if (pace != NULL && pace->has_stable_ms) MESSAGE_SET(&own, stable_ms, pace->stable_ms);
+    /* Most entries have the policy of the one before them. */
+    if (policies->len == 0 || !message_equal(policies->pdata[policies->len - 1], &own.base))
+        g_ptr_array_add(policies, message_copy(&own.base));
+    change->update = policies->pdata[policies->len - 1];
+}
+
 struct change *deployment_add_change(struct deployment *deployment, const struct change *change)
 {
     deployment->changes = make_room(deployment->changes, deployment->change_count, sizeof *change);
@@ -57,6 +73,7 @@ struct change *deployment_add_change(struct deployment *deployment, const struct
     copy->name = g_string_chunk_insert(deployment->names, change->name);
     copy->step_count = 0;
     copy->trial = trial_copy(&change->trial);
+    change_set_update(copy, change->update);
     if (change->target != NULL) spec_ref(change->target);
     if (change->before != NULL) spec_ref(change->before);
     if (change->rule != NULL) copy->rule = message_copy(&change->rule->base);
@@ -65,7 +82,7 @@ struct change *deployment_add_change(struct deployment *deployment, const struct
     return copy;
 }
 
-void deployment_drop_change(struct deployment *deployment)
+static void deployment_drop_change(struct deployment *deployment)
 {
     struct change *change = &deployment->changes[--deployment->change_count];
     g_clear_pointer(&change->trial.canaries, g_tree_unref);
@@ -113,13 +130,12 @@ static struct deployment *deployment_copy(const struct deployment *old,
         for (size_t j = 0; j < old->changes[i].step_count; j++)
             change_add_step(change, change_step(&old->changes[i], j));
     }
-    if (old->supervisor_before != NULL)
-        copy->supervisor_before = message_copy(&old->supervisor_before->base);
+    for (guint i = 0; i < old->supervisors_before->len; i++)
+        g_ptr_array_add(copy->supervisors_before, message_copy(old->supervisors_before->pdata[i]));
     copy->order = g_strdupv(old->order);
     copy->token = g_strdup(old->token);
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
-    copy->gradual = old->gradual;
     copy->blocked_by = old->blocked_by;
     return copy;
 }
@@ -141,7 +157,8 @@ void deployment_unref(struct deployment *deployment)
     g_string_chunk_free(deployment->names);
     g_strfreev(deployment->order);
     g_free(deployment->token);
-    message_free(deployment->supervisor_before);
+    g_ptr_array_unref(deployment->policies);
+    g_ptr_array_unref(deployment->supervisors_before);
     message_free(deployment->head);
     g_free(deployment);
 }
@@ -258,6 +275,45 @@ char *child_condition(const struct child_record *child)
                        child->reason[0] != '\0' ? ": " : "", child->reason, NULL);
 }
 
+int64_t deployment_deadline_ms(const struct deployment *deployment)
+{
+    int64_t begun_ms = 0, waiting_ms = 0;
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct step *step = &deployment->steps[i];
+        int64_t own_ms = step->change->update->deadline_ms;
+        if (step->state == STEP(WAITING)) waiting_ms = MAX(waiting_ms, own_ms);
+        else if (step->state == STEP(STARTING) || step->state == STEP(WATCHING))
+            begun_ms = MAX(begun_ms, own_ms);
+    }
+    return begun_ms > 0 ? begun_ms : waiting_ms;
+}
+
+static bool matches(const char *wanted, const char *value)
+{
+    return wanted == NULL || g_strcmp0(wanted, value) == 0;
+}
+
+bool deployment_concerns(const struct deployment *deployment, const char *owner,
+                         const char *supervisor)
+{
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        const struct spec *spec = change->target != NULL ? change->target : change->before;
+        if (spec != NULL && matches(owner, spec->owner) && matches(supervisor, spec->supervisor))
+            return true;
+    }
+    return matches(owner, deployment->head->owner) &&
+           matches(supervisor, deployment->head->supervisor);
+}
+
+bool deployment_only_watches(const struct deployment *deployment)
+{
+    for (size_t i = 0; i < deployment->change_count; i++)
+        if (deployment->changes[i].before != NULL && !deployment->changes[i].unchanged)
+            return false;
+    return deployment->by_state[STEP(WAITING)] == 0;
+}
+
 uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment)
 {
     int64_t grace_ms = 0;
@@ -348,7 +404,8 @@ static size_t ended_bytes(const struct deployment *deployment)
         const struct change *change = &deployment->changes[i];
         if (change->rule != NULL) bytes += (1 + change->rule->n_after) * OVERHEAD_BYTES;
         if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
-        if (change->before != NULL) bytes += OVERHEAD_BYTES + change->before->size;
+        if (change->before != NULL && !change->unchanged)
+            bytes += OVERHEAD_BYTES + change->before->size;
     }
     return bytes + deployment->step_count * OVERHEAD_BYTES;
 }
@@ -366,10 +423,10 @@ static void add_to_indexes(struct state *state, struct deployment *deployment)
     }
     g_tree_insert(store->active, deployment, deployment);
     if (deployment->blocked_by != 0) g_tree_insert(store->blocked, deployment, deployment);
-    store->gradual += deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, 1);
     for (size_t i = 0; i < deployment->change_count; i++)
-        g_hash_table_add(store->changes, &deployment->changes[i]);
+        if (!deployment->changes[i].unchanged)
+            g_hash_table_add(store->changes, &deployment->changes[i]);
     for (size_t i = 0; i < deployment->step_count; i++)
         g_hash_table_add(store->steps, &deployment->steps[i]);
 }
@@ -387,10 +444,10 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
     g_tree_remove(store->active, deployment);
     g_tree_remove(store->blocked, deployment);
     g_tree_remove(store->touched, deployment);
-    store->gradual -= deployment->gradual;
     blobs_count_deployment(state->blobs, deployment, -1);
     for (size_t i = 0; i < deployment->change_count; i++)
-        g_hash_table_remove(store->changes, &deployment->changes[i]);
+        if (!deployment->changes[i].unchanged)
+            g_hash_table_remove(store->changes, &deployment->changes[i]);
     for (size_t i = 0; i < deployment->step_count; i++)
         g_hash_table_remove(store->steps, &deployment->steps[i]);
 }
@@ -536,11 +593,12 @@ void deployments_erase_workload(struct state *state, const char *name, uint64_t 
         uint64_t number = deployment->head->create_index;
         const struct change *change = deployment_find_change(deployment, name);
         if (change != NULL && first <= number && number <= last &&
-            !deployment_is_active(deployment)) {
+            (change->unchanged || !deployment_is_active(deployment))) {
             remove_from_indexes(state, deployment);
             deployment = deployment_copy(deployment, change);
             drop_failures(deployment->head, name);
             state_load_deployment(state, deployment);
+            deployment_edit(state, deployment);
         }
         at = g_tree_upper_bound(all, deployment);
     }
@@ -627,6 +685,7 @@ bool child_has_quit(const struct state *state, const struct child_record *child)
 
 static const char *check_change(const struct state *state, const struct change *change)
 {
+    if (change->unchanged) return change->step_count > 0 ? "an unchanged entry has steps" : NULL;
     if (state_change(state, change->name) != change) return "a name is in two active deployments";
     if (change->target == NULL || change->target->service == NULL) return NULL;
     const struct service_record *service = state_service(state, change->name);
@@ -676,7 +735,8 @@ const char *deployments_check_invariants(const struct state *state)
         for (size_t i = 0; broken == NULL && i < deployment->step_count; i++)
             broken = check_step(state, &deployment->steps[i]);
         if (broken != NULL) return broken;
-        changes += deployment->change_count;
+        for (size_t i = 0; i < deployment->change_count; i++)
+            changes += !deployment->changes[i].unchanged;
         steps += deployment->step_count;
     }
     if (changes != g_hash_table_size(store->changes)) return "a change belongs to no deployment";

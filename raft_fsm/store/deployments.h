@@ -57,12 +57,19 @@ struct change {
     struct spec *target;    /* NULL: it is removed */
     struct spec *before;    /* what a rollback returns to; NULL: there was nothing of this name */
     Brood__EntryRule *rule; /* for `after` and `start_first`; or NULL */
-    Brood__UpdatePolicy *update_before; /* of a service that it removes; or NULL */
+    /* Governs its steps, and includes the deployment's pace. It belongs to the deployment. The
+     * policy that is stored with the target is `rule->update`. */
+    const Brood__UpdatePolicy *update;
+    Brood__UpdatePolicy *update_before; /* the stored policy that a rollback restores; or NULL */
     int32_t count, count_before;        /* where `target` or `before` is a template */
     uint64_t revision_before;           /* the generation that `before` was */
     uint64_t returns_to;                /* not 0: `target` is a return to this generation */
     size_t first_step, step_count;      /* its part of the deployment's steps */
     struct exposure trial;
+    bool start_first_before;
+    /* The release lists it, but changes at most its policy. It has no steps, and does not hold the
+     * name: state_change does not find it. */
+    bool unchanged;
     bool adopts; /* other children that have its replicas' names become replicas */
     /* It was stopped, so the service that it becomes, or what a rollback creates, is too. */
     bool was_stopped;
@@ -76,10 +83,11 @@ struct deployment {
     size_t change_count, step_count;
     struct change *changes;
     struct step *steps;
-    GStringChunk *names;                      /* of the changes and steps */
-    size_t by_state[STEP(SKIPPED) + 1];       /* how many steps are in each state */
-    size_t touched_first, touched_end;        /* no step outside of these positions is touched */
-    Brood__SupervisorSpec *supervisor_before; /* NULL: it has left the supervisor as it was */
+    GStringChunk *names;                /* of the changes and steps */
+    size_t by_state[STEP(SKIPPED) + 1]; /* how many steps are in each state */
+    size_t touched_first, touched_end;  /* no step outside of these positions is touched */
+    GPtrArray *policies;                /* Brood__UpdatePolicy *, shared by its changes */
+    GPtrArray *supervisors_before;      /* Brood__SupervisorSpec *: of those that it has changed */
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
     uint64_t digest; /* of its manifest */
     char *token;     /* the id of the token that began or last resumed it; or NULL */
@@ -87,7 +95,6 @@ struct deployment {
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;
-    bool gradual; /* false for an apply that changes everything at once, and for its rollback */
     bool changed; /* visibly, by the current command */
 };
 
@@ -97,6 +104,14 @@ struct spec *step_target(const struct step *step);
 bool step_is_testing(const struct step *step, const struct spec *spec);
 /* The name of its child's service, or NULL. Borrowed. */
 const char *step_service(const struct step *step);
+/* How long it may go without progress: the longest deadline_ms of the steps that have begun, or
+ * else of those that wait. Cost: O(steps). */
+int64_t deployment_deadline_ms(const struct deployment *deployment);
+/* Whether it, or one of its entries, has this owner and this supervisor. NULL matches any. */
+bool deployment_concerns(const struct deployment *deployment, const char *owner,
+                         const char *supervisor);
+/* Whether it has only created things, and has nothing left to do but watch them. */
+bool deployment_only_watches(const struct deployment *deployment);
 /* How much longer than deadline_ms the deployment may go without progress at present, because
  * processes of earlier specs are using their time to stop. Cost: O(steps). */
 uint64_t deployment_grace_ms(const struct state *state, const struct deployment *deployment);

@@ -14,7 +14,6 @@ struct deployments {
     GTree *touched;  /* those that the current command may have allowed to advance */
     /* Of active ones, hashed by name; the iteration order is never used. */
     GHashTable *changes, *steps;
-    size_t gradual; /* active ones */
     size_t ended_bytes;
     uint64_t acting; /* the one that is changing children just now; 0: none */
 };
@@ -24,14 +23,14 @@ void deployments_free(struct deployments *deployments);
 /* A deployment that is not stored yet is a *draft*. This one takes ownership of `head`. */
 struct deployment *deployment_new(Brood__Deployment *head);
 /* Appends a copy of `change` to a draft, with its own name, messages and references. Invalidates
- * pointers to the draft's other changes. */
+ * pointers to the draft's other changes. `update` may be NULL for the defaults. */
 struct change *deployment_add_change(struct deployment *deployment, const struct change *change);
 /* A deep copy, which a change may take ownership of. */
 struct exposure trial_copy(const struct exposure *trial);
 /* Adds a copy of the name, unless it is present. */
 void trial_add_canary(struct exposure *trial, const char *name);
-/* Undoes the last call of deployment_add_change, for a change without steps. */
-void deployment_drop_change(struct deployment *deployment);
+/* Gives the change a copy of `update` (NULL: the defaults), overridden by the deployment's pace. */
+void change_set_update(struct change *change, const Brood__UpdatePolicy *update);
 /* Appends a copy of `step` to the steps of a change, which must be the deployment's last steps.
  * Invalidates pointers to other steps. */
 struct step *change_add_step(struct change *change, const struct step *step);

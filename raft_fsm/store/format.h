@@ -10,10 +10,10 @@
 #ifndef BROOD_RAFT_FSM_STORE_FORMAT_H
 #define BROOD_RAFT_FSM_STORE_FORMAT_H
 
-/* 1: development builds before the first release. 2: brood 0.1. */
-#define STATE_FORMAT 2 /* the newest that this release understands */
+/* 1, 2: development builds before the first release. 3: brood 0.1. */
+#define STATE_FORMAT 3 /* the newest that this release understands */
 /* A new cluster starts with this format. Data directories and snapshots of an older one are
  * refused. */
-#define STATE_FORMAT_OLDEST 2
+#define STATE_FORMAT_OLDEST 3
 
 #endif

@@ -211,7 +211,6 @@ START_TEST(children_of_one_manifest_start_in_its_order)
     command->apply_manifest = g_new(Brood__ApplyManifest, 1);
     brood__apply_manifest__init(command->apply_manifest);
     command->apply_manifest->release = message_new(&brood__release__descriptor);
-    command->apply_manifest->supervisor = g_strdup("shop");
     command->apply_manifest->n_children = G_N_ELEMENTS(names);
     command->apply_manifest->children = g_new0(Brood__ChildSpec *, G_N_ELEMENTS(names));
     for (size_t i = 0; i < G_N_ELEMENTS(names); i++) {

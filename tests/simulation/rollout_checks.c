@@ -159,10 +159,8 @@ static uint32_t limit_of_service(const struct service_record *service)
 
 static uint32_t limit_of_step(const struct step *step)
 {
-    const struct deployment *deployment = step->change->deployment;
     if (step->change->target == NULL) return NO_LIMIT; /* the whole service is removed */
-    if (!deployment->gradual && step->action == STEP_ACTION(DELETE)) return 1;
-    uint32_t limit = deployment->head->update->max_parallel;
+    uint32_t limit = step->change->update->max_parallel;
     return limit > 0 ? limit : NO_LIMIT;
 }
 
@@ -364,25 +362,26 @@ static unsigned requested_release(const struct state *state, const Brood__Comman
 
 /* The budget check takes a deployment's limit from its policy, so that must be the requested one.
  */
-static void check_policy(const struct state *state, const Brood__Deployment *head,
+static void check_policy(const struct state *state, const struct change *change,
                          const Brood__Command *command)
 {
+    const Brood__Deployment *head = change->deployment->head;
     uint32_t limit;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
-        const Brood__UpdatePolicy *update = command->apply_manifest->release->update;
-        limit = update != NULL ? update->max_parallel : 0;
+        const Brood__UpdatePolicy *update =
+            command->apply_manifest->rules[change - change->deployment->changes]->update;
+        limit = update != NULL ? update->max_parallel : 1;
     } else if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
         const Brood__ServiceRequest *request = command->service_request;
         const struct service_record *service = state_service(state, request->name);
-        bool is_at_once = head->kind == DEPLOYMENT_KIND(ROLLBACK) && service->update == NULL;
         limit = request->pace != NULL ? request->pace->max_parallel
-                : is_at_once          ? 0
+
                                       : limit_of_service(service);
     } else {
         return;
     }
-    if (head->update->max_parallel != limit)
-        world_fail("%s has max_parallel %u instead of %u", head->id, head->update->max_parallel,
+    if (change->update->max_parallel != limit)
+        world_fail("%s has max_parallel %u instead of %u", head->id, change->update->max_parallel,
                    limit);
 }
 
@@ -401,7 +400,7 @@ static moment ready_for(const struct child_record *child)
 static void check_step(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
-    moment stable = (moment)step->change->deployment->head->update->stable_ms * MILLISECOND;
+    moment stable = (moment)step->change->update->stable_ms * MILLISECOND;
     bool passes = step->state == STEP(DONE) && step->since_index == state_revision(state);
     if (passes && step->action != STEP_ACTION(DELETE) &&
         (!has_process(state, child) || ready_for(child) < stable * 95 / 100))
@@ -464,6 +463,7 @@ static void check_end(const struct state *state, const struct deployment *deploy
     unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, head->id));
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
+        if (change->unchanged) continue;
         check_target(state, head, change,
                      succeeded                ? requested
                      : change->before != NULL ? release_of(change->before)
@@ -486,7 +486,8 @@ static bool check_deployment(const struct deployment *deployment, void *data)
           json_enum_name(&brood__deployment__state__descriptor, (int)head->state),
           head->rolling_back ? " backwards" : "", head->reason);
     if (head->create_index == state_revision(state)) {
-        check_policy(state, head, entry->command);
+        for (size_t i = 0; i < deployment->change_count; i++)
+            check_policy(state, &deployment->changes[i], entry->command);
         g_hash_table_insert(checks.targets, g_strdup(head->id),
                             GUINT_TO_POINTER(requested_release(state, entry->command)));
     }

@@ -63,11 +63,14 @@ static char *draw_update(void)
 
 static void append_entry(GString *text, const char *name, const char *count)
 {
+    /* With two entries, the release then has two policies. */
+    bool has_own = strcmp(name, SERVICE_PER_NODE) == 0 && rollouts.releases % 2 == 0;
     bool fits_nowhere = rollouts.release_is_broken && rollouts.releases % 3 == 0;
     g_string_append_printf(text,
-                           "{'name':'%s','count':%s,'shutdown_ms':1000,'channel':%s,"
+                           "{'name':'%s','count':%s,%s'shutdown_ms':1000,'channel':%s,"
                            "'handoff_timeout_ms':1000,'command':['%s','%u']%s}",
-                           name, count, rollouts.has_channel ? "true" : "false",
+                           name, count, has_own ? "'update':{'stable_ms':1200}," : "",
+                           rollouts.has_channel ? "true" : "false",
                            rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
                            fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
 }

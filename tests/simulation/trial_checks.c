@@ -88,7 +88,7 @@ static void check_steps(const struct state *state, const struct change *change,
             g_hash_table_add(account->touched, g_strdup(step->name));
     }
     /* A deployment continues the trial of the one that it supersedes, whose policy may differ. */
-    unsigned limit = head->update->canary;
+    unsigned limit = change->update->canary;
     account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
     account->needs_promotion |= is_new && account->replaces && updates > limit;
     unsigned touched = g_hash_table_size(account->touched);

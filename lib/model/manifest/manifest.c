@@ -9,6 +9,8 @@
 #include <glib.h>
 #include <stdio.h>
 
+#define ENTRY_PREFIX "/children/"
+
 /* The state while a manifest is parsed. */
 struct reading {
     struct manifest *manifest;
@@ -17,11 +19,24 @@ struct reading {
     GArray *entries;     /* struct manifest_entry */
     size_t total;        /* children, replicas included */
     struct fault *fault;
+    GPtrArray *releases; /* Brood__Release *: one for each manifest */
+
+    /* What the document specifies for all manifests. */
+    const Brood__Release *common;
+    bool all_prune, all_adopt;
+
+    /* The manifest that is being read. */
+    Brood__ApplyManifest__Part *part;
+    const Brood__UpdatePolicy *update;
+    size_t total_before;
+    bool adopt;
 };
 
 static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
 
-static const char *const entry_keys[] = {"count", "after", "start_first", NULL};
+static const char *const entry_keys[] = {"count", "after", "start_first", "update", NULL};
+
+static const char *const list_keys[] = {"manifests", "prune", "adopt", NULL};
 
 /* A manifest also accepts every field of these messages, except the name. */
 static const ProtobufCMessageDescriptor *const parts[] = {&brood__supervisor_spec__descriptor,
@@ -77,7 +92,8 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
     return true;
 }
 
-static bool read_supervisor(const cJSON *object, struct manifest *manifest, struct fault *fault)
+static bool read_supervisor(const cJSON *object, Brood__ApplyManifest__Part *part,
+                            struct fault *fault)
 {
     const cJSON *name = member(object, "supervisor");
     if (name != NULL) {
@@ -86,7 +102,7 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
                              json_kind(name));
         }
         if (!name_check(name->valuestring, "/supervisor", fault)) return false;
-        manifest->supervisor = g_strdup(name->valuestring);
+        part->supervisor = g_strdup(name->valuestring);
     }
     cJSON *spec = members_of(&brood__supervisor_spec__descriptor, object);
     bool any = spec->child != NULL;
@@ -95,23 +111,39 @@ static bool read_supervisor(const cJSON *object, struct manifest *manifest, stru
     cJSON_Delete(spec);
     if (!any) return true;
     if (decoded == NULL) return false;
-    manifest->supervisor_spec = (Brood__SupervisorSpec *)decoded;
+    part->supervisor_spec = (Brood__SupervisorSpec *)decoded;
     if (name == NULL) {
         return fault_set(
             fault, FAULT_INVALID, "/supervisor",
             "'supervisor' is required when the manifest sets a strategy or supervisor limits");
     }
-    manifest->supervisor_spec->name = g_strdup(manifest->supervisor);
-    return supervisor_check(manifest->supervisor_spec, "", fault);
+    part->supervisor_spec->name = g_strdup(part->supervisor);
+    return supervisor_check(part->supervisor_spec, "", fault);
 }
 
-static bool read_release(const cJSON *object, struct manifest *manifest, struct fault *fault)
+static bool read_release(struct reading *reading, const cJSON *object)
 {
     cJSON *members = members_of(&brood__release__descriptor, object);
-    manifest->release =
-        (Brood__Release *)json_decode(&brood__release__descriptor, members, "", fault);
+    Brood__Release *own =
+        (Brood__Release *)json_decode(&brood__release__descriptor, members, "", reading->fault);
     cJSON_Delete(members);
-    return manifest->release != NULL && release_check(manifest->release, fault);
+    if (own == NULL) return false;
+    g_ptr_array_add(reading->releases, own);
+    const Brood__Release *common = reading->common;
+    message_autofree Brood__UpdatePolicy *update = own->update;
+    reading->update = own->update = update_policy_merge(common->update, update);
+    reading->part->owner = g_strdup(own->owner != NULL ? own->owner : common->owner);
+    MESSAGE_SET(reading->part, allow_empty, (own->has_allow_empty ? own : common)->allow_empty);
+    return release_check(own, reading->fault);
+}
+
+static void add_description(void *from, void *to)
+{
+    const Brood__Release *source = from;
+    Brood__Release *release = to;
+    if (release->message == NULL) release->message = g_strdup(source->message);
+    if (release->git_sha == NULL) release->git_sha = g_strdup(source->git_sha);
+    if (release->by == NULL) release->by = g_strdup(source->by);
 }
 
 static bool read_flag(const cJSON *object, const char *key, bool *flag, struct fault *fault)
@@ -122,17 +154,20 @@ static bool read_flag(const cJSON *object, const char *key, bool *flag, struct f
         return fault_set(fault, FAULT_INVALID, field, "must be true or false, not %s",
                          json_kind(item));
     }
-    *flag = cJSON_IsTrue(item);
+    if (item != NULL) *flag = cJSON_IsTrue(item);
     return true;
 }
 
-static bool read_flags(const cJSON *object, struct manifest *manifest, struct fault *fault)
+static bool read_flags(struct reading *reading, const cJSON *object)
 {
-    if (!read_flag(object, "prune", &manifest->prune, fault) ||
-        !read_flag(object, "adopt", &manifest->adopt, fault)) {
+    struct fault *fault = reading->fault;
+    bool prune = reading->all_prune;
+    reading->adopt = reading->all_adopt;
+    if (!read_flag(object, "prune", &prune, fault) ||
+        !read_flag(object, "adopt", &reading->adopt, fault))
         return false;
-    }
-    if (manifest->prune && manifest->supervisor == NULL && manifest->release->owner == NULL) {
+    MESSAGE_SET(reading->part, prune, prune);
+    if (prune && reading->part->supervisor == NULL && reading->part->owner == NULL) {
         return fault_set(
             fault, FAULT_INVALID, "/prune",
             "'prune' requires 'supervisor' or 'owner', to select the children that it may delete");
@@ -173,19 +208,18 @@ static bool read_count(const cJSON *object, const struct json_path *path,
 }
 
 static bool join_supervisor(Brood__ChildSpec *spec, const cJSON *object,
-                            const struct manifest *manifest, const struct json_path *path,
+                            const Brood__ApplyManifest__Part *part, const struct json_path *path,
                             struct fault *fault)
 {
-    if (manifest->supervisor == NULL) return true;
-    if (member(object, "supervisor") != NULL &&
-        strcmp(spec->supervisor, manifest->supervisor) != 0) {
+    if (part->supervisor == NULL) return true;
+    if (member(object, "supervisor") != NULL && strcmp(spec->supervisor, part->supervisor) != 0) {
         return json_path_refuse_key(path, "supervisor", fault,
                                     "the manifest is for the supervisor '%s': put children of "
                                     "other supervisors in a separate manifest",
-                                    manifest->supervisor);
+                                    part->supervisor);
     }
     if (spec->supervisor != brood__child_spec__supervisor__default_value) g_free(spec->supervisor);
-    spec->supervisor = g_strdup(manifest->supervisor);
+    spec->supervisor = g_strdup(part->supervisor);
     return true;
 }
 
@@ -203,9 +237,11 @@ static bool refuse_twin(const struct reading *reading, const char *name, size_t 
 {
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, MAX(first, second));
+    struct fault other = {0};
+    g_snprintf(other.field, sizeof other.field, "/children/%zu", MIN(first, second));
+    manifest_locate_fault(reading->manifest, &other);
     return json_path_refuse_key(&path, "name", reading->fault,
-                                "the name '%s' is already used by /children/%zu", name,
-                                MIN(first, second));
+                                "the name '%s' is already used by %s", name, other.field);
 }
 
 /* No entry may have the name of another one's replica. */
@@ -243,23 +279,18 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     struct fault *fault = reading->fault;
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, position);
-    /* A file with a single child has no top level of its own, so this mistake is common. */
-    if (json_member(object, "update") != NULL) {
-        return json_path_refuse_key(&path, "update", fault,
-                                    "'update' is a field of the manifest, not of a child: list the "
-                                    "child under 'children:', and put 'update' beside 'children'");
-    }
     Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
         &brood__child_spec__descriptor, object, &path, entry_keys, fault);
     if (spec == NULL) return false;
     g_ptr_array_add(reading->children, spec);
     char at[32];
     json_path_format(&path, at, sizeof at);
-    struct manifest_entry entry = {.object = object, .spec = spec};
+    struct manifest_entry entry = {
+        .object = object, .spec = spec, .update = reading->update, .adopt = reading->adopt};
     if (!read_count(object, &path, spec, &entry, fault) ||
-        !join_supervisor(spec, object, reading->manifest, &path, fault) ||
-        !join_owner(spec, reading->manifest->release->owner, &path, fault) ||
-        !spec_check(spec, at, fault) || !check_service_name(&entry, &path, fault)) {
+        !join_supervisor(spec, object, reading->part, &path, fault) ||
+        !join_owner(spec, reading->part->owner, &path, fault) || !spec_check(spec, at, fault) ||
+        !check_service_name(&entry, &path, fault)) {
         return false;
     }
     if (entry.is_service && spec->schedule != NULL)
@@ -273,7 +304,13 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     g_free(spec->service);
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
     reading->total += (size_t)MAX(entry.count, 1);
-    if (reading->total > LIMIT_MANIFEST_CHILDREN) {
+    if (reading->total > LIMIT_RELEASE_CHILDREN) {
+        return fault_set(
+            fault, FAULT_LIMIT, "/children",
+            "the manifests together exceed the limit of %d children, including replicas",
+            LIMIT_RELEASE_CHILDREN);
+    }
+    if (reading->total - reading->total_before > LIMIT_MANIFEST_CHILDREN) {
         return fault_set(fault, FAULT_LIMIT, "/children",
                          "the manifest exceeds the limit of %d children, including replicas",
                          LIMIT_MANIFEST_CHILDREN);
@@ -294,31 +331,102 @@ static bool read_children(struct reading *reading, const cJSON *object)
         return fault_set(reading->fault, FAULT_INVALID, "/children", "must be an array, not %s",
                          json_kind(children));
     }
-    size_t position = 0;
+    reading->total_before = reading->total;
+    reading->part->entry_count = (uint32_t)cJSON_GetArraySize(children);
     for (const cJSON *child = children->child; child != NULL; child = child->next)
-        if (!read_child(reading, child, position++)) return false;
-    if (position == 0 && reading->manifest->prune && !reading->manifest->release->allow_empty) {
-        return fault_set(reading->fault, FAULT_INVALID, "/children",
-                         "'prune' with an empty manifest would delete all existing children: set "
-                         "allow_empty if that is intended");
+        if (!read_child(reading, child, reading->entries->len)) return false;
+    return true;
+}
+
+/* Gives all manifests of a supervisor the settings that any of them specifies. */
+static bool share_settings(const struct reading *reading)
+{
+    Brood__ApplyManifest__Part *part = reading->part;
+    for (size_t i = 0; i + 1 < reading->manifest->part_count; i++) {
+        Brood__ApplyManifest__Part *other = reading->manifest->parts[i];
+        const Brood__SupervisorSpec *own = part->supervisor_spec, *its = other->supervisor_spec;
+        if (g_strcmp0(other->supervisor, part->supervisor) != 0 || (own == NULL && its == NULL))
+            continue;
+        if (own == NULL) part->supervisor_spec = message_copy(&its->base);
+        else if (its == NULL) other->supervisor_spec = message_copy(&own->base);
+        else if (!message_equal(&own->base, &its->base))
+            return fault_set(reading->fault, FAULT_INVALID, "/supervisor",
+                             "another manifest has different settings for the supervisor '%s'",
+                             part->supervisor);
     }
-    return check_replica_names(reading) &&
-           manifest_read_rules(reading->manifest, (void *)reading->entries->data, position,
-                               reading->fault);
+    return true;
+}
+
+static bool read_part(struct reading *reading, const cJSON *object)
+{
+    struct manifest *made = reading->manifest;
+    struct json_path path = json_path_start("");
+    made->parts = g_renew(Brood__ApplyManifest__Part *, made->parts, made->part_count + 1);
+    reading->part = made->parts[made->part_count++] =
+        message_new(&brood__apply_manifest__part__descriptor);
+    return check_keys(object, &path, reading->fault) &&
+           read_supervisor(object, reading->part, reading->fault) && share_settings(reading) &&
+           read_release(reading, object) && read_flags(reading, object) &&
+           read_children(reading, object);
+}
+
+static bool read_list(struct reading *reading, const cJSON *object)
+{
+    struct fault *fault = reading->fault;
+    struct json_path path = json_path_start("");
+    Brood__Release *common = (Brood__Release *)json_decode_besides(&brood__release__descriptor,
+                                                                   object, &path, list_keys, fault);
+    if (common == NULL) return false;
+    g_ptr_array_add(reading->releases, common);
+    reading->common = common;
+    if (!release_check(common, fault) || !read_flag(object, "prune", &reading->all_prune, fault) ||
+        !read_flag(object, "adopt", &reading->all_adopt, fault))
+        return false;
+    const cJSON *list = member(object, "manifests");
+    if (!cJSON_IsArray(list) || list->child == NULL || cJSON_GetArraySize(list) > LIMIT_SUPERVISORS)
+        return fault_set(fault, FAULT_INVALID, "/manifests",
+                         "must be an array of 1 to %d manifests", LIMIT_SUPERVISORS);
+    for (const cJSON *item = list->child; item != NULL; item = item->next) {
+        if (read_part(reading, item)) continue;
+        if (g_str_has_prefix(fault->field, ENTRY_PREFIX)) return false;
+        g_autofree char *field =
+            g_strdup_printf("/manifests/%zu%s", reading->manifest->part_count - 1, fault->field);
+        g_strlcpy(fault->field, field, sizeof fault->field);
+        return false;
+    }
+    return true;
+}
+
+void manifest_locate_fault(const struct manifest *manifest, struct fault *fault)
+{
+    if (!manifest->is_list || !g_str_has_prefix(fault->field, ENTRY_PREFIX)) return;
+    char *rest;
+    size_t part = 0,
+           position = (size_t)g_ascii_strtoull(fault->field + strlen(ENTRY_PREFIX), &rest, 10);
+    while (part + 1 < manifest->part_count && position >= manifest->parts[part]->entry_count)
+        position -= manifest->parts[part++]->entry_count;
+    g_autofree char *field = g_strdup_printf("/manifests/%zu/children/%zu%s", part, position, rest);
+    g_strlcpy(fault->field, field, sizeof fault->field);
 }
 
 bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault)
 {
-    struct manifest made = {.supervisor = NULL};
-    struct json_path path = json_path_start("");
+    struct manifest made = {.is_list = member(object, "manifests") != NULL,
+                            .release = message_new(&brood__release__descriptor)};
+    g_autoptr(GPtrArray) releases = g_ptr_array_new_with_free_func(message_free);
     struct reading reading = {.manifest = &made,
                               .children = g_ptr_array_new(),
                               .names = g_hash_table_new(g_str_hash, g_str_equal),
                               .entries = g_array_new(FALSE, FALSE, sizeof(struct manifest_entry)),
+                              .releases = releases,
+                              .common = made.release,
                               .fault = fault};
-    bool ok = check_keys(object, &path, fault) && read_supervisor(object, &made, fault) &&
-              read_release(object, &made, fault) && read_flags(object, &made, fault) &&
-              read_children(&reading, object);
+    bool ok =
+        (made.is_list ? read_list(&reading, object) : read_part(&reading, object)) &&
+        check_replica_names(&reading) &&
+        manifest_read_rules(&made, (void *)reading.entries->data, reading.entries->len, fault);
+    if (!ok) manifest_locate_fault(&made, fault);
+    g_ptr_array_foreach(releases, add_description, made.release);
     g_hash_table_destroy(reading.names);
     g_array_unref(reading.entries);
     made.count = reading.children->len;
@@ -330,15 +438,13 @@ bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, s
 
 void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command)
 {
-    command->supervisor = manifest->supervisor;
-    command->supervisor_spec = manifest->supervisor_spec;
+    command->parts = manifest->parts;
+    command->n_parts = manifest->part_count;
     command->children = manifest->children;
     command->n_children = manifest->count;
     command->release = manifest->release;
     command->rules = manifest->rules;
     command->n_rules = manifest->rule_count;
-    MESSAGE_SET(command, prune, manifest->prune);
-    MESSAGE_SET(command, adopt, manifest->adopt);
 }
 
 void manifest_clear(struct manifest *manifest)
@@ -350,7 +456,8 @@ void manifest_clear(struct manifest *manifest)
         message_free(manifest->rules[i]);
     g_free(manifest->rules);
     message_free(manifest->release);
-    g_free(manifest->supervisor);
-    message_free(manifest->supervisor_spec);
-    *manifest = (struct manifest){.supervisor = NULL};
+    for (size_t i = 0; i < manifest->part_count; i++)
+        message_free(manifest->parts[i]);
+    g_free(manifest->parts);
+    *manifest = (struct manifest){0};
 }

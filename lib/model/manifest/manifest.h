@@ -7,27 +7,26 @@
 #include "lib/model/schema/storage.pb-c.h"
 #include <glib.h>
 
-/* A manifest as POST /v1/apply accepts it. Every spec is checked and canonical, and the names of
- * its entries and their replicas are unique. It has at most LIMIT_MANIFEST_CHILDREN children,
- * replicas included. */
+/* The manifests of one release, as POST /v1/apply accepts them. Every spec is checked and
+ * canonical, and the names of the entries and their replicas are unique. */
 struct manifest {
-    char *supervisor;                       /* NULL: each child's own */
-    Brood__SupervisorSpec *supervisor_spec; /* NULL: left as it is */
-    Brood__ChildSpec **children;            /* one for each entry; a template has `service` set */
+    Brood__ApplyManifest__Part **parts; /* one for each manifest */
+    size_t part_count;
+    bool is_list;                /* the document had the field "manifests" */
+    Brood__ChildSpec **children; /* one for each entry; a template has `service` set */
     size_t count;
-    bool prune;
-    bool adopt; /* takes over children that belong to another supervisor or owner */
-    Brood__Release *release;
+    Brood__Release *release;  /* the first message, git_sha and author that a manifest has */
     Brood__EntryRule **rules; /* of the entries that need one, in their order */
     size_t rule_count;
 };
-/* Reads a manifest: "supervisor" and its settings, "prune", "adopt", the fields of Release, and
- * "children", each a spec with optional "count", "after" and "start_first". `object` is a cJSON
- * tree from json_parse. With "supervisor" every child belongs to it (a child that names another one
- * is refused). */
+/* Reads a Manifest or a Manifests of the schema from a tree that json_parse has returned. On
+ * failure, `manifest` is unchanged. */
 struct cJSON;
 bool manifest_from_json(const struct cJSON *object, struct manifest *manifest, struct fault *fault);
 void manifest_clear(struct manifest *manifest);
+/* Translates a field "/children/N/...", where N counts the entries of all manifests, into the
+ * position in the document. */
+void manifest_locate_fault(const struct manifest *manifest, struct fault *fault);
 /* Fills in an initialised command, which borrows from the manifest. */
 void manifest_to_command(const struct manifest *manifest, Brood__ApplyManifest *command);
 

@@ -30,6 +30,19 @@ bool author_check(const char *by, struct fault *fault)
     return release_check(&release, fault);
 }
 
+Brood__UpdatePolicy *update_policy_merge(const Brood__UpdatePolicy *base,
+                                         const Brood__UpdatePolicy *over)
+{
+    if (base == NULL && over == NULL) return NULL;
+    if (base == NULL || over == NULL) return message_copy(base != NULL ? &base->base : &over->base);
+    /* In concatenated messages, the last value of a field wins. */
+    size_t size =
+        brood__update_policy__get_packed_size(base) + brood__update_policy__get_packed_size(over);
+    g_autofree uint8_t *packed = g_malloc(size + 1);
+    brood__update_policy__pack(over, packed + brood__update_policy__pack(base, packed));
+    return brood__update_policy__unpack(NULL, size, packed);
+}
+
 bool release_check(const Brood__Release *release, struct fault *fault)
 {
     const Brood__UpdatePolicy *update = release->update;
@@ -37,10 +50,6 @@ bool release_check(const Brood__Release *release, struct fault *fault)
     if (!owner_check(release->owner, "", fault) ||
         !field_rules_check(release_rules, &release->base, &at, fault))
         return false;
-    for (size_t i = 0; i < release->n_keep_supervisors; i++)
-        if (strcmp(release->keep_supervisors[i], "*") != 0 &&
-            !name_check(release->keep_supervisors[i], "/keep_supervisors", fault))
-            return false;
     if (update != NULL && update->canary > 0 &&
         update->on_failure == BROOD__UPDATE_POLICY__ON_FAILURE__CONTINUE)
         return fault_set(fault, FAULT_INVALID, "/update/canary",
@@ -54,7 +63,6 @@ bool release_check(const Brood__Release *release, struct fault *fault)
 enum visit { UNREAD, BEING_READ, READ };
 
 struct reading {
-    const struct manifest *manifest;
     const struct manifest_entry *entries;
     GHashTable *positions;    /* name → position of its entry, plus 1 */
     Brood__EntryRule **rules; /* one for each entry; NULL: it needs none */
@@ -72,10 +80,30 @@ static Brood__EntryRule *rule_of(struct reading *reading, size_t position)
     return reading->rules[position];
 }
 
+static bool read_update(struct reading *reading, size_t position)
+{
+    const struct manifest_entry *entry = &reading->entries[position];
+    const cJSON *item = json_member(entry->object, "update");
+    bool has_own = item != NULL && !cJSON_IsNull(item);
+    if (!has_own && entry->update == NULL) return true;
+    struct fault *fault = reading->fault;
+    message_autofree Brood__UpdatePolicy *own = NULL;
+    if (has_own)
+        own = (Brood__UpdatePolicy *)json_decode(&brood__update_policy__descriptor, item, "/update",
+                                                 fault);
+    Brood__Release merged = BROOD__RELEASE__INIT;
+    merged.update = rule_of(reading, position)->update = update_policy_merge(entry->update, own);
+    if ((!has_own || own != NULL) && release_check(&merged, fault)) return true;
+    g_autofree char *field = g_strdup_printf("/children/%zu%s", position, fault->field);
+    g_strlcpy(fault->field, field, sizeof fault->field);
+    return false;
+}
+
 static bool read_start_first(struct reading *reading, size_t position, const struct json_path *path)
 {
     const struct manifest_entry *entry = &reading->entries[position];
-    const Brood__UpdatePolicy *update = reading->manifest->release->update;
+    const Brood__EntryRule *rule = reading->rules[position];
+    const Brood__UpdatePolicy *update = rule != NULL ? rule->update : NULL;
     const cJSON *item = json_member(entry->object, "start_first");
     if (item != NULL && !cJSON_IsNull(item) && !cJSON_IsBool(item)) {
         return json_path_refuse_key(path, "start_first", reading->fault,
@@ -155,7 +183,8 @@ static bool read_entry(struct reading *reading, size_t position)
     reading->visits[position] = READ;
     if (reading->entries[position].is_service)
         MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
-    return read_start_first(reading, position, &entry);
+    if (reading->entries[position].adopt) MESSAGE_SET(rule_of(reading, position), adopt, true);
+    return read_update(reading, position) && read_start_first(reading, position, &entry);
 }
 
 bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry *entries,
@@ -164,7 +193,7 @@ bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry 
     g_autoptr(GHashTable) positions = g_hash_table_new(g_str_hash, g_str_equal);
     g_autofree enum visit *visits = g_new0(enum visit, count);
     manifest->rules = g_new0(Brood__EntryRule *, count);
-    struct reading reading = {manifest, entries, positions, manifest->rules, visits, 0, fault};
+    struct reading reading = {entries, positions, manifest->rules, visits, 0, fault};
     bool ok = true;
     for (size_t i = 0; i < count; i++)
         g_hash_table_insert(positions, entries[i].spec->name, GSIZE_TO_POINTER(i + 1));

@@ -1,8 +1,7 @@
-/* Services on the command line: which deployments a rollback means, export, plans and progress. */
+/* Services on the command line: export, plans and progress. */
 #include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/plan_text.h"
-#include "cli/releases.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/rollout_wait.h"
 #include "tests/unit/cli/suites.h"
@@ -22,56 +21,6 @@ static void expect_json(const cJSON *json, const char *wanted)
     g_autofree char *text = g_strdelimit(cJSON_PrintUnformatted(json), "\"", '\'');
     ck_assert_str_eq(text, wanted);
 }
-
-#define RELEASE(id, supervisor, more)                                                              \
-    "{'id':'" id "','supervisor':'" supervisor "','release':true" more "}"
-#define COMMIT(sha) ",'git_sha':'" sha "'"
-
-static const struct {
-    const char *deployments, *to;
-    const char *outcome; /* the ids, or a part of the error */
-} choices[] = {
-    {"{'id':'d-9','supervisor':'a','kind':'scale'},{'id':'d-8','supervisor':'a','kind':'apply'}"
-     "," RELEASE("d-7", "a", "") "," RELEASE("d-6", "a", ""),
-     NULL, "d-7"},
-    {RELEASE("d-9", "a", COMMIT("2")) "," RELEASE("d-8", "b", COMMIT("2")) "," RELEASE("d-7", "c",
-                                                                                       COMMIT("1")),
-     NULL, "d-9 d-8"},
-    {RELEASE("d-9", "a", "") "," RELEASE("d-8", "b", ""), NULL, "no --git-sha"},
-    {RELEASE("d-9", "a", ",'kind':'rollback'") "," RELEASE("d-8", "a", ""), NULL, "is a rollback"},
-    {RELEASE("d-9", "a", ",'state':'rolled_back'") "," RELEASE("d-8", "a", ""), NULL,
-     "already been rolled back"},
-    {"{'id':'d-9','supervisor':'a'}", NULL, "no matching release"},
-    {RELEASE("d-9", "a", "") "," RELEASE("d-8", "a", "") "," RELEASE("d-7", "a", ""), "d-7", "d-7"},
-    {RELEASE("d-9", "b", COMMIT("2")) "," RELEASE("d-8", "a", COMMIT("2")) "," RELEASE(
-         "d-7", "b", COMMIT("1")) "," RELEASE("d-6", "a", COMMIT("1")),
-     "d-6", "d-7 d-6"},
-    {RELEASE("d-8", "a", COMMIT("2")) "," RELEASE("d-7", "b", COMMIT("1")) "," RELEASE("d-6", "a",
-                                                                                       COMMIT("1")),
-     "d-6", "d-6"},
-    {RELEASE("d-9", "b", "") "," RELEASE("d-8", "a", ""), "d-8", "one supervisor at a time"},
-    {RELEASE("d-9", "a", ""), "d-9", "no release after d-9"},
-    {RELEASE("d-9", "a", ""), "d-1", "deployment d-1 not found"},
-};
-
-START_TEST(a_rollback_chooses_releases_and_guesses_nothing)
-{
-    g_autofree char *text = g_strconcat("[", choices[_i].deployments, "]", NULL);
-    g_autoptr(cJSON) deployments = parse(text);
-    struct fault fault;
-    g_auto(GStrv) ids = choices[_i].to != NULL
-                            ? releases_to_restore(deployments, choices[_i].to, &fault)
-                            : releases_to_undo(deployments, &fault);
-    if (ids == NULL) {
-        ck_assert_msg(!g_str_has_prefix(choices[_i].outcome, "d-") &&
-                          strstr(fault.detail, choices[_i].outcome) != NULL,
-                      "%s", fault.detail);
-        return;
-    }
-    g_autofree char *found = g_strjoinv(" ", ids);
-    ck_assert_str_eq(found, choices[_i].outcome);
-}
-END_TEST
 
 START_TEST(only_d_and_a_number_is_a_deployment)
 {
@@ -165,8 +114,6 @@ Suite *services_suite(void)
 {
     Suite *suite = suite_create("services");
     TCase *all = tcase_create("all");
-    tcase_add_loop_test(all, a_rollback_chooses_releases_and_guesses_nothing, 0,
-                        G_N_ELEMENTS(choices));
     tcase_add_test(all, only_d_and_a_number_is_a_deployment);
     tcase_add_test(all, an_export_keeps_counts_and_policies_even_when_it_is_read_again);
     tcase_add_test(all, an_export_keeps_the_order_of_siblings);

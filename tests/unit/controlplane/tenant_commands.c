@@ -90,7 +90,6 @@ static Brood__Command *random_manifest(const struct draw *draw)
     }
     if (one_in(draw, 2)) g_string_append_printf(text, "'owner':'%s',", ONE_OF(draw, "ci", "own"));
     if (one_in(draw, 4)) g_string_append(text, "'prune':true,");
-    if (one_in(draw, 4)) g_string_append(text, "'keep_supervisors':['*'],");
     if (!one_in(draw, 4)) g_string_append(text, "'adopt':true,");
     if (one_in(draw, 2))
         g_string_append_printf(text, "'update':{'stable_ms':1000,'on_failure':'%s'},",
@@ -169,6 +168,11 @@ static Brood__Command *random_deployment_request(const struct draw *draw)
     state_each_deployment(draw->state, UINT64_MAX, collect_deployment, numbers);
     size_t position = below(draw, numbers->len);
     int kind = any_value(draw, &brood__deployment_request__kind__descriptor);
+    if (kind == BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK && one_in(draw, 4)) {
+        Brood__Command *latest = deployment_request(0, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK);
+        latest->deployment_request->owner = g_strdup("ci");
+        return latest;
+    }
     return deployment_request(g_array_index(numbers, uint64_t, position),
                               (Brood__DeploymentRequest__Kind)kind);
 }

@@ -274,14 +274,14 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
     struct response *response = expect(200, "POST", "/v1/apply?dry_run", good);
 
     ck_assert_str_eq(text_of(response->json, "plan/0/action"), "create");
-    ck_assert_str_eq(text_of(response->json, "supervisor_action"), "create");
+    ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "create");
     expect_problem("not_found", NULL, "GET", "/v1/children/w-0", NULL);
     expect(200, "POST", "/v1/apply", good);
     response = expect(200, "POST", "/v1/apply", good);
-    ck_assert_str_eq(text_of(response->json, "supervisor_action"), "none");
+    ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "none");
     response = expect(200, "POST", "/v1/apply?dry_run",
                       "{\"supervisor\":\"m\",\"strategy\":\"one_for_all\",\"children\":[]}");
-    ck_assert_str_eq(text_of(response->json, "supervisor_action"), "update");
+    ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "update");
     expect(200, "GET", "/v1/children/w-1", NULL);
     response = expect(200, "POST", "/v1/apply", less);
     ck_assert_str_eq(text_of(response->json, "plan/0/action"), "update");

@@ -22,6 +22,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_overlap.c \
 	tests/unit/raft_fsm/test_properties.c \
 	tests/unit/raft_fsm/rollout_rig.c tests/unit/raft_fsm/rollout_rig.h \
+	tests/unit/raft_fsm/test_releases.c \
 	tests/unit/raft_fsm/test_rollout.c \
 	tests/unit/raft_fsm/test_runs.c \
 	tests/unit/raft_fsm/test_sealed_secrets.c \

@@ -22,6 +22,7 @@ int main(void)
     srunner_add_suite(runner, suite_spec_change());
     srunner_add_suite(runner, suite_apply());
     srunner_add_suite(runner, suite_manifest());
+    srunner_add_suite(runner, suite_releases());
     srunner_add_suite(runner, suite_rollout());
     srunner_add_suite(runner, suite_runs());
     srunner_add_suite(runner, suite_sealed_secrets());

@@ -19,20 +19,8 @@ static void tear_down(void)
 /* One child in a supervisor of its own, which the manifest names. */
 static Brood__Command *manifest(const char *supervisor, const char *name)
 {
-    Brood__Command *child = put_child(name, "/bin/true");
-    Brood__Command *command = g_new(Brood__Command, 1);
-    brood__command__init(command);
-    command->kind_case = BROOD__COMMAND__KIND_APPLY_MANIFEST;
-    Brood__ApplyManifest *apply = command->apply_manifest = g_new(Brood__ApplyManifest, 1);
-    brood__apply_manifest__init(apply);
-    apply->release = message_new(&brood__release__descriptor);
-    apply->supervisor = g_strdup(supervisor);
-    apply->n_children = 1;
-    apply->children = g_new0(Brood__ChildSpec *, 1);
-    apply->children[0] = g_steal_pointer(&child->put_child->spec);
-    apply->children[0]->supervisor = g_strdup(supervisor); /* it was the schema's default */
-    brood__command__free_unpacked(child, NULL);
-    return command;
+    return apply_manifest("{'supervisor':'%s','children':[{'name':'%s','command':['/bin/true']}]}",
+                          supervisor, name);
 }
 
 START_TEST(a_manifest_cannot_exceed_the_supervisor_limit)
@@ -53,8 +41,8 @@ START_TEST(a_manifest_needs_adopt_to_take_a_child_of_another_supervisor)
     ck_assert_int_eq(apply_code(state, manifest("theirs", "web")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("ours", "web")), FAULT_CONFLICT);
     ck_assert_str_eq(state_child(state, "web")->spec->supervisor, "theirs");
-    Brood__Command *adopting = manifest("ours", "web");
-    adopting->apply_manifest->has_adopt = adopting->apply_manifest->adopt = true;
+    Brood__Command *adopting = apply_manifest(
+        "{'supervisor':'ours','adopt':true,'children':[{'name':'web','command':['/bin/true']}]}");
     ck_assert_int_eq(apply_code(state, adopting), FAULT_NONE);
     ck_assert_str_eq(state_child(state, "web")->spec->supervisor, "ours");
 }
@@ -68,7 +56,7 @@ static Brood__Command *manifest_with_limit(const char *supervisor, uint32_t max_
     spec->name = g_strdup(supervisor);
     spec->has_max_restarts = true;
     spec->max_restarts = max_restarts;
-    command->apply_manifest->supervisor_spec = spec;
+    command->apply_manifest->parts[0]->supervisor_spec = spec;
     return command;
 }
 
@@ -106,7 +94,7 @@ START_TEST(pruned_children_do_not_count_against_max_children)
     ck_assert_int_eq(apply_code(state, manifest("shop", "web")), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("shop", "db")), FAULT_LIMIT);
     Brood__Command *command = manifest("shop", "db");
-    MESSAGE_SET(command->apply_manifest, prune, true);
+    MESSAGE_SET(command->apply_manifest->parts[0], prune, true);
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
 }
 END_TEST
@@ -114,7 +102,7 @@ END_TEST
 START_TEST(a_max_children_that_a_manifest_takes_back_does_not_limit_it)
 {
     Brood__Command *command = manifest_with_limit("shop", 3);
-    MESSAGE_SET(command->apply_manifest->supervisor_spec, max_children, 1);
+    MESSAGE_SET(command->apply_manifest->parts[0]->supervisor_spec, max_children, 1);
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     ck_assert_int_eq(apply_code(state, manifest("shop", "db")), FAULT_NONE);
     ck_assert(!state_supervisor(state, "shop")->spec->has_max_children);

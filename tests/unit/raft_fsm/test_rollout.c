@@ -64,7 +64,7 @@ static Brood__Command *release_with_artifact(const char *fields)
         fields, 0);
 }
 
-/* Until the peer is back, or a manifest without `update` is applied. An abort is not enough. */
+/* Until the peer is back, or the budget is lifted. An abort is not enough. */
 START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
 {
     DO(release_with_artifact("'update':{},"));
@@ -77,7 +77,7 @@ START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
         DO(deployment_request(current, REQUEST(ABORT)));
         DO(report_fetched(state, "web-0", NULL));
         ck_assert(!state_child(state, "web-0")->want_down);
-        DO(release_with_artifact(""));
+        DO(release_with_artifact("'update':{'max_parallel':0},"));
         DO(report_fetched(state, "web-0", NULL));
     }
     ck_assert(state_child(state, "web-0")->want_down);
@@ -242,9 +242,15 @@ START_TEST(prune_takes_the_children_of_its_owner_alone_and_no_job)
                       "{'name':'job','command':['j'],'restart':'temporary'}]}"));
     DO(apply_manifest(
         "{'supervisor':'kept','owner':'a','children':[{'name':'y','command':['y']}]}"));
-    DO(apply_manifest("{'supervisor':'shop','owner':'a','prune':true,'keep_supervisors':['kept'],"
-                      "'children':[{'name':'z','command':['z']}]}"));
-    EXPECT("running: z/starting -/done");
+    for (int confirmed = 0; confirmed <= 1; confirmed++)
+        ck_assert_int_eq(
+            ask(apply_manifest("{'owner':'a','prune':true,'allow_empty':%s,'manifests':["
+                               "{'supervisor':'shop','children':[{'name':'z','command':['z']}]},"
+                               "{'supervisor':'kept','children':[{'name':'y','command':['y']}]}]}",
+                               confirmed ? "true" : "false")),
+            confirmed ? FAULT_NONE : FAULT_CONFLICT);
+    pass("z"), pass("y");
+    EXPECT("succeeded: z/done y/done -/done");
     ck_assert_ptr_null(state_child(state, "x"));
     DO(apply_manifest("{'supervisor':'kept','prune':true,'allow_empty':true,'children':[]}"));
     EXPECT("succeeded:");
@@ -283,7 +289,8 @@ END_TEST
 START_TEST(a_release_with_nothing_to_return_to_is_not_called_rolled_back)
 {
     DO(apply_manifest("{'children':[{'name':'new','command':['1']}]}"));
-    DO(apply_manifest("{'update':{},'children':[{'name':'new','command':['1']}]}"));
+    DO(apply_manifest("{'update':{'on_failure':'rollback','max_failures':1},"
+                      "'children':[{'name':'new','command':['1']}]}"));
     bring_up("new"), crash("new");
     EXPECT("failed: 1/skipped");
 }
@@ -372,7 +379,7 @@ START_TEST(deployments_are_bounded)
         apply_code(state,
                    apply_manifest("{'children':[{'name':'a','command':['%u','%s']}]}", i, large));
     ck_assert_ptr_null(state_deployment(state, current));
-    for (int i = 0; i <= LIMIT_ROLLOUTS; i++)
+    for (int i = 1; i <= LIMIT_ROLLOUTS; i++)
         ck_assert_int_eq(
             apply_code(state, apply_manifest(
                                   "{'update':{},'children':[{'name':'a%d','command':['a']}]}", i)),

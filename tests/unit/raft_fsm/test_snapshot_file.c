@@ -120,12 +120,12 @@ END_TEST
 
 START_TEST(foreign_files_and_unsupported_formats_are_rejected)
 {
-    static const char later[] = "brood snapshot 3\n and what nobody knows yet, in some bytes more";
+    static const char later[] = "brood snapshot 4\n and what nobody knows yet, in some bytes more";
     static const char older[] =
-        "brood snapshot 1\n and what is no longer known, in some bytes more";
+        "brood snapshot 2\n and what is no longer known, in some bytes more";
     static const char other[] = "#!/bin/sh\necho this is a script, and longer than a checksum is\n";
-    expect_refusal((const uint8_t *)later, strlen(later), "it has format 3");
-    expect_refusal((const uint8_t *)older, strlen(older), "it has format 1");
+    expect_refusal((const uint8_t *)later, strlen(later), "it has format 4");
+    expect_refusal((const uint8_t *)older, strlen(older), "it has format 2");
     expect_refusal((const uint8_t *)other, strlen(other), "it is not a brood snapshot");
 }
 END_TEST

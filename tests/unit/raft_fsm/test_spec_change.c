@@ -296,7 +296,6 @@ START_TEST(a_manifest_whose_plan_says_none_changes_nothing)
                                   put_child(orders[i][1], "/bin/true")};
         index = state_children_index(state);
         struct apply_result result = apply(state, manifest_of(puts, 2));
-        ck_assert_str_eq(result.supervisor_action, "none");
         ck_assert_int_eq(result.changed, i == 0);
         apply_result_clear(&result);
     }

@@ -176,7 +176,7 @@ START_TEST(a_manifest_that_prunes_cannot_supersede_a_foreign_rollout)
     DO(apply_manifest(
         "{'owner':'git','update':{},'children':[" ENTRY("ledger", ",'supervisor':'bank'") "]}"));
     uint64_t foreign = state_revision(state);
-    FORBIDDEN(by_token(ci, apply_manifest("{'owner':'git','prune':true,'keep_supervisors':['*'],"
+    FORBIDDEN(by_token(ci, apply_manifest("{'owner':'git','prune':true,"
                                           "'children':[" ENTRY("web", "") "]}")));
     DO(by_token(ci, apply_manifest("{'owner':'git','children':[" ENTRY("web", "") "]}")));
     ck_assert(deployment_is_active(state_deployment(state, foreign)));

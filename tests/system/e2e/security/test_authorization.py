@@ -56,7 +56,7 @@ ALLOWED = {
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
         POST deployments/{id}/rollback, POST deployments/{id}/promote,
-        POST deployments/{id}/restore, PATCH services/{name},
+        POST rollback, PATCH services/{name},
         DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
         POST children/{name}/runs""",
     "admin": """

@@ -33,16 +33,16 @@ START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
                       "{'name':'off','command':['b'],'count':0},"
                       "{'name':'one','command':['b'],'count':1}]}");
     static const char *const names[] = {"web", "db", "off", "one"};
-    ck_assert_str_eq(manifest.supervisor, "shop");
-    ck_assert_str_eq(manifest.supervisor_spec->name, "shop");
-    ck_assert_uint_eq(manifest.supervisor_spec->max_children, 9);
-    ck_assert_uint_eq(manifest.supervisor_spec->max_restarts, 3);
-    ck_assert_uint_eq(manifest.supervisor_spec->max_seconds, 10);
-    ck_assert_int_eq(manifest.supervisor_spec->strategy,
+    ck_assert_str_eq(manifest.parts[0]->supervisor, "shop");
+    ck_assert_str_eq(manifest.parts[0]->supervisor_spec->name, "shop");
+    ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_children, 9);
+    ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_restarts, 3);
+    ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_seconds, 10);
+    ck_assert_int_eq(manifest.parts[0]->supervisor_spec->strategy,
                      BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE);
-    ck_assert_int_eq(manifest.supervisor_spec->on_limit,
+    ck_assert_int_eq(manifest.parts[0]->supervisor_spec->on_limit,
                      BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL);
-    ck_assert(manifest.prune);
+    ck_assert(manifest.parts[0]->prune);
     ck_assert_uint_eq(manifest.count, G_N_ELEMENTS(names));
     for (size_t i = 0; i < manifest.count; i++) {
         ck_assert_str_eq(manifest.children[i]->name, names[i]);
@@ -60,9 +60,9 @@ START_TEST(without_a_supervisor_each_child_keeps_its_own)
     struct manifest manifest = good_manifest("{'supervisor':null,'prune':false,'children':["
                                              "{'name':'a','command':['a'],'supervisor':'x'},"
                                              "{'name':'b','command':['a']}]}");
-    ck_assert_ptr_null(manifest.supervisor);
-    ck_assert_ptr_null(manifest.supervisor_spec);
-    ck_assert(!manifest.prune);
+    ck_assert_ptr_null(manifest.parts[0]->supervisor);
+    ck_assert_ptr_null(manifest.parts[0]->supervisor_spec);
+    ck_assert(!manifest.parts[0]->prune);
     ck_assert_str_eq(manifest.children[0]->supervisor, "x");
     ck_assert_str_eq(manifest.children[1]->supervisor, "default");
     manifest_clear(&manifest);
@@ -77,8 +77,16 @@ END_TEST
 static const struct refusal refusals[] = {
     {"[]", "", "a manifest must be an object, not an array"},
     {"{}", "/children", "'children' is required"},
-    {"{'children':[{'name':'a','command':['a'],'update':{}}]}", "/children/0/update",
-     "under 'children:'"},
+    {"{'children':[{'name':'a','command':['a'],'update':{'max_failures':0}}]}",
+     "/children/0/update/max_failures", "between"},
+    {"{'manifests':[]}", "/manifests", "an array of 1 to"},
+    {"{'manifests':[{'children':[]},{'prune':1}]}", "/manifests/1/prune", "true or false"},
+    {"{'manifests':[{'children':[{'name':'a','command':['a']}]},"
+     "{'children':[{'name':'a','command':['a']}]}]}",
+     "/manifests/1/children/0/name", "/manifests/0/children/0"},
+    {"{'manifests':[{'supervisor':'a','max_children':1,'children':[]},"
+     "{'supervisor':'a','max_children':2,'children':[]}]}",
+     "/manifests/1/supervisor", "different settings"},
     {"{'children':null}", "/children", "'children' is required"},
     {"{'children':{}}", "/children", "must be an array, not an object"},
     {"{'childern':[]}", "/childern", "did you mean 'children'?"},
@@ -97,7 +105,6 @@ static const struct refusal refusals[] = {
     {"{'supervisor':'a','max_children':4000000000,'children':[]}", "/max_children", "between"},
     {"{'prune':1,'children':[]}", "/prune", "true or false"},
     {"{'prune':true,'children':[]}", "/prune", "requires 'supervisor' or 'owner'"},
-    {"{'owner':'git:shop','prune':true,'children':[]}", "/children", "allow_empty"},
     {"{'owner':'','children':[]}", "/owner", "'owner' must be 1 to"},
     {"{'updte':{},'children':[]}", "/updte", "did you mean 'update'"},
     {"{'update':{'deadline_ms':-5},'children':[]}", "/update/deadline_ms", "between 1 and"},

@@ -1,0 +1,139 @@
+/* Releases: several manifests and policies in one deployment, and their rollback. */
+#include "lib/base/message.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/workload.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+#define WEB " web-0=1 web-1=1 web-2=1"
+
+/* "a" and "b" run these programs, in two supervisors whose settings follow the programs. */
+static Brood__Command *pair(int a, int b, const char *update_of_b)
+{
+    return apply_manifest(
+        "{'owner':'git','prune':true,'manifests':["
+        "{'supervisor':'x','max_restarts':1%d,'children':[{'name':'a','command':['%d']}]},"
+        "{'supervisor':'y','max_restarts':1%d,'update':{'stable_ms':9000},'children':"
+        "[{'name':'b','count':1,'command':['%d'],'update':{%s}}]}]}",
+        a, a, b, b, update_of_b);
+}
+
+static Brood__Command *roll_back(const char *owner, uint64_t to)
+{
+    Brood__Command *command =
+        deployment_request(to, to != 0 ? REQUEST(RESTORE) : REQUEST(ROLLBACK));
+    command->deployment_request->owner = g_strdup(owner);
+    return command;
+}
+
+START_TEST(every_kind_of_rollback_restores_specs_policies_and_supervisors)
+{
+    deploy(pair(1, 1, ""));
+    uint64_t first = current;
+    DO(pair(2, _i < 4 ? 2 : 1, "'max_parallel':2"));
+    if (_i % 4 >= 2) settle();
+    if (_i % 4 == 3) deploy(pair(3, 3, "'max_parallel':3"));
+    if (_i % 4 == 0) bring_up("a"), crash("a");
+    else DO(roll_back("git", _i % 4 == 3 ? first : 0));
+    settle();
+    struct apply_result again = apply(state, pair(1, 1, ""));
+    ck_assert(again.fault.code == FAULT_NONE && !again.changed);
+    apply_result_clear(&again);
+    REFUSED(roll_back("git", 0), CONFLICT);
+    REFUSED(roll_back("other", 0), NOT_FOUND);
+    REFUSED(roll_back("other", first), NOT_FOUND);
+}
+END_TEST
+
+START_TEST(a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entry)
+{
+    deploy(pair(1, 1, ""));
+    uint64_t first = current;
+    deploy(pair(2, 2, ""));
+    deploy(
+        apply_manifest("{'owner':'new','adopt':true,'children':[{'name':'a','command':['9']}]}"));
+    REFUSED(roll_back("git", first), CONFLICT);
+    expect_children("a=9 b-0=2" WEB);
+}
+END_TEST
+
+START_TEST(each_entry_follows_its_own_policy)
+{
+    deploy(pair(1, 1, ""));
+    DO(pair(2, 2, "'max_parallel':0,'on_failure':'pause'"));
+    bring_up("a"), bring_up("b-0");
+    Brood__Command *timeout = deployment_timeout(current, state_revision(state), 0);
+    MESSAGE_SET(timeout->deployment_timeout, stable_ms, 2000);
+    DO(timeout);
+    EXPECT("running: 2/done 2/watching");
+    crash("b-0");
+    EXPECT("paused: 2/done 2/failed");
+}
+END_TEST
+
+START_TEST(a_release_does_not_lock_an_entry_whose_spec_it_keeps)
+{
+    deploy(pair(1, 1, ""));
+    DO(pair(2, 1, "'canary':1"));
+    uint64_t second = current;
+    DO(service_request("{'name':'b','kind':'restart'}"));
+    ck_assert(deployment_is_active(state_deployment(state, second)));
+    REFUSED(service_request("{'name':'a','kind':'restart'}"), CONFLICT);
+}
+END_TEST
+
+START_TEST(a_failed_first_release_and_a_failed_fix_of_it_stay_in_place)
+{
+    for (int i = 1; i <= 2; i++) {
+        DO(apply_manifest("{'children':[{'name':'new','command':['%d']}]}", i));
+        bring_up("new");
+        DO(report(state, "new", BROOD__CHILD_STATE__FAILED, true));
+        EXPECT(i == 1 ? "failed: 1/failed" : "failed: 2/failed");
+    }
+}
+END_TEST
+
+static Brood__Command *release_with_job(void)
+{
+    return apply_manifest("{'supervisor':'shop','update':{'on_failure':'continue'},'children':["
+                          "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
+                          "{'name':'web','count':3,'command':['2'],'after':{'job':'completed'}}]}");
+}
+
+START_TEST(a_withdrawn_release_begins_no_attempt_of_its_job)
+{
+    enum { UNPLACED, RUNNING, AWAITS_RETRY } phase = _i % 3;
+    enum { ABORTED, REVERSED, UNDONE_LATER, RESTORED } end = _i / 3;
+    uint64_t first = current;
+    DO(release_with_job());
+    if (phase != UNPLACED) bring_up("job");
+    if (phase == AWAITS_RETRY) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
+    if (end == UNDONE_LATER) DO(deployment_timeout(current, 0, state_revision(state)));
+    ck_assert_ptr_nonnull(child_current_run(state_child(state, "job")));
+    DO(end == RESTORED
+           ? deployment_request(first, REQUEST(RESTORE))
+           : deployment_request(current, end == ABORTED ? REQUEST(ABORT) : REQUEST(ROLLBACK)));
+    ck_assert(!state_child(state, "job")->want_down);
+    if (phase == RUNNING) DO(report(state, "job", BROOD__CHILD_STATE__FAILED, true));
+    ck_assert_ptr_null(child_current_run(state_child(state, "job")));
+    ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__FAILED);
+    DO(release_with_job());
+    ck_assert_int_eq(state_child(state, "job")->state, BROOD__CHILD_STATE__PENDING);
+}
+END_TEST
+
+Suite *suite_releases(void)
+{
+    Suite *suite = suite_create("releases");
+    TCase *tests = tcase_create("releases");
+    tcase_set_timeout(tests, 120);
+    tcase_add_checked_fixture(tests, set_up, tear_down);
+    tcase_add_loop_test(tests, every_kind_of_rollback_restores_specs_policies_and_supervisors, 0,
+                        8);
+    tcase_add_test(tests, a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entry);
+    tcase_add_test(tests, each_entry_follows_its_own_policy);
+    tcase_add_test(tests, a_release_does_not_lock_an_entry_whose_spec_it_keeps);
+    tcase_add_test(tests, a_failed_first_release_and_a_failed_fix_of_it_stay_in_place);
+    tcase_add_loop_test(tests, a_withdrawn_release_begins_no_attempt_of_its_job, 0, 12);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
