@@ -3851,7 +3851,7 @@ components:
         reason: {"type": "string", "maxLength": 1024}
     Deployment:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "update", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -3859,15 +3859,15 @@ components:
         rolling_back: {"type": "boolean"}
         done: {"type": "integer", "format": "int64"}
         total: {"type": "integer", "format": "int64"}
-        supervisor: {"type": "string", "nullable": true}
-        owner: {"type": "string", "nullable": true}
+        supervisor: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
+        owner: {"type": "string", "nullable": true, "description": "null unless all manifests of the release have the same."}
         message: {"type": "string", "nullable": true}
         git_sha: {"type": "string", "nullable": true}
         by: {"type": "string", "nullable": true, "description": "Who deployed, according to the manifest."}
         caller: {"type": "string", "nullable": true, "description": "Who deployed, as authenticated by the server."}
         superseded_by: {"type": "string", "nullable": true, "description": "With `aborted`: a deployment, or `request` for a write to one of its children."}
         rollback_of: {"type": "string", "nullable": true}
-        update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
+        pace: {"$ref": "#/components/schemas/StoredPace"}
         created_at: {"type": "string", "format": "date-time"}
         ended_at: {"type": "string", "format": "date-time", "nullable": true}
         create_index: {"type": "integer", "format": "int64"}
@@ -4139,8 +4139,7 @@ components:
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
         owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
-        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` in a manifest without children."}
-        keep_supervisors: {"type": "array", "maxItems": 1000, "items": {"type": "string"}, "description": "Supervisors whose children `prune` does not delete. With `*`, `prune` deletes children only from this manifest's supervisor. This field prevents manifests with the same owner from pruning each other's children. `brood apply` sets it for you when you apply the manifests in one command."}
+        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
         message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
         git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
         by: {"type": "string", "maxLength": 1024, "description": "Who deploys, for the history. `brood apply` uses your login name if it is omitted."}
@@ -4154,6 +4153,22 @@ components:
             count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica."}
             after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
             start_first: {"type": "boolean", "description": "During an update, brood first starts an extra copy of the child with the new spec, named `NAME.next`. The copy serves clients while the child is replaced, and is then removed. The default is the value of `update.start_first`."}
+            update: {"$ref": "#/components/schemas/UpdatePolicy"}
+    Manifests:
+      type: "object"
+      description: "Several manifests that are applied as one release. The other fields are defaults for each manifest."
+      required: ["manifests"]
+      additionalProperties: false
+      properties:
+        manifests: {"type": "array", "items": {"$ref": "#/components/schemas/Manifest"}}
+        update: {"$ref": "#/components/schemas/UpdatePolicy"}
+        owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
+        allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
+        message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
+        git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
+        by: {"type": "string", "maxLength": 1024, "description": "Who deploys, for the history. `brood apply` uses your login name if it is omitted."}
+        prune: {"type": "boolean", "x-default": false}
+        adopt: {"type": "boolean", "x-default": false}
     Membership:
       type: "object"
       required: ["group", "name"]
@@ -4258,8 +4273,8 @@ components:
       description: "Overrides these fields of the update policy for one deployment."
       additionalProperties: false
       properties:
-        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "0: all at once, regardless of the availability budget."}
-        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "0: all at once, regardless of the availability budget."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true}
     PaceRequest:
       type: "object"
       additionalProperties: false
@@ -4300,14 +4315,14 @@ components:
         warnings: {"type": "array", "items": {"type": "string"}, "description": "As in PlanStep."}
     Plan:
       type: "object"
-      required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisor_action", "index"]
+      required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisors", "index"]
       properties:
         deployment: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "d-17"}
         changed: {"type": "boolean", "description": "Whether there is something to do."}
         plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
-        supervisor_action: {"type": "string", "enum": ["create", "update", "none"], "description": "What happens to the supervisor's own settings."}
+        supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "The supervisors that the manifests name."}
         index: {"type": "integer", "format": "int64"}
         result: {"$ref": "#/components/schemas/Deployment"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
@@ -4398,6 +4413,16 @@ components:
               from: {"type": "string"}
               to: {"type": "string"}
         complete: {"type": "boolean", "description": "false: there may be more moves than those listed."}
+    ReleaseRollbackRequest:
+      type: "object"
+      description: "The body of POST /v1/rollback. It needs `owner` or `supervisor`."
+      additionalProperties: false
+      properties:
+        owner: {"type": "string", "description": "Selects the releases that changed something of this owner.", "example": "git:shop"}
+        supervisor: {"type": "string", "description": "Selects the releases that changed something in this supervisor."}
+        to: {"type": "string", "description": "The release to return to. Default: only the latest release is undone.", "example": "d-17"}
+        pace: {"$ref": "#/components/schemas/Pace"}
+        by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
     ReloadSpec:
       type: "object"
       description: "How the child is reloaded."
@@ -4488,7 +4513,7 @@ components:
     Run:
       type: "object"
       description: "One execution of a non-permanent child, or due times that did not start one."
-      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at"]
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
@@ -4513,6 +4538,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
         started_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the run's first process started. The time is from the node's clock."}
         ended_at: {"type": "string", "format": "date-time", "nullable": true}
+        withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, so it gets no further attempt."}
     RunList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4626,7 +4652,7 @@ components:
         revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
         count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match."}
         per_node: {"type": "boolean"}
-        update: {"type": "object", "allOf": [{"$ref": "#/components/schemas/StoredUpdatePolicy"}], "nullable": true, "description": "null if its manifest has none."}
+        update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         start_first: {"type": "boolean"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
@@ -4730,6 +4756,11 @@ components:
     StoredManagedDirectory:
       required: ["type", "path", "mode", "preserve"]
       allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
+    StoredPace:
+      type: "object"
+      nullable: true
+      required: ["max_parallel", "stable_ms"]
+      allOf: [{"$ref": "#/components/schemas/Pace"}]
     StoredPlacement:
       required: ["require", "prefer", "apart_from", "same_node_as", "bind_to_data", "strategy"]
       allOf: [{"$ref": "#/components/schemas/Placement"}]
@@ -4770,6 +4801,8 @@ components:
       required: ["set", "set_at", "sealed_with"]
       allOf: [{"$ref": "#/components/schemas/SecretState"}]
     StoredUpdatePolicy:
+      type: "object"
+      nullable: true
       required: ["max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "start_first", "canary"]
       allOf: [{"$ref": "#/components/schemas/UpdatePolicy"}]
     Supervisor:
@@ -4822,6 +4855,13 @@ components:
         max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The maximum number of restarts within `max_seconds`. Without it, there is no limit."}
         max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, in seconds. It requires `max_restarts`, and is 5 if it is omitted."}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
+    SupervisorStep:
+      type: "object"
+      description: "What a release does to a supervisor's settings or to the order of its children."
+      required: ["name", "action"]
+      properties:
+        name: {"type": "string"}
+        action: {"type": "string", "enum": ["create", "update", "none"]}
     TargetGroup:
       type: "object"
       description: "An item of Prometheus' HTTP service discovery."
@@ -4867,10 +4907,10 @@ components:
       additionalProperties: false
       properties:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "The number of children that are replaced at a time. 0 replaces all at once."}
-        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 5000, "description": "How long a new process must stay ready before it counts as successful."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 2000, "description": "How long a new process must stay ready before it counts as successful."}
         deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the deployment waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
-        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child counts as failed after this many crashes or failed checks."}
-        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What the deployment does when a child has failed."}
+        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child counts as failed after this many crashes or failed checks. In a first release, the default is 3."}
+        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What the deployment does when a child has failed. In a first release, the default is `continue`."}
         start_first: {"type": "boolean", "x-default": false, "description": "The default of `children[].start_first`. It does not apply to jobs (`restart: temporary`)."}
         canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "The number of replicas of each service that are updated before the deployment pauses for `brood promote`. It cannot be combined with `on_failure: continue`."}
     Usage:
