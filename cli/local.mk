@@ -41,7 +41,6 @@ cli_libcli_a_SOURCES = \
 	cli/commands/supervisors.c \
 	cli/commands/tls.c \
 	cli/commands/top.c \
-	cli/manifest/manifest_export.c cli/manifest/manifest_export.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_vars.c cli/manifest/manifest_vars.h \
@@ -61,7 +60,6 @@ cli_libcli_a_SOURCES = \
 	cli/wait/job.c cli/wait/job.h \
 	cli/wait/log_follower.c cli/wait/log_follower.h \
 	cli/wait/rollout_wait.c cli/wait/rollout_wait.h \
-	cli/wait/service_logs.c cli/wait/service_logs.h \
 	cli/wait/wait.c cli/wait/wait.h
 CLI_LIBS = cli/libcli.a $(CLIENT_LIBS) $(IMPORT_LIBS)
 

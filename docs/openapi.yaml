@@ -521,6 +521,8 @@ paths:
       description: "A running child is restarted if the change requires a new process: a different command, artifacts, env, cwd, user, umask, env_files, directories, process, sandbox, hooks, reload.commands, stop_mode, ports, limits, partition, channel or watchdog, or a first use of the notify socket. A job finishes its run first. Other changes apply immediately, without a restart. If the new `placement` excludes the child’s node, the child moves, provided that another node fits. A finished job runs again only if the change requires a new process, or if its new restart policy calls for a restart. A failed child is retried after a change to anything other than description, groups, meta, retain_ms and logs. If a child of this name is still being removed, the new one is created at once, continues its revision numbers, and starts when the old process has ended. `?dry_run` shows what would happen."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": true}}
+        - {"name": "adopt", "in": "query", "description": "Take the child over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -867,6 +869,9 @@ paths:
       description: "Like a PUT of the child, but a run begins even if the spec is unchanged, and even if the child was stopped. `run.number` in the response identifies that run. While a run is in progress the request is refused and changes nothing, with one exception: the spec has a different program, and the run either has no node or belongs to a transient child. Send an Idempotency-Key, so that a repeated request does not run the job twice."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "backup"}
+        - {"name": "like", "in": "query", "description": "A service or child whose environment, secrets and artifacts the job inherits (docs/guides/jobs.md). It requires the right to deploy that workload", "schema": {"type": "string"}}
+        - {"name": "replace", "in": "query", "description": "If false, respond with 409 `exists` when the child has a different spec", "schema": {"type": "boolean", "default": false}}
+        - {"name": "adopt", "in": "query", "description": "Take the child over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -895,7 +900,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "`limit`; or `conflict`: a run is in progress, or the name belongs to a service or a replica"
+          description: "`limit`; `exists`; or `conflict`: a run is in progress, or the name belongs to a service, a replica or another owner"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -1184,6 +1189,40 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: putService
+      tags: ["services"]
+      summary: "Create or change a service"
+      description: "The same as applying a manifest that has only this entry."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"name": "adopt", "in": "query", "description": "Take the service over from another owner or supervisor, instead of responding with 409 `conflict`", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/If-None-Match"}
+        - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ManifestEntry"}
+            example: {"command": ["/bin/sleep", "1000"], "count": 2}
+      responses:
+        "200":
+          description: "The action taken"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Plan"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
     patch:
       operationId: updateService
       tags: ["services"]
@@ -1271,6 +1310,32 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/logs:
+    get:
+      operationId: getServiceLogs
+      tags: ["services"]
+      summary: "Read the merged output of a service"
+      description: "Like the output of a child, but for all replicas, with `NAME | ` before each line. The lines are ordered by the clocks of their nodes. With `follow`, they are sent as they arrive, later replicas are included, and the response ends when the service is removed. A line reports each replica whose node cannot be reached; without `follow`, the final chunk is then missing."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "stream", "in": "query", "description": "Which output stream to read", "schema": {"type": "string", "enum": ["stdout", "stderr", "both"]}}
+        - {"name": "tail", "in": "query", "description": "Start this many lines before the end of each replica’s output", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+        - {"name": "follow", "in": "query", "description": "Stream new output", "schema": {"type": "boolean"}}
+        - {"name": "until_end", "in": "query", "description": "With `follow`: also end once every replica has completed or failed", "schema": {"type": "boolean"}}
+        - {"name": "timestamps", "in": "query", "description": "Put the time at which a line’s first byte arrived after the name", "schema": {"type": "boolean"}}
+        - {"name": "positions", "in": "query", "description": "Prefix each line with its position, as in `web-0:812.1732304929123`", "schema": {"type": "boolean"}}
+        - {"name": "from", "in": "query", "description": "Resume an interrupted response: the last position of each replica, separated by commas. Lines at these positions may be repeated", "schema": {"type": "string"}}
+        - {"name": "X-Brood-Keep-Alive", "in": "header", "description": "If set to any value: send an empty line every 15 s, so that a proxy keeps the stream open", "schema": {"type": "string"}}
+      responses:
+        "200":
+          description: "Text"
+          content: {"text/plain": {"schema": {"type": "string"}}, "text/event-stream": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/start:
     post:
@@ -1803,6 +1868,30 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/export:
+    get:
+      operationId: exportManifests
+      tags: ["apply"]
+      summary: "Export workloads as manifests"
+      description: "Returns a body for `POST /v1/apply`, with all supervisors and workloads that the caller may read. Fields with default values are omitted, and secrets appear as placeholders. A workload that is stopped, paused or finished has an `initial_state`; a failed job counts as stopped."
+      parameters:
+        - {"name": "supervisor", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
+        - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its supervisor", "schema": {"type": "string"}}
+        - {"name": "revision", "in": "query", "description": "With `name`: the spec of this revision", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The manifests"
+          content: {"application/json": {"schema": {"type": "object", "required": ["manifests"], "properties": {"manifests": {"type": "array", "items": {"type": "object", "additionalProperties": true}}}}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/deployments:
     get:
@@ -3585,7 +3674,7 @@ components:
         health: {"type": "object", "allOf": [{"$ref": "#/components/schemas/HealthCheck"}], "nullable": true, "description": "A periodic check that begins when the child is ready. Without it, the process only has to keep running."}
         time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "An attempt that runs longer is stopped and counts as failed. Only a job can have this field."}
         keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 10, "description": "The number of finished runs that are kept in the history."}
-        retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. This field is ignored in a manifest. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
+        retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
         schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a job that runs at the given times. It needs either `cron` or `every_ms`, and cannot be combined with `count` or `retain_ms`."}
         placement: {"$ref": "#/components/schemas/Placement"}
         partition: {"type": "string", "enum": ["fence", "hold", "overlap"], "x-default": "fence", "description": "What happens when the node is cut off. `fence` stops the child and then starts it elsewhere. `hold` keeps it running and does not move it. `overlap` keeps it running and also starts it elsewhere."}
@@ -4154,6 +4243,7 @@ components:
             after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
             start_first: {"type": "boolean", "description": "During an update, brood first starts an extra copy of the child with the new spec, named `NAME.next`. The copy serves clients while the child is replaced, and is then removed. The default is the value of `update.start_first`."}
             update: {"$ref": "#/components/schemas/UpdatePolicy"}
+            initial_state: {"x-one-of": [{"type": "string", "enum": ["stopped", "paused", "completed"]}, {"type": "object", "additionalProperties": {"type": "string"}}], "description": "Creates the workload `stopped`, with its schedule `paused`, or as a job that has already `completed`. For a service, it may also map names of replicas to such values. It has no effect on a workload that exists. `brood export` sets it."}
     Manifests:
       type: "object"
       description: "Several manifests that are applied as one release. The other fields are defaults for each manifest."

@@ -21,10 +21,12 @@ http_libhttp_a_SOURCES = \
 	http/api/dashboard.c \
 	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \
+	http/api/export.c \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \
 	http/api/log_places.c http/api/log_places.h \
+	http/api/log_source.c http/api/log_source.h \
 	http/api/logs.c http/api/logs.h \
 	http/api/manifests.c \
 	http/api/messages.c \

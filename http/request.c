@@ -720,8 +720,7 @@ bool request_disconnected(void *data)
     request->disconnected = true;
     if (request->streaming) {
         request_resume(request);
-    } else if ((request->call != NULL && (request->endless || request->method == HTTP_GET)) ||
-               request->cancel != NULL) {
+    } else if ((request->call != NULL && request->method == HTTP_GET) || request->cancel != NULL) {
         request_stop_waiting(request);
         response_problem(request, FAULT_UNAVAILABLE, "", "the client has disconnected");
     } else if (request->woken != NULL) {

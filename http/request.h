@@ -74,7 +74,6 @@ struct request {
     bool suspended; /* it waits for request_resume */
     bool lingers;   /* suspended, but libmicrohttpd is not told and keeps calling */
     bool waited;
-    bool endless;      /* `call` may never end by itself */
     bool disconnected; /* a stream ends when its content reader is called next */
     struct waiter waiter;
     void (*woken)(struct request *request, enum wake_reason reason);

@@ -1,46 +1,26 @@
 /* export: prints the current specs as manifests for apply. */
 #include "cli/command.h"
-#include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_vars.h"
-#include "cli/pages.h"
-#include "cli/resource.h"
 #include "lib/model/json/yaml.h"
 #include <stdio.h>
 
-static int get_all(struct api *api, cJSON *manifests)
-{
-    g_auto(api_response) supervisors = {0}, services = {0}, children = {0};
-    if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) return api_fail(&supervisors);
-    if (!pages_get(api, "/v1/services", 0, 0, &services)) return api_fail(&services);
-    if (!pages_get(api, "/v1/children", 0, 0, &children)) return api_fail(&children);
-    const cJSON *supervisor = NULL;
-    cJSON_ArrayForEach(supervisor, pages_items(&supervisors))
-    {
-        /* The list leaves out the order of the children. */
-        bool has_order = !json_is(supervisor, "strategy", "one_for_one");
-        g_autofree char *path = api_path("/v1/supervisors/", json_string(supervisor, "name"), "");
-        g_auto(api_response) whole = {0};
-        if (has_order && !api_get(api, path, &whole)) return api_fail(&whole);
-        manifest_export_supervisor(manifests, has_order ? whole.json : supervisor,
-                                   pages_items(&services), pages_items(&children));
-    }
-    return EXIT_DONE;
-}
+static char *supervisor;
 
-static int get_named(struct api *api, char **names, cJSON *manifests)
+static const struct cli_option export_options[] = {
+    {"supervisor", 0, OPTION_TEXT(&supervisor, "NAME"), "Export only this supervisor"},
+    {0},
+};
+
+/* `name` is NULL for all workloads. */
+static int get_manifests(struct api *api, const char *name, cJSON *manifests)
 {
-    for (; *names != NULL; names++) {
-        resource_autoclear struct resource resource = {.name = *names};
-        g_auto(api_response) response = {0};
-        int exit_code = resource_get(api, &resource, &response);
-        if (exit_code != EXIT_DONE) return exit_code;
-        if (resource.service == NULL && replica_service(response.json) != NULL) {
-            return command_fail(EXIT_CONFLICT, "'%s' is a replica; export its service '%s'", *names,
-                                replica_service(response.json));
-        }
-        cJSON_AddItemToArray(manifests,
-                             manifest_export(resource.service, json_member(response.json, "spec")));
-    }
+    const struct api_filter filters[] = {{"name", name}, {"supervisor", supervisor}, {0}};
+    g_autofree char *path = api_list_path("/v1/export", filters);
+    g_auto(api_response) response = {0};
+    if (!api_get(api, path, &response)) return api_fail(&response);
+    cJSON *list = json_member(response.json, "manifests");
+    for (cJSON *item; (item = cJSON_DetachItemFromArray(list, 0)) != NULL;)
+        cJSON_AddItemToArray(manifests, item);
     return EXIT_DONE;
 }
 
@@ -63,8 +43,9 @@ static void print(const cJSON *manifests)
 static int run_export(const struct invocation *call)
 {
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
-    int exit_code = call->count > 0 ? get_named(call->api, call->arguments, manifests)
-                                    : get_all(call->api, manifests);
+    int exit_code = call->count == 0 ? get_manifests(call->api, NULL, manifests) : EXIT_DONE;
+    for (char **name = call->arguments; *name != NULL && exit_code == EXIT_DONE; name++)
+        exit_code = get_manifests(call->api, *name, manifests);
     manifest_vars_escape(manifests);
     if (exit_code == EXIT_DONE) print(manifests);
     return exit_code;
@@ -76,9 +57,11 @@ const struct command export_command = {
     .usage = "[NAME...]",
     .description =
         "Prints the named services and children, or everything, as manifests for 'brood\n"
-        "apply -f': in YAML, or in JSON with -o json. The output does not include where\n"
-        "children run, or the groups that they joined at run time. To save the whole\n"
-        "state, use 'brood snapshot save'.",
+        "apply -f': in YAML, or in JSON with -o json. A new cluster does not start what is\n"
+        "stopped, paused or finished here. The output includes neither the values of\n"
+        "secrets nor where children run. To save the whole state, use 'brood snapshot\n"
+        "save'.",
     .arguments = {0, UNLIMITED},
+    .options = {export_options},
     .run = run_export,
 };

@@ -1,7 +1,6 @@
 /* history: the revisions of a workload; diff: between two of them, or
  * between manifests and the cluster. */
 #include "cli/command.h"
-#include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_set.h"
 #include "cli/manifest/manifest_vars.h"
 #include "cli/manifest/plan_text.h"
@@ -160,8 +159,11 @@ static int run_history(const struct invocation *call)
     } else if (call->count == 1) {
         print_history(call->api, &resource, json_member(response.json, "items"));
     } else {
-        const cJSON *spec = json_member(shown, "spec");
-        g_autoptr(cJSON) manifest = manifest_export(resource.service, spec);
+        const struct api_filter filters[] = {
+            {"name", resource.name}, {"revision", call->arguments[1]}, {0}};
+        g_autofree char *path = api_list_path("/v1/export", filters);
+        if (!api_get(call->api, path, &response)) return api_fail(&response);
+        cJSON *manifest = cJSON_GetArrayItem(json_member(response.json, "manifests"), 0);
         manifest_vars_escape(manifest);
         g_autofree char *text = yaml_write(manifest);
         fputs(text, stdout);

@@ -1,8 +1,9 @@
 /* logs: prints or follows the output of a child or service. */
 #include "cli/command.h"
+#include "cli/pages.h"
+#include "cli/resource.h"
 #include "cli/wait/job.h"
 #include "cli/wait/log_follower.h"
-#include "cli/wait/service_logs.h"
 #include <stdio.h>
 
 #define ANY_EPOCH UINT64_MAX
@@ -44,6 +45,11 @@ static int report_failure(const struct api_response *response)
 
 /* ---------------------------------------------------------------- following */
 
+static bool has_finished(const cJSON *child)
+{
+    return json_is(child, "state", "completed") || json_is(child, "state", "failed");
+}
+
 /* Returns whether the child has finished or was removed, and prints which. A clean end of the
  * stream does not prove this: behind a proxy that uses HTTP/1.0 to the server, a broken stream also
  * ends cleanly. */
@@ -52,7 +58,7 @@ static bool confirm_end(struct api *api, const char *name)
     g_autofree char *path = api_path("/v1/children/", name, "?stale");
     g_auto(api_response) response = {0};
     api_get(api, path, &response);
-    if (json_is(response.json, "state", "completed") || json_is(response.json, "state", "failed"))
+    if (has_finished(response.json))
         fprintf(stderr, "brood: '%s' has %s\n", name, json_string(response.json, "state"));
     else if (response.status == 404) fprintf(stderr, "brood: '%s' was removed\n", name);
     else return false; /* the next request for the output reports an error that persists */
@@ -69,15 +75,31 @@ static bool confirm_epoch_end(struct api *api, const char *name)
            json_number(response.json, "pid") <= 0;
 }
 
-/* Follows until the child has finished or is removed, and reconnects when a server fails. */
-static int follow(struct api *api, const char *name, const char *path)
+/* The same for a service. The next request for the output finds out whether it was removed. */
+static bool confirm_service_end(struct api *api, const struct resource *service)
 {
-    struct log_follower follower = {0};
+    g_autofree char *path = resource_replicas_path(service);
+    g_auto(api_response) list = {0};
+    if (!pages_get(api, path, 0, 0, &list) || cJSON_GetArraySize(pages_items(&list)) == 0)
+        return false;
+    for (const cJSON *replica = pages_items(&list)->child; replica != NULL; replica = replica->next)
+        if (!has_finished(replica)) return false;
+    fprintf(stderr, "brood: '%s' has ended: every replica has completed or failed\n",
+            service->name);
+    return true;
+}
+
+/* Follows until the resource has finished or is removed, and reconnects when a server fails. */
+static int follow(struct api *api, const struct resource *resource, const char *path)
+{
+    const char *name = resource->name;
+    log_follower_autoclear struct log_follower follower = {0};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     uint64_t index = 0;                 /* the highest index seen from any server */
     api_learn_servers(api);
     for (;;) {
-        bool resumes = log_follower_has_begun(&follower);
+        bool resumes =
+            log_follower_has_begun(&follower) || (resource->service != NULL && index > 0);
         g_autofree char *query = log_follower_path(&follower, path);
         struct api_request request = {
             .method = "GET", .path = query, .headers = log_follower_headers};
@@ -95,8 +117,9 @@ static int follow(struct api *api, const char *name, const char *path)
             if (options.epoch == ANY_EPOCH) fprintf(stderr, "brood: '%s' was removed\n", name);
             return EXIT_DONE;
         }
-        if (ended &&
-            (options.epoch == ANY_EPOCH ? confirm_end(api, name) : confirm_epoch_end(api, name)))
+        if (ended && (resource->service != NULL    ? confirm_service_end(api, resource)
+                      : options.epoch == ANY_EPOCH ? confirm_end(api, name)
+                                                   : confirm_epoch_end(api, name)))
             return EXIT_DONE;
         if (!ended && !lost) return report_failure(&response);
         log_follower_begin_again(&follower);
@@ -176,32 +199,22 @@ static int find_run_epoch(struct api *api, const char *name)
                         options.run, name, json_string_or_empty(run.json, "state"));
 }
 
-static int print_child(struct api *api, const struct resource *child, const char *query)
+static int print_output(struct api *api, const struct resource *resource, const char *query)
 {
-    g_autofree char *logs = resource_path(child, "/logs");
+    g_autofree char *logs = api_path(resource->service != NULL ? "/v1/services/" : "/v1/children/",
+                                     resource->name, "/logs");
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "%s?%s&tail=%" G_GUINT64_FORMAT, logs, query, options.tail);
     if (options.follow) g_string_append(path, "&until_end");
-    int exit_code = options.previous         ? find_previous_epoch(api, child->name)
-                    : options.run != ANY_RUN ? find_run_epoch(api, child->name)
+    int exit_code = options.previous         ? find_previous_epoch(api, resource->name)
+                    : options.run != ANY_RUN ? find_run_epoch(api, resource->name)
                                              : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.epoch != ANY_EPOCH)
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, options.epoch);
-    if (!options.follow && options.epoch == ANY_EPOCH) mention_earlier_run(api, child->name);
-    return options.follow ? follow(api, child->name, path->str) : read_once(api, path->str);
-}
-
-static int print_service(struct api *api, const struct resource *service, const char *query)
-{
-    if (options.previous || options.epoch != ANY_EPOCH || options.run != ANY_RUN) {
-        return command_fail(EXIT_USAGE,
-                            "--previous, --epoch and --run require the name of one replica; run "
-                            "'brood ps --service %s' to list the replicas",
-                            service->name);
-    }
-    return options.follow ? service_logs_follow(api, service, query, options.tail)
-                          : service_logs_print(api, service, query, options.tail);
+    if (!options.follow && options.epoch == ANY_EPOCH && resource->service == NULL)
+        mention_earlier_run(api, resource->name);
+    return options.follow ? follow(api, resource, path->str) : read_once(api, path->str);
 }
 
 static int run_logs(const struct invocation *call)
@@ -209,18 +222,24 @@ static int run_logs(const struct invocation *call)
     if (global_options.output == OUTPUT_JSON)
         return command_fail(
             EXIT_USAGE, "'brood logs' does not support -o json; pipe the output through 'jq -R'");
-    if (options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN) > 1)
+    int selections = options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN);
+    if (selections > 1)
         return command_fail(EXIT_USAGE, "--previous, --epoch and --run cannot be used together");
     if (options.tail == TAIL_NOT_GIVEN) options.tail = options.run != ANY_RUN ? LOG_TAIL_ALL : 100;
     /* Output can be read while the cluster has no leader. */
     resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};
     int exit_code = resource_resolve(call->api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
+    if (resource.service != NULL && selections > 0) {
+        return command_fail(EXIT_USAGE,
+                            "--previous, --epoch and --run require the name of one replica; run "
+                            "'brood ps --service %s' to list the replicas",
+                            resource.name);
+    }
     g_autofree char *stream = url_encode(options.stream == NULL ? "both" : options.stream);
     g_autofree char *query =
         g_strconcat("stream=", stream, options.timestamps ? "&timestamps" : "", NULL);
-    return resource.service != NULL ? print_service(call->api, &resource, query)
-                                    : print_child(call->api, &resource, query);
+    return print_output(call->api, &resource, query);
 }
 
 const struct command logs_command = {

@@ -8,15 +8,23 @@
 #include <stdio.h>
 #include <string.h>
 
+#define ONE_OFF_RETAIN_MS (24 * 3600 * 1000)
+
 static struct {
-    bool new, dry_run, attach, no_wait;
+    bool new, replace, adopt, dry_run, attach, no_wait;
+    char *like;
     int64_t timeout_ms; /* -1: not given */
     enum wait_option wait;
 } options = {.timeout_ms = -1};
 
 static const struct cli_option run_options[] = {
     {"new", 0, OPTION_FLAG(&options.new),
-     "Fail if the name is taken, instead of updating the child"},
+     "Fail if the name is taken, even by a child with the same spec"},
+    {"replace", 0, OPTION_FLAG(&options.replace), "Replace the whole spec of an existing child"},
+    {"adopt", 0, OPTION_FLAG(&options.adopt),
+     "Like --replace, even if the child belongs to another supervisor or owner"},
+    {"like", 0, OPTION_TEXT(&options.like, "NAME"),
+     "Run a one-off job with the environment, secrets and artifacts of this service or child"},
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Validate the spec without changing anything"},
     {"wait", 'w', OPTION_WAIT(&options.wait),
      "Wait until the child is ready (default); for a job, or with --wait=completed, wait until it "
@@ -55,7 +63,13 @@ static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
     g_autofree char *path =
         options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
                     : g_strconcat("/v1/children/", name, begins_run ? "/runs" : "", NULL);
-    g_autofree char *query = g_strconcat(path, options.dry_run ? "?dry_run" : "", NULL);
+    const char *replace = options.replace || options.adopt ? "true" : "false";
+    const struct api_filter parameters[] = {{"replace", options.new ? NULL : replace},
+                                            {"adopt", options.adopt ? "true" : NULL},
+                                            {"like", options.like},
+                                            {"dry_run", options.dry_run ? "true" : NULL},
+                                            {0}};
+    g_autofree char *query = api_list_path(path, parameters);
     g_autofree char *body = cJSON_PrintUnformatted(spec);
     struct api_request request = {.method = options.new || begins_run ? "POST" : "PUT",
                                   .path = query,
@@ -110,43 +124,6 @@ static void print_warnings(struct api *api, const cJSON *spec, const struct api_
     fputs(warnings, stderr);
 }
 
-/* Whether the write at `index` has changed the spec, and not only begun a run. */
-static bool has_updated(struct api *api, const char *name, uint64_t index)
-{
-    g_autofree char *events = api_path("/v1/events?follow=false&topic=child&name=", name, "");
-    g_autofree char *path = g_strdup_printf("%s&after=%" G_GUINT64_FORMAT, events, index - 1);
-    g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response) || response.size == 0) return false;
-    g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
-    for (char **line = lines; *line != NULL; line++) {
-        g_autoptr(cJSON) event = cJSON_Parse(*line);
-        if (json_is(event, "type", "updated")) return true;
-    }
-    return false;
-}
-
-/* The command replaces the whole spec, which surprises whoever only wanted to run the job now. */
-static void warn_of_lost_schedule(struct api *api, const char *name,
-                                  const struct api_response *written)
-{
-    uint64_t previous = (uint64_t)json_number(written->json, "revision") - 1;
-    if (written->status == 201 || previous == 0 || !has_changed(written)) return;
-    g_autofree char *path = api_path("/v1/services/", name, "/revisions");
-    g_auto(api_response) history = {0};
-    if (!api_get(api, path, &history)) return;
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, json_member(history.json, "items"))
-    {
-        if ((uint64_t)json_number(item, "revision") == previous &&
-            has_schedule(json_member(item, "spec")) && has_updated(api, name, written->index))
-            fprintf(stderr,
-                    "warning: this command removed the schedule of %s; 'brood rollback %s --to "
-                    "%" G_GUINT64_FORMAT
-                    "' restores it. To run a scheduled job now, use 'brood trigger'\n",
-                    name, name, previous);
-    }
-}
-
 /* Writes the spec, and starts the child if the write did not. */
 static bool begin(struct api *api, const cJSON *spec, bool begins_run,
                   struct api_response *response)
@@ -158,7 +135,6 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
         printf("%s: %s\n", name, json_string(response->json, "reason"));
     fflush(stdout);
     print_warnings(api, spec, response);
-    if (!options.dry_run && !has_schedule(spec)) warn_of_lost_schedule(api, name, response);
     if (options.dry_run || begins_run || has_schedule(spec) || !is_over(response->json))
         return true;
     if (!start_again(api, name, response)) return false;
@@ -203,12 +179,42 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     return exit_code;
 }
 
+/* A job with a generated name is never run again, so it is deleted after a while. */
+static cJSON *spec_of_call(const struct invocation *call)
+{
+    if (call->count > 0) return spec_from_options(call->arguments[0], call->rest);
+    g_autofree char *name = g_strdup_printf("%.50s-run-%08x", options.like, g_random_int());
+    cJSON *spec = spec_from_options(name, call->rest);
+    if (json_member(spec, "retain_ms") == NULL)
+        cJSON_AddNumberToObject(spec, "retain_ms", ONE_OFF_RETAIN_MS);
+    return spec;
+}
+
+static int run_like(struct api *api, cJSON *spec)
+{
+    if (json_string(spec, "restart") == NULL) cJSON_AddStringToObject(spec, "restart", "temporary");
+    if (has_schedule(spec) || !json_is(spec, "restart", "temporary"))
+        return command_fail(
+            EXIT_USAGE, "--like runs a job once, and cannot be used with a schedule or --restart");
+    if (options.attach && options.no_wait)
+        return command_fail(EXIT_USAGE, "--attach and --no-wait cannot be used together");
+    if (!options.no_wait && !options.dry_run && options.wait == UNTIL_NOT_GIVEN &&
+        output_is_for_people())
+        options.attach = true;
+    return run_child(api, spec, options.attach || options.wait != UNTIL_RUNNING);
+}
+
 static int run(const struct invocation *call)
 {
     if (call->rest == NULL || call->rest[0] == NULL)
         return command_fail(EXIT_USAGE, "no command given; usage: brood run %s",
                             call->command->usage);
-    g_autoptr(cJSON) spec = spec_from_options(call->arguments[0], call->rest);
+    if (call->count == 0 && options.like == NULL)
+        return command_fail(EXIT_USAGE, "no name given; usage: brood run %s", call->command->usage);
+    if (options.new && (options.replace || options.adopt || options.like != NULL))
+        return command_fail(EXIT_USAGE, "--new cannot be used with --replace, --adopt or --like");
+    g_autoptr(cJSON) spec = spec_of_call(call);
+    if (options.like != NULL) return run_like(call->api, spec);
     bool to_its_end = options.attach || options.wait == UNTIL_COMPLETED;
     if (has_schedule(spec) && to_its_end)
         return command_fail(EXIT_USAGE, "cannot wait for a job with a schedule; run 'brood trigger "
@@ -230,9 +236,9 @@ const struct command run_command = {
     .summary = "Run a command as a supervised child",
     .usage = "NAME [OPTION...] -- COMMAND [ARGUMENT...]",
     .description =
-        "Creates or updates a child and waits until it is ready. A child counts as ready\n"
-        "once it has run for a second. If the child exists but has exited, this command\n"
-        "starts it again.\n\n"
+        "Creates a child and waits until it is ready. A child counts as ready once it has\n"
+        "run for a second. An existing child is changed only with --replace. If it has\n"
+        "the same spec and has exited, this command starts it again.\n\n"
         "  brood run web --port http --env MODE=prod -- \\\n"
         "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
         "A job is a child with --restart transient or temporary. With --attach or\n"
@@ -240,9 +246,12 @@ const struct command run_command = {
         "Both options imply --restart temporary. A new run is refused while another run\n"
         "is in progress.\n\n"
         "  brood run migrate --attach --time-limit 10m -- /srv/shop/migrate up\n\n"
+        "With --like, the job runs beside an existing service or child, in the same\n"
+        "environment. NAME is then optional, and --attach is the default.\n\n"
+        "  brood run --like web -- ./manage.py migrate\n\n"
         "With --schedule or --every, the job runs at those times and not now.\n\n"
         "  brood run backup --schedule '30 2 * * *' --time-zone Europe/Berlin -- /srv/backup",
-    .arguments = {1, 1},
+    .arguments = {0, 1},
     .options = {run_options, spec_options},
     .has_rest = true,
     .run = run,

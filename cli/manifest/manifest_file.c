@@ -1,13 +1,13 @@
 #include "cli/manifest/manifest_file.h"
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/manifest/manifest_export.h"
 #include "cli/manifest/manifest_vars.h"
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -38,6 +38,20 @@ static cJSON *loose_children(cJSON *manifests)
     return cJSON_AddArrayToObject(manifest, "children");
 }
 
+/* The API shows these beside the spec of a service, and a manifest has them in its entry. */
+static void add_settings(cJSON *entry, cJSON *service)
+{
+    static const char *const keys[] = {"count", "update", "start_first"};
+    for (size_t i = 0; i < G_N_ELEMENTS(keys); i++) {
+        cJSON *value = cJSON_DetachItemFromObjectCaseSensitive(service, keys[i]);
+        if (value != NULL) json_put(entry, keys[i], value);
+    }
+    if (json_true(service, "per_node"))
+        json_put(entry, "count", cJSON_CreateString(COUNT_PER_NODE_TEXT));
+    cJSON_DeleteItemFromObjectCaseSensitive(entry,
+                                            json_true(service, "single") ? "count" : "service");
+}
+
 /* The response to a GET, and so `brood show -o json`, has the spec inside, and a list its items.
  * Takes ownership of `document`. */
 static cJSON *unwrap(cJSON *document)
@@ -47,9 +61,8 @@ static cJSON *unwrap(cJSON *document)
         cJSON *inside = json_member(document, wrappings[i]);
         bool wrapped = i == 0 ? cJSON_IsObject(inside) : cJSON_IsArray(inside);
         if (!wrapped || cJSON_HasObjectItem(document, "command")) continue;
-        if (i == 0 && json_member(document, "replicas") != NULL)
-            inside = manifest_export(document, inside);
-        else cJSON_DetachItemViaPointer(document, inside);
+        if (i == 0 && json_member(document, "replicas") != NULL) add_settings(inside, document);
+        cJSON_DetachItemViaPointer(document, inside);
         cJSON_Delete(document);
         if (i == 0) manifest_vars_escape(inside); /* it has been filled in already */
         return inside;

@@ -47,7 +47,7 @@ static void show_output(struct api *api, const struct wait *wait, uint64_t epoch
     g_autofree char *path = api_path("/v1/children/", wait->name, "");
     g_autofree char *logs =
         g_strdup_printf("%s/logs?tail=%d&epoch=%" G_GUINT64_FORMAT, path, LOG_TAIL_ALL, epoch);
-    struct log_follower follower = {0};
+    log_follower_autoclear struct log_follower follower = {0};
     int64_t contact_ms = monotonic_ms(), now_ms = contact_ms;
     uint64_t end_index = 0;
     while (now_ms < deadline_ms && now_ms - contact_ms < LOG_RESUME_LIMIT_MS) {

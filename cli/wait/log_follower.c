@@ -1,42 +1,67 @@
 #include "cli/wait/log_follower.h"
-#include <glib.h>
+#include <stdio.h>
 #include <string.h>
+
+/* Within the 8 KiB that proxies accept. A child whose position does not fit resumes at its tail. */
+#define PATH_BYTES 6000
+
+/* How far the output of one child has been printed. */
+struct cursor {
+    char position[LOG_POSITION_SIZE]; /* of the last line that was begun */
+    unsigned lines;                   /* printed with that position */
+    unsigned again;                   /* of those, how many are still to be skipped */
+};
 
 const char *const log_follower_headers[] = {"X-Brood-Keep-Alive: 1", NULL};
 
+void log_follower_clear(struct log_follower *follower)
+{
+    g_queue_clear_full(&follower->cursors, g_free);
+}
+
 bool log_follower_has_begun(const struct log_follower *follower)
 {
-    return follower->position[0] != '\0';
+    return follower->cursors.length > 0;
 }
 
 char *log_follower_path(const struct log_follower *follower, const char *path)
 {
-    bool resumes = log_follower_has_begun(follower);
-    return g_strconcat(path, "&follow&positions", resumes ? "&from=" : NULL, follower->position,
-                       NULL);
+    GString *text = g_string_append(g_string_new(path), "&follow&positions");
+    for (GList *at = follower->cursors.head; at != NULL && text->len < PATH_BYTES; at = at->next) {
+        g_string_append(text, at->prev == NULL ? "&from=" : ",");
+        g_string_append(text, ((struct cursor *)at->data)->position);
+    }
+    return g_string_free(text, FALSE);
 }
 
-static void show(const struct log_follower *follower, const char *bytes, size_t size)
+static int compare_names(const void *cursor, const void *mark)
 {
-    if (follower->on_text != NULL) follower->on_text(bytes, size, follower->data);
-    else fwrite(bytes, 1, size, stdout);
+    const char *colon = strchr(mark, ':');
+    size_t size = colon != NULL ? (size_t)(colon - (const char *)mark) + 1 : 0;
+    return strncmp(((const struct cursor *)cursor)->position, mark, size);
 }
 
-/* A line begins. Is it to be shown? */
+/* Decides whether the line that begins was printed before. */
 static void begin_line(struct log_follower *follower)
 {
     follower->mark[follower->mark_size] = '\0';
     follower->mark_size = 0;
     follower->in_line = true;
-    bool same = strcmp(follower->mark, follower->position) == 0;
-    follower->hidden = same && follower->again > 0;
-    if (follower->hidden) {
-        follower->again -= 1;
-        return;
-    }
-    follower->again = 0;
-    follower->lines = same ? follower->lines + 1 : 1;
-    g_strlcpy(follower->position, follower->mark, sizeof follower->position);
+    GList *link = g_queue_find_custom(&follower->cursors, follower->mark, compare_names);
+    if (link != NULL) g_queue_unlink(&follower->cursors, link);
+    else link = g_list_append(NULL, g_new0(struct cursor, 1));
+    g_queue_push_head_link(&follower->cursors, link);
+
+    struct cursor *cursor = link->data;
+    int order = strverscmp(follower->mark, cursor->position);
+    /* The server's own warnings have no position. */
+    bool is_warning = g_str_has_suffix(follower->mark, ":0.0");
+    follower->hidden = order <= 0 && cursor->again > 0 && !is_warning;
+    if (follower->hidden && order == 0) cursor->again -= 1;
+    if (follower->hidden || (is_warning && order < 0)) return;
+    cursor->again = 0;
+    cursor->lines = order == 0 ? cursor->lines + 1 : 1;
+    g_strlcpy(cursor->position, follower->mark, sizeof cursor->position);
 }
 
 void log_follower_feed(const char *bytes, size_t size, void *data)
@@ -52,7 +77,7 @@ void log_follower_feed(const char *bytes, size_t size, void *data)
         }
         const char *newline = memchr(at, '\n', (size_t)(end - at));
         const char *next = newline != NULL ? newline + 1 : end;
-        if (!follower->hidden) show(follower, at, (size_t)(next - at));
+        if (!follower->hidden) fwrite(at, 1, (size_t)(next - at), stdout);
         follower->in_line = newline == NULL;
         at = next;
     }
@@ -62,10 +87,13 @@ void log_follower_feed(const char *bytes, size_t size, void *data)
 void log_follower_begin_again(struct log_follower *follower)
 {
     if (follower->in_line && !follower->hidden) {
-        show(follower, "\n", 1);
-        follower->lines -= 1;
+        putchar('\n');
+        ((struct cursor *)follower->cursors.head->data)->lines -= 1;
     }
-    follower->again = follower->lines;
+    for (GList *at = follower->cursors.head; at != NULL; at = at->next) {
+        struct cursor *cursor = at->data;
+        cursor->again = cursor->lines;
+    }
     follower->mark_size = 0;
     follower->in_line = false;
 }

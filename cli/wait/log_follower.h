@@ -4,27 +4,23 @@
 #ifndef BROOD_CLI_WAIT_LOG_FOLLOWER_H
 #define BROOD_CLI_WAIT_LOG_FOLLOWER_H
 
+#include <glib.h>
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdio.h>
 
-#define LOG_POSITION_SIZE 48      /* "EPOCH.MS" */
+#define LOG_POSITION_SIZE 128     /* "EPOCH.MS", or "NAME:EPOCH.MS" in merged output */
 #define LOG_TAIL_ALL 1000000      /* the maximum that a server accepts */
 #define LOG_RESUME_LIMIT_MS 30000 /* how long to retry while no server responds */
 #define LOG_RESUME_PAUSE_MS 300
 
+/* All zeros is a follower that has printed nothing. */
 struct log_follower {
-    /* Receives the output in parts that are not empty and end at the end of a line at the latest.
-     * NULL: it goes to stdout. */
-    void (*on_text)(const char *bytes, size_t size, void *data);
-    void *data;
-    char position[LOG_POSITION_SIZE]; /* of the last line that was begun; "": of none */
-    unsigned lines;                   /* lines printed with that position */
-    unsigned again;                   /* of those, how many are still to be skipped */
-    char mark[LOG_POSITION_SIZE];     /* the part of a position received so far */
+    GQueue cursors;               /* one for each child; the one that wrote last comes first */
+    char mark[LOG_POSITION_SIZE]; /* the part of a position received so far */
     size_t mark_size;
     bool in_line, hidden;
 };
+void log_follower_clear(struct log_follower *follower);
+#define log_follower_autoclear __attribute__((cleanup(log_follower_clear)))
 
 /* The headers of a request that follows, NULL-terminated. They ask for keep-alives: a stream that a
  * proxy closes before its first line has no position at which to resume. */

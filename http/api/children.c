@@ -255,6 +255,12 @@ static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
     if (name != NULL && strcmp(spec->name, name) != 0) {
         fault_set(&fault, FAULT_INVALID, "/name",
                   "the name in the body must match '%s' in the path", name);
+    } else if (request_parameter(request, "like") != NULL) {
+        /* It may refer to what it inherits, so the state machine validates the rest. */
+        if (name_check(spec->name, "/name", &fault) &&
+            name_check(request_parameter(request, "like"), "/like", &fault) &&
+            spec_check_secrets(spec, &fault))
+            return g_steal_pointer(&spec);
     } else if (spec_check(spec, "", &fault) && children_check_time_zone(spec, "", &fault) &&
                check_supervisor(spec, supervisor, &fault)) {
         /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap.
@@ -274,6 +280,12 @@ static void write_spec(struct request *request, bool begins_run)
     put.has_begins_run = put.begins_run = begins_run;
     Brood__Condition condition;
     if (!request_condition(request, &condition, &put.condition)) return;
+    bool replaces = !begins_run, adopts = false;
+    if (!request_flag(request, "replace", &replaces) || !request_flag(request, "adopt", &adopts))
+        return;
+    put.has_keeps_spec = put.keeps_spec = !replaces;
+    put.has_adopt = put.adopt = adopts;
+    put.like = (char *)request_parameter(request, "like");
     put.spec = decode_spec(request, request->arguments[0], NULL);
     if (put.spec == NULL) return;
     request_write(request, COMMAND(PUT_CHILD, .put_child = &put), put_done);

@@ -74,8 +74,10 @@ route_handler agents_register, agents_lease, agents_assignments, agents_report;
 route_interest agents_assignments_interest;
 /* usage.c */
 route_handler usage_get;
+/* export.c */
+route_handler export_get;
 /* logs.c */
-route_handler logs_get;
+route_handler logs_get, logs_get_merged;
 /* health.c, metrics.c, dashboard.c */
 route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_openapi;
 /* wait.c */

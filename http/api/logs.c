@@ -1,496 +1,408 @@
-/* logs.c — a child's output, proxied from its node's agent at the reader's pace.
- *
- * ?follow follows the child from node to node. An agent ends its response when an epoch has ended
- * and all of its output is sent; the server then reads from the next epoch's node, from the first
- * line on. */
-#include "http/api/logs.h"
+/* logs.c — the output of a child, or the merged output of a workload's children, at the client's
+ * pace. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
-#include "http/api/log_places.h"
+#include "http/api/log_source.h"
+#include "http/api/services.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "raft_fsm/store/workload.h"
 
 #include <string.h>
 
-#define BUFFER_BYTES ((size_t)256 * 1024) /* held here before the agent is made to wait */
-#define LINE_BYTES ((size_t)16 * 1024)    /* of one server-sent event; longer lines are split */
+#define LINE_BYTES                                                                                 \
+    ((size_t)16 * 1024) /* longer lines are split, unless they are passed through                  \
+                         */
 #define BLOCK_BYTES 16384
-#define CONNECT_MS 2000
-#define SILENCE_MS 2000     /* of an agent whose child has moved on, until it is considered lost */
-#define RETRY_MS 1000       /* before a broken connection to an agent is retried */
 #define KEEP_ALIVE_MS 15000 /* well within the 60 s after which proxies close a silent stream */
 #define TAIL_DEFAULT 100
-#define TAIL_ALL 1000000000
+
+/* A child whose output is part of the response. */
+struct input {
+    struct log_source *source;
+    struct log_position position; /* of the line at the head of its buffer; only when merging */
+    bool in_line;                 /* that position has been consumed */
+    bool has_warned;
+};
 
 struct log_stream {
-    bool sse, started, over, paused;
-    bool broken;      /* the output is incomplete */
-    GString *out;     /* to send */
-    size_t sent;      /* of `out` */
-    GString *line;    /* the beginning of a line whose end has not come; SSE only */
-    GString *problem; /* the body of an error response */
-
-    char *node, *path;        /* of the request to the agent */
-    uint64_t requested_epoch; /* 0: none was requested */
-    bool may_be_empty;        /* the response begins before any output has arrived */
-    bool follows;
-    bool follows_epochs; /* follows from epoch to epoch */
-    bool until_end;      /* … until the child has completed or failed */
-    bool timestamps, positions, incarnations;
-    const char *keep_alive;  /* what the client ignores between two lines; NULL: nothing */
-    uint64_t keep_alive_ms;  /* when it is sent next */
-    uint64_t created, epoch; /* the child's create_index, and the requested epoch */
-    bool received;           /* output has arrived from this agent */
-    bool in_line;            /* … that ended within a line */
-    bool lost;               /* its connection broke: it comes back, or the child runs elsewhere */
-    uint64_t retry_ms;       /* … and is requested again at this time */
-    bool moved;              /* the child has moved on: only the remaining output is read */
-    uint64_t heard_ms;       /* when output last arrived */
+    struct log_query query;
+    bool started, merges, sse, until_end, shows_positions;
+    GArray *inputs;   /* struct input */
+    GHashTable *from; /* child's name → struct log_position; NULL once the inputs have sought */
+    int name_width;
+    GString *out;           /* to send */
+    bool in_line;           /* what was put into `out` ends within a line */
+    bool over;              /* the response ends when the inputs' buffers are empty */
+    bool broken;            /* it then ends without its final chunk */
+    const char *keep_alive; /* what the client ignores between two lines; NULL: nothing */
+    uint64_t keep_alive_ms; /* when it is sent next */
 };
+
+static struct input *input_at(const struct log_stream *log, guint i)
+{
+    return &g_array_index(log->inputs, struct input, i);
+}
+
+/* Parses "812.1732304929123". Returns the end of it, or NULL. */
+static const char *parse_position(const char *text, struct log_position *position)
+{
+    char *end;
+    if (!g_ascii_isdigit(text[0])) return NULL;
+    position->epoch = g_ascii_strtoull(text, &end, 10);
+    if (end[0] != '.' || !g_ascii_isdigit(end[1])) return NULL;
+    position->ms = g_ascii_strtoull(end + 1, &end, 10);
+    return MAX(position->epoch, position->ms) <= G_MAXINT64 ? end : NULL;
+}
 
 /* ------------------------------------------------------------------ towards the client */
 
-static void append_line(struct log_stream *log)
+static void put_line(struct log_stream *log, const struct input *input, const char *text,
+                     size_t size)
 {
-    g_string_append(log->out, "data: ");
-    g_string_append_len(log->out, log->line->str, (gssize)log->line->len);
-    g_string_append(log->out, "\n\n");
-    g_string_truncate(log->line, 0);
+    const char *name = input->source->name;
+    if (log->sse) g_string_append(log->out, "data: ");
+    if (log->merges && log->shows_positions)
+        g_string_append_printf(log->out, "%s:%" G_GUINT64_FORMAT ".%" G_GUINT64_FORMAT " ", name,
+                               input->position.epoch, input->position.ms);
+    if (log->merges) g_string_append_printf(log->out, "%-*s | ", log->name_width, name);
+    for (size_t i = 0; i < size; i++)
+        if (text[i] != '\n' && !(log->sse && text[i] == '\r')) g_string_append_c(log->out, text[i]);
+    g_string_append(log->out, log->sse ? "\n\n" : "\n");
 }
 
-static void append(struct log_stream *log, const char *bytes, size_t size)
+/* The size of the input's next line, whose position it reads; 0 until all of it has arrived. */
+static size_t next_line(const struct log_stream *log, struct input *input)
 {
-    if (log->sent == log->out->len) {
-        g_string_truncate(log->out, 0);
-        log->sent = 0;
+    size_t size;
+    const char *text = log_source_peek(input->source, &size);
+    const char *newline = memchr(text, '\n', MIN(size, LINE_BYTES + 1));
+    if (newline == NULL && size <= LINE_BYTES) return 0;
+    if (!log->merges || input->in_line)
+        return newline != NULL ? (size_t)(newline - text) + 1 : LINE_BYTES;
+    const char *end = parse_position(text, &input->position);
+    if (end != NULL && *end == ' ') log_source_consume(input->source, (size_t)(end - text) + 1);
+    input->in_line = true;
+    return next_line(log, input);
+}
+
+/* One step of a k-way merge. Without ?follow it waits for every input, so the order is exact. */
+static bool put_oldest_line(struct log_stream *log)
+{
+    struct input *oldest = NULL;
+    for (guint i = 0; i < log->inputs->len; i++) {
+        struct input *input = input_at(log, i);
+        if (next_line(log, input) == 0) {
+            if (!log->query.follow && !input->source->over) return false;
+        } else if (oldest == NULL || input->position.ms < oldest->position.ms) {
+            oldest = input;
+        }
     }
-    if (!log->sse) {
-        g_string_append_len(log->out, bytes, (gssize)size);
-        return;
-    }
-    for (size_t i = 0; i < size; i++) {
-        if (bytes[i] == '\n' || log->line->len >= LINE_BYTES) append_line(log);
-        if (bytes[i] != '\n' && bytes[i] != '\r') g_string_append_c(log->line, bytes[i]);
-    }
+    if (oldest == NULL) return false;
+    size_t size = next_line(log, oldest);
+    const char *text = log_source_peek(oldest->source, &(size_t){0});
+    put_line(log, oldest, text, size);
+    oldest->in_line = text[size - 1] != '\n';
+    log_source_consume(oldest->source, size);
+    return true;
+}
+
+/* Passes a single child's output through, so that a prompt is shown before its line ends. */
+static bool put_bytes(struct log_stream *log)
+{
+    size_t size = 0;
+    const char *text = log->inputs->len > 0 ? log_source_peek(input_at(log, 0)->source, &size) : "";
+    if (size == 0) return false;
+    size = MIN(size, BLOCK_BYTES);
+    g_string_append_len(log->out, text, (gssize)size);
+    log->in_line = text[size - 1] != '\n';
+    log_source_consume(input_at(log, 0)->source, size);
+    return true;
 }
 
 static ssize_t read_log(void *data, uint64_t position, char *out, size_t size_max)
 {
     struct request *request = data;
     struct log_stream *log = request->data;
-    size_t size = MIN(size_max, log->out->len - log->sent);
     (void)position;
 
     if (request->disconnected) return MHD_CONTENT_READER_END_WITH_ERROR;
-    if (size > 0) {
-        memcpy(out, log->out->str + log->sent, size);
-        log->sent += size;
-        if (log->paused && log->out->len - log->sent < BUFFER_BYTES / 2 && request->call != NULL) {
-            log->paused = false;
-            log->heard_ms = http_thread_now_ms(request->thread); /* we had paused it */
-            client_resume(request->call);
-        }
-        return (ssize_t)size;
-    }
-    if (log->broken) return MHD_CONTENT_READER_END_WITH_ERROR;
+    for (bool more = true; more && log->out->len < BLOCK_BYTES;)
+        more = log->query.whole_lines ? put_oldest_line(log) : put_bytes(log);
+    size_t size = MIN(size_max, log->out->len);
+    memcpy(out, log->out->str, size);
+    g_string_erase(log->out, 0, (gssize)size);
+    if (size > 0) return (ssize_t)size;
+    if (request->thread->closing || (log->broken && (log->over || log->query.follow)))
+        return MHD_CONTENT_READER_END_WITH_ERROR;
     if (log->over) return MHD_CONTENT_READER_END_OF_STREAM;
-    if (request->thread->closing) return MHD_CONTENT_READER_END_WITH_ERROR;
     request_suspend(request);
     return 0;
 }
 
-static void follow_child(struct request *request, enum wake_reason reason);
-
-static void start_response(struct request *request, struct log_stream *log)
+/* The response for a single child begins only when its agent has accepted the request. */
+static void send_output(struct request *request)
 {
-    log->started = true;
-    log->keep_alive_ms = http_thread_now_ms(request->thread) + KEEP_ALIVE_MS;
-    response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
-                    BLOCK_BYTES, read_log);
-    MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
-    if (log->follows_epochs) follow_child(request, WAKE_EVENT);
-}
-
-/* ------------------------------------------------------------------ from the agent */
-
-static void on_header(struct client_call *call, const char *line, void *data)
-{
-    struct request *request = data;
     struct log_stream *log = request->data;
-    (void)line;
-    if (request->call == NULL || client_call_status(call) != MHD_HTTP_OK) return;
-    if (log->lost && log->received) { /* the agent is back, and would repeat lines */
-        log->broken = true;
+    for (guint i = 0; i < log->inputs->len; i++)
+        log->broken = log->broken || input_at(log, i)->source->broken;
+    if (log->started) {
         request_resume(request);
+    } else if (log->merges || input_at(log, 0)->source->begun) {
+        log->started = true;
+        response_stream(request, log->sse ? "text/event-stream" : "text/plain; charset=utf-8",
+                        BLOCK_BYTES, read_log);
+        MHD_add_response_header(request->response, "X-Content-Type-Options", "nosniff");
     }
-    log->lost = false;
-    if (!log->started && log->may_be_empty) start_response(request, log);
 }
 
-static bool on_body(struct client_call *call, const char *bytes, size_t size, void *data)
-{
-    struct request *request = data;
-    struct log_stream *log = request->data;
+/* ------------------------------------------------------------------ the inputs */
 
-    if (request->call == NULL || log->broken) return true;
-    if (client_call_status(call) != MHD_HTTP_OK) {
-        if (log->problem->len < BUFFER_BYTES)
-            g_string_append_len(log->problem, bytes, (gssize)size);
-        return true;
-    }
-    if (!log->started) start_response(request, log);
-    if (log->out->len - log->sent > BUFFER_BYTES) {
-        log->paused = true;
-        return false;
-    }
-    log->received = true;
-    log->in_line = bytes[size - 1] != '\n';
-    log->heard_ms = http_thread_now_ms(request->thread);
-    append(log, bytes, size);
-    request_resume(request);
+static struct log_position resume_position(const struct log_stream *log, const char *name)
+{
+    const struct log_position *position = g_hash_table_lookup(log->from, name);
+    return position != NULL ? *position : (struct log_position){0};
+}
+
+static struct log_source *add_input(struct log_stream *log, const struct child_record *child)
+{
+    struct input input = {.source = log_source_new(&log->query, child)};
+    g_array_append_val(log->inputs, input);
+    log->name_width = MAX(log->name_width, (int)strlen(child->name));
+    return input.source;
+}
+
+/* During a rollout, a replica may be in another scope than its service. */
+static bool may_read(const struct log_stream *log, const struct child_record *child)
+{
+    return access_child(log->query.request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
+}
+
+static bool collect_child(const struct child_record *child, void *children)
+{
+    g_ptr_array_add(children, (void *)child);
     return true;
 }
 
-/* The agent's response has ended before anything of it was passed on. */
-static void respond_without_output(struct request *request, struct log_stream *log,
-                                   const struct client_response *response)
+/* Drops the inputs that are exhausted or out of scope, and adds the workload's new children. */
+static void update_inputs(struct log_stream *log, const struct state *state, const char *name)
 {
-    if (response->outcome != CLIENT_RESPONDED) {
-        response_problem(request, FAULT_UNAVAILABLE, "", "the agent cannot be reached: %s",
-                         response->error);
-    } else if (response->status != MHD_HTTP_OK && response->status != MHD_HTTP_NOT_FOUND) {
-        response_problem(request, FAULT_UNAVAILABLE, "",
-                         "the agent responded with status %u: %.200s", response->status,
-                         log->problem->str);
-    } else if (log->requested_epoch > 0 && (log->follows || !log->may_be_empty)) {
-        response_problem(request, FAULT_NOT_FOUND, "/epoch",
-                         "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'",
-                         log->node, log->requested_epoch, request->arguments[0]);
-    } else { /* it has written nothing, or is about to be started there */
-        log->over = !log->follows_epochs;
-        start_response(request, log);
+    g_autoptr(GHashTable) known = g_hash_table_new(NULL, NULL);
+    for (guint i = log->inputs->len; i-- > 0;) {
+        const struct log_source *source = input_at(log, i)->source;
+        const struct child_record *child = state_child(state, source->name);
+        if (child != NULL && child->create_index == source->created)
+            g_hash_table_add(known, (void *)child);
+        else child = NULL;
+        if (child != NULL ? !may_read(log, child)
+                          : source->over && next_line(log, input_at(log, i)) == 0)
+            g_array_remove_index(log->inputs, i);
     }
+    g_autoptr(GPtrArray) children = g_ptr_array_new();
+    if (state_child(state, name) != NULL) collect_child(state_child(state, name), children);
+    state_each_replica(state, name, NULL, collect_child, children);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
+        struct log_source *source = add_input(log, child);
+        if (log->from == NULL) continue;
+        struct log_position from = resume_position(log, child->name);
+        /* An older position is that of an earlier child, so all of this one's output is new. */
+        if (from.epoch > child->create_index) log_source_seek(source, state, from);
+        else if (from.epoch == 0 || !log->query.follow)
+            log_source_seek(source, state, (struct log_position){0});
+    }
+    g_clear_pointer(&log->from, g_hash_table_unref);
 }
 
-static bool has_agent(const struct node_record *node)
+/* One unreachable node must not hide the output of the others. */
+static void warn_of_fault(struct log_stream *log, struct input *input)
 {
-    return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
+    if (input->source->fault.code == FAULT_NONE || input->has_warned) return;
+    g_autofree char *text = g_strconcat("brood: ", input->source->fault.detail, NULL);
+    put_line(log, input, text, strlen(text));
+    input->has_warned = true;
 }
 
-static void log_done(const struct client_response *response, void *data)
+/* Sets log->over. Returns when it must be called again. */
+static uint64_t advance_inputs(struct log_stream *log, const struct state *state, const char *name)
 {
-    struct request *request = data;
+    uint64_t deadline_ms = UINT64_MAX;
+    guint over = 0, idle = 0;
+    bool may_grow =
+        log->merges && log->query.follow && state_workload(state, name, &(struct workload){0});
+    if (may_grow) update_inputs(log, state, name);
+    for (guint i = 0; i < log->inputs->len; i++) {
+        struct input *input = input_at(log, i);
+        uint64_t next_ms = log_source_advance(input->source, state);
+        deadline_ms = MIN(deadline_ms, next_ms);
+        if (log->merges) warn_of_fault(log, input);
+        over += input->source->over;
+        idle += input->source->idle && log->until_end;
+    }
+    log->over = over + idle == log->inputs->len && (idle > 0 || !may_grow);
+    return deadline_ms;
+}
+
+/* A child has changed, an agent's response has ended, or a deadline has passed. */
+static void review(struct request *request, enum wake_reason reason)
+{
     struct log_stream *log = request->data;
-
-    if (request->call == NULL) return;
-    request->call = NULL;
-    if (!log->started) {
-        respond_without_output(request, log, response);
-        return;
-    }
-    log->lost = response->outcome != CLIENT_RESPONDED;
-    if (log->line->len > 0) append_line(log);
-    if (log->follows_epochs) {
-        log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
-        request_resume(request);
-        follow_child(request, WAKE_EVENT);
-        return;
-    }
-    log->over = true;
-    log->broken = log->lost;
-    request_resume(request);
-}
-
-bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
-                           struct client_request call)
-{
-    static const char *const headers[] = {"Accept: text/plain", NULL};
-    const struct node_record *node =
-        state_node(shared_state_read(request->thread->plane->state), node_name);
-    g_autofree char *url =
-        has_agent(node) ? g_strdup_printf("%s://%s%s", client_scheme(request->thread->client),
-                                          node->registration->http, path)
-                        : NULL;
-    g_autofree char *key = url != NULL ? g_strdup(node->registration->http_key) : NULL;
-
-    shared_state_done(request->thread->plane->state);
-    if (url == NULL) return false;
-    call.method = "GET";
-    call.url = url;
-    call.pinned_key = key;
-    call.headers = headers;
-    call.connect_timeout_ms = CONNECT_MS;
-    call.data = request;
-    request->call = client_send(request->thread->client, &call);
-    return true;
-}
-
-/* An agent that was started again may listen elsewhere. False: its node is not known any more. */
-static bool request_output(struct request *request, const struct log_stream *log)
-{
-    struct client_request call = {.on_header = on_header, .on_body = on_body, .done = log_done};
-    return logs_fetch_from_agent(request, log->node, log->path, call);
-}
-
-/* ------------------------------------------------------------------ from epoch to epoch */
-
-static const char *parameter_stream(const struct request *request)
-{
-    const char *stream = request_parameter(request, "stream");
-    return stream == NULL ? "both" : stream;
-}
-
-static bool has_ended(const struct child_record *child)
-{
-    return child->state == BROOD__CHILD_STATE__COMPLETED ||
-           child->state == BROOD__CHILD_STATE__FAILED;
-}
-
-/* What comes after the epoch that was requested last. Nodes that are no longer known are skipped.
- */
-static enum log_next find_next_epoch(struct request *request, struct log_stream *log)
-{
+    struct waiter *waiter = &request->waiter;
     const char *name = request->arguments[0];
-    const struct state *state = shared_state_read(request->thread->plane->state);
-    struct log_place next = {.epoch = log->epoch};
-    enum log_next outcome;
-
-    do {
-        outcome = log_place_next(state, name, log->created, next.epoch, &next);
-    } while (outcome == LOG_NEXT_EPOCH && !has_agent(state_node(state, next.node)));
-    if (outcome == LOG_NEXT_NONE && log->until_end && request->call == NULL && !log->lost &&
-        has_ended(state_child(state, name)))
-        outcome = LOG_NEXT_REMOVED;
-    if (outcome == LOG_NEXT_EPOCH && request->call == NULL) {
-        log->epoch = next.epoch;
-        g_free(log->node);
-        g_free(log->path);
-        log->node = g_strdup(next.node);
-        log->path = g_strdup_printf("/v1/children/%s/logs?stream=%s&tail=%d"
-                                    "&epoch=%" G_GUINT64_FORMAT "&follow%s%s%s",
-                                    name, parameter_stream(request), TAIL_ALL, next.epoch,
-                                    log->timestamps ? "&timestamps" : "",
-                                    log->positions ? "&positions" : "",
-                                    log->incarnations ? "&incarnations" : "");
-    }
-    request->waiter.after = state_revision(state);
-    shared_state_done(request->thread->plane->state);
-    return outcome;
-}
-
-static void begin_epoch(struct request *request, struct log_stream *log)
-{
-    if (log->line->len > 0) append_line(log);
-    if (log->in_line && !log->sse) append(log, "\n", 1);
-    log->received = log->in_line = log->moved = log->paused = false;
-    log->lost = !request_output(request, log);
-    log->retry_ms = http_thread_now_ms(request->thread) + RETRY_MS;
-}
-
-/* The child has moved on, and its former agent has not ended its response yet. Is it lost? */
-static bool is_silent(struct log_stream *log, uint64_t now_ms)
-{
-    if (!log->moved || log->paused) log->heard_ms = now_ms;
-    log->moved = true;
-    return now_ms >= log->heard_ms + SILENCE_MS;
-}
-
-static void keep_alive(struct request *request, struct log_stream *log, uint64_t now_ms)
-{
-    if (now_ms >= log->keep_alive_ms) {
-        log->keep_alive_ms = now_ms + KEEP_ALIVE_MS;
-        if (log->sent == log->out->len && (log->sse || !log->in_line)) {
-            g_string_assign(log->out, log->keep_alive);
-            log->sent = 0;
-            request_resume(request);
-        }
-    }
-    request->waiter.deadline_ms = MIN(request->waiter.deadline_ms, log->keep_alive_ms);
-}
-
-/* Something has happened to the child, its agent's response has ended, or it is time to check
- * again.
- */
-static void follow_child(struct request *request, enum wake_reason reason)
-{
-    struct log_stream *log = request->data;
     uint64_t now_ms = http_thread_now_ms(request->thread);
-    enum log_next outcome = find_next_epoch(request, log);
     (void)reason;
 
-    waiters_remove(request->thread->waiters, &request->waiter);
-    request->waiter.deadline_ms = UINT64_MAX;
-    if (outcome != LOG_NEXT_NONE && request->call != NULL) {
-        if (is_silent(log, now_ms)) {
-            request_cancel_call(request);
-            outcome = find_next_epoch(request, log);
-        } else {
-            request->waiter.deadline_ms = log->heard_ms + SILENCE_MS;
-        }
-    }
-    if (request->call == NULL && outcome == LOG_NEXT_REMOVED) {
-        log->over = true;
-        request_resume(request);
+    waiters_remove(request->thread->waiters, waiter);
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    waiter->deadline_ms = advance_inputs(log, state, name);
+    waiter->after = state_revision(state);
+    shared_state_done(request->thread->plane->state);
+    const struct log_source *only = log->merges ? NULL : input_at(log, 0)->source;
+    if (only != NULL && !only->begun && only->fault.code != FAULT_NONE) {
+        response_fault(request, &only->fault);
+        request_stop_waiting(request);
         return;
     }
-    if (request->call == NULL && outcome == LOG_NEXT_EPOCH) {
-        begin_epoch(request, log);
-    } else if (request->call == NULL && log->lost) {
-        if (now_ms >= log->retry_ms) {
-            request_output(request, log);
-            log->retry_ms = now_ms + RETRY_MS;
-        }
-        request->waiter.deadline_ms = log->retry_ms;
+    if (log->keep_alive != NULL && now_ms >= log->keep_alive_ms) {
+        log->keep_alive_ms = now_ms + KEEP_ALIVE_MS;
+        if (log->out->len == 0 && !log->in_line) g_string_append(log->out, log->keep_alive);
     }
-    if (log->keep_alive != NULL) keep_alive(request, log, now_ms);
-    request->waiter.interest =
-        (struct waiter_interest){WAITER_CHILD, .name = request->arguments[0], .state = -1};
-    request_wait(request, follow_child);
+    if (log->keep_alive != NULL) waiter->deadline_ms = MIN(waiter->deadline_ms, log->keep_alive_ms);
+    waiter->interest = (struct waiter_interest){WAITER_CHILD, .name = name, .state = -1};
+    if (log->merges)
+        waiter->interest = (struct waiter_interest){WAITER_SERVICES, .service = name, .state = -1};
+    if (!log->over) request_wait(request, review);
+    send_output(request);
+}
+
+static void review_now(struct request *request)
+{
+    review(request, WAKE_EVENT);
+}
+
+/* ------------------------------------------------------------------ the request */
+
+static void input_clear(void *input)
+{
+    log_source_free(((struct input *)input)->source);
+}
+
+static void cancel_inputs(struct request *request)
+{
+    g_array_set_size(((struct log_stream *)request->data)->inputs, 0);
 }
 
 static void free_log(void *data)
 {
     struct log_stream *log = data;
+    g_array_unref(log->inputs);
+    g_clear_pointer(&log->from, g_hash_table_unref);
     g_string_free(log->out, TRUE);
-    g_string_free(log->line, TRUE);
-    g_string_free(log->problem, TRUE);
-    g_free(log->node);
-    g_free(log->path);
     g_free(log);
 }
 
-/* ------------------------------------------------------------------ the request */
-
-struct log_query {
-    uint64_t tail, epoch;
-    bool follow, until_end, timestamps, positions, incarnations;
-    uint64_t from_epoch, from_ms; /* the position to resume at; 0: none */
-};
-
-/* "812.1732304929123", as `positions` has it before a line. */
-static bool parse_position(const char *text, struct log_query *query, struct fault *fault)
+/* For merged output, ?from is a list of NAME:POSITION. */
+static bool read_from(struct request *request, struct log_stream *log)
 {
-    g_auto(GStrv) parts = g_strsplit(text != NULL ? text : "0.0", ".", 2);
-    if (g_strv_length(parts) == 2 &&
-        g_ascii_string_to_unsigned(parts[0], 10, 0, G_MAXINT64, &query->from_epoch, NULL) &&
-        g_ascii_string_to_unsigned(parts[1], 10, 0, G_MAXINT64, &query->from_ms, NULL)) {
-        return true;
+    const char *at = request_parameter(request, "from");
+    while (at != NULL) {
+        struct log_position position;
+        const char *colon = log->merges ? strchr(at, ':') : NULL;
+        const char *end = parse_position(colon != NULL ? colon + 1 : at, &position);
+        if (end == NULL || log->merges != (colon != NULL) ||
+            (*end != '\0' && !(log->merges && *end == ',')))
+            return response_problem(request, FAULT_INVALID, "/from",
+                                    "query parameter 'from' must be a line's position, such as "
+                                    "%s812.1732304929123",
+                                    log->merges ? "web-0:" : "");
+        char *name =
+            log->merges ? g_strndup(at, (gsize)(colon - at)) : g_strdup(request->arguments[0]);
+        g_hash_table_insert(log->from, name, g_memdup2(&position, sizeof position));
+        at = *end == ',' ? end + 1 : NULL;
     }
-    return fault_set(fault, FAULT_INVALID, "/from",
-                     "query parameter 'from' must be a line's position, such as "
-                     "812.1732304929123");
+    return true;
 }
 
 /* Validated here, so that the errors do not depend on the agent. */
-static bool parse(const struct request *request, struct log_query *query, struct fault *fault)
+static bool read_parameters(struct request *request, struct log_stream *log)
 {
-    const char *stream = parameter_stream(request);
-
-    if (strcmp(stream, "stdout") != 0 && strcmp(stream, "stderr") != 0 &&
-        strcmp(stream, "both") != 0) {
-        return fault_set(fault, FAULT_INVALID, "/stream",
-                         "query parameter 'stream' must be 'stdout', 'stderr' or 'both'");
-    }
-    return target_number(&request->target, "tail", 0, 1000000, &query->tail, fault) &&
-           target_number(&request->target, "epoch", 0, UINT64_MAX, &query->epoch, fault) &&
-           target_flag(&request->target, "follow", &query->follow, fault) &&
-           target_flag(&request->target, "until_end", &query->until_end, fault) &&
-           target_flag(&request->target, "timestamps", &query->timestamps, fault) &&
-           target_flag(&request->target, "positions", &query->positions, fault) &&
-           target_flag(&request->target, "incarnations", &query->incarnations, fault) &&
-           parse_position(request_parameter(request, "from"), query, fault);
+    static const char *const streams[] = {"stdout", "stderr", "both", NULL};
+    struct log_query *query = &log->query;
+    if (request_parameter(request, "stream") != NULL)
+        query->stream = request_parameter(request, "stream");
+    if (!g_strv_contains(streams, query->stream))
+        return response_problem(request, FAULT_INVALID, "/stream",
+                                "query parameter 'stream' must be 'stdout', 'stderr' or 'both'");
+    return request_number(request, "tail", 0, 1000000, &query->tail) &&
+           request_number(request, "epoch", 0, UINT64_MAX, &query->epoch) &&
+           request_flag(request, "follow", &query->follow) &&
+           request_flag(request, "until_end", &log->until_end) &&
+           request_flag(request, "timestamps", &query->timestamps) &&
+           request_flag(request, "positions", &log->shows_positions) &&
+           request_flag(request, "incarnations", &query->incarnations) && read_from(request, log);
 }
 
-static char *first_path(const struct request *request, const struct log_query *query,
-                        const struct log_stream *log)
+/* The request owns the stream. Returns NULL after responding with a problem. */
+static struct log_stream *open_stream(struct request *request, bool merges)
 {
-    GString *path = g_string_new(NULL);
-
-    g_string_append_printf(path, "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT,
-                           request->arguments[0], parameter_stream(request),
-                           query->from_epoch > 0 ? TAIL_ALL : query->tail);
-    if (query->from_epoch > 0) {
-        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT "&from_ms=%" G_GUINT64_FORMAT,
-                               query->from_epoch, query->from_ms);
-    } else if (query->epoch > 0) {
-        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, query->epoch);
-    } else { /* leaves out the output of a removed child of the same name */
-        g_string_append_printf(path, "&since=%" G_GUINT64_FORMAT, log->created);
-        if (query->follow) g_string_append_printf(path, "&until=%" G_GUINT64_FORMAT, log->epoch);
-    }
-    if (query->follow) g_string_append(path, "&follow");
-    if (query->timestamps) g_string_append(path, "&timestamps");
-    if (query->positions) g_string_append(path, "&positions");
-    if (query->incarnations) g_string_append(path, "&incarnations");
-    return g_string_free(path, FALSE);
-}
-
-/* Requests the output from the agent that has it. */
-static void request_first_output(struct request *request, const struct log_query *query,
-                                 struct log_stream *log)
-{
-    const char *name = request->arguments[0];
-    const struct state *state = request_read_lock(request);
-    const struct child_record *child = state_child(state, name);
-    /* ?from may point into the output of an earlier child of the same name. */
-    bool known =
-        child != NULL && (query->from_epoch == 0 || query->from_epoch > child->create_index);
-    /* So may ?epoch, and that child may have been in another scope. */
-    if (known && query->epoch > 0 && query->epoch <= child->create_index)
-        known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
-                             &(struct subject){.name = name});
-    known = known && request->caller.denial == NULL;
-    uint64_t epoch = query->from_epoch > 0 ? query->from_epoch : query->epoch;
-    const char *node_name = known ? log_place_of(state, child, epoch) : NULL;
-
-    if (node_name != NULL && has_agent(state_node(state, node_name))) {
-        bool started = child->incarnation > 0 || child->node == NULL;
-        log->created = child->create_index;
-        log->epoch = started ? child->epoch : child->epoch - 1;
-        if (query->from_epoch > 0) log->epoch = query->from_epoch;
-        /* For a past epoch, no output means that the node does not know it. */
-        log->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
-                                                  (!query->follow || child->node != NULL));
-        log->node = g_strdup(node_name);
-        log->path = first_path(request, query, log);
-    }
-    request_read_unlock(request);
-    if (log->path != NULL && request_output(request, log)) return;
-    if (!known) {
-        children_respond_not_found(request, name);
-    } else {
-        response_problem(request, FAULT_CONFLICT, "",
-                         "'%s' has no output: it has not run on any known node", name);
-    }
+    const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
+    struct log_stream *log = g_new(struct log_stream, 1);
+    *log = (struct log_stream){
+        .query = {request, "both", TAIL_DEFAULT, .on_output = send_output, .on_end = review_now},
+        .merges = merges,
+        .sse = accept != NULL && strstr(accept, "text/event-stream") != NULL,
+        .inputs = g_array_new(FALSE, FALSE, sizeof(struct input)),
+        .from = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free),
+        .out = g_string_new(NULL),
+        .keep_alive_ms = http_thread_now_ms(request->thread) + KEEP_ALIVE_MS};
+    g_array_set_clear_func(log->inputs, input_clear);
+    request_set_data(request, log, free_log);
+    if (!read_parameters(request, log)) return NULL;
+    log->query.positions = merges || log->shows_positions;
+    log->query.whole_lines = merges || log->sse;
+    if (log->sse) log->keep_alive = ": still here\n\n";
+    else if ((log->query.positions || log->query.incarnations) &&
+             request_header(request, "X-Brood-Keep-Alive") != NULL)
+        log->keep_alive = "\n"; /* every line of output has a prefix */
+    request->cancel = cancel_inputs;
+    return log;
 }
 
 void logs_get(struct request *request)
 {
-    const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
-    struct fault fault = {.code = FAULT_NONE};
-    struct log_query query = {.tail = TAIL_DEFAULT};
+    const char *name = request->arguments[0];
+    struct log_stream *log = open_stream(request, false);
+    if (log == NULL) return;
+    struct log_position from = resume_position(log, name);
+    const struct state *state = request_read_lock(request);
+    const struct child_record *child = state_child(state, name);
+    /* ?from may point into the output of an earlier child of the same name. */
+    bool known = child != NULL && (from.epoch == 0 || from.epoch > child->create_index);
+    /* So may ?epoch, and that child may have been in another scope. */
+    if (known && log->query.epoch > 0 && log->query.epoch <= child->create_index)
+        known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
+                             &(struct subject){.name = name});
+    known = known && request->caller.denial == NULL;
+    bool has_run = known && log_source_seek(add_input(log, child), state, from);
+    request_read_unlock(request);
+    if (has_run) review_now(request);
+    else if (!known) children_respond_not_found(request, name);
+    else
+        response_problem(request, FAULT_CONFLICT, "",
+                         "'%s' has no output: it has not run on any known node", name);
+}
 
-    if (!parse(request, &query, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
-    struct log_stream *log = g_new0(struct log_stream, 1);
-    log->sse = accept != NULL && strstr(accept, "text/event-stream") != NULL;
-    log->out = g_string_new(NULL);
-    log->line = g_string_new(NULL);
-    log->problem = g_string_new(NULL);
-    log->requested_epoch = query.epoch;
-    log->follows = query.follow;
-    log->follows_epochs = query.follow && query.epoch == 0;
-    log->until_end = query.until_end;
-    log->timestamps = query.timestamps;
-    log->positions = query.positions;
-    log->incarnations = query.incarnations;
-    if (log->sse) log->keep_alive = ": still here\n\n";
-    else if ((query.positions || query.incarnations) &&
-             request_header(request, "X-Brood-Keep-Alive") != NULL)
-        log->keep_alive = "\n"; /* every line of output has a prefix */
-    request_set_data(request, log, free_log);
-    request->waited = request->endless = true;
-    request_first_output(request, &query, log);
+void logs_get_merged(struct request *request)
+{
+    const char *name = request->arguments[0];
+    struct log_stream *log = open_stream(request, true);
+    if (log == NULL) return;
+    const struct state *state = request_read_lock(request);
+    bool known =
+        state_workload(state, name, &(struct workload){0}) && request->caller.denial == NULL;
+    if (known) update_inputs(log, state, name);
+    request_read_unlock(request);
+    if (known) review_now(request);
+    else services_respond_not_found(request, name);
 }

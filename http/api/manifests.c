@@ -1,4 +1,4 @@
-/* manifests.c — POST /v1/apply: the manifests of a release as one command, all or nothing. */
+/* manifests.c — POST /v1/apply and PUT of a service: a release as one command, all or nothing. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
@@ -6,6 +6,7 @@
 #include "http/wait.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec_diff.h"
@@ -131,16 +132,44 @@ static bool check_time_zones(const struct manifest *manifest, struct fault *faul
     return true;
 }
 
+/* Makes a manifest of one entry. Takes ownership of `entry`; returns NULL after responding with a
+ * problem. */
+static cJSON *wrap_entry(struct request *request, cJSON *entry)
+{
+    const char *name = request->method == HTTP_PUT ? request->arguments[0] : NULL;
+    bool adopts = false;
+    g_autoptr(cJSON) manifest = cJSON_CreateObject();
+    cJSON_AddItemToArray(cJSON_AddArrayToObject(manifest, "children"), entry);
+    if (!request_flag(request, "adopt", &adopts)) return NULL;
+    cJSON_AddBoolToObject(manifest, "adopt", adopts);
+    if (json_string(entry, "owner") != NULL)
+        cJSON_AddStringToObject(manifest, "owner", json_string(entry, "owner"));
+    const cJSON *given = json_member(entry, "name");
+    if (name != NULL && given != NULL && !cJSON_IsNull(given) && !json_is(entry, "name", name)) {
+        response_problem(request, FAULT_INVALID, "/name",
+                         "the name in the body must match '%s' in the path", name);
+        return NULL;
+    }
+    if (name != NULL && cJSON_IsObject(entry)) json_put(entry, "name", cJSON_CreateString(name));
+    return g_steal_pointer(&manifest);
+}
+
 static bool read_manifest(struct request *request, struct manifest *manifest)
 {
     struct fault fault = {.code = FAULT_NONE};
     cJSON *body = request_parse_body(request);
+    bool is_entry = request->method == HTTP_PUT ||
+                    (json_member(body, "command") != NULL && json_member(body, "children") == NULL);
+    if (body != NULL && is_entry) body = wrap_entry(request, body);
     if (body == NULL) return false;
     bool read = manifest_from_json(body, manifest, &fault);
 
     cJSON_Delete(body);
     if (read && check_time_zones(manifest, &fault)) return true;
     if (read) manifest_clear(manifest);
+    static const char wrapper[] = "/children/0";
+    if (is_entry && g_str_has_prefix(fault.field, wrapper))
+        memmove(fault.field, fault.field + strlen(wrapper), sizeof fault.field - strlen(wrapper));
     return response_fault(request, &fault);
 }
 
@@ -148,7 +177,10 @@ void manifests_apply(struct request *request)
 {
     Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
     struct manifest manifest;
+    Brood__Condition condition;
 
+    if (request->method == HTTP_PUT && !request_condition(request, &condition, &apply.condition))
+        return;
     if (!read_parameters(request, &apply) || !read_manifest(request, &manifest)) return;
     if (gate_is_preview(request))
         request_set_data(request, entries_with_values(&manifest),

@@ -38,6 +38,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/spec_diff.c lib/model/spec/spec_diff.h \
 	lib/model/spec/spec_form.c \
 	lib/model/spec/spec_helpers.c lib/model/spec/spec_helpers.h \
+	lib/model/spec/spec_inherit.c \
 	lib/model/spec/spec_privilege.c lib/model/spec/spec_privilege.h \
 	lib/model/spec/spec_runner.c \
 	lib/model/spec/spec_schedule.c \

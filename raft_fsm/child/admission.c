@@ -1,6 +1,9 @@
 #include "raft_fsm/child/admission.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workload.h"
+#include <string.h>
 
 bool check_supervisor_stays(const struct supervisor_record *supervisor, const char *field,
                             struct fault *fault)
@@ -78,6 +81,29 @@ bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, 
                          spec->name, sum);
     }
     return true;
+}
+
+bool check_owner(const struct state *state, const char *name, const char *owner,
+                 const char *supervisor, const char *field, struct fault *fault)
+{
+    struct workload workload;
+    const struct change *pending = state_change(state, name);
+    const struct spec *old = pending != NULL ? pending->target : NULL;
+    if (old == NULL && state_workload(state, name, &workload)) old = workload.newest.spec;
+    if (old == NULL) return true;
+    const char *what = old->service != NULL ? "service" : "child";
+    if (old->owner != NULL) {
+        return g_strcmp0(old->owner, owner) == 0 ||
+               fault_set(fault, FAULT_CONFLICT, field,
+                         "the %s '%s' has the owner '%s': specify that owner, or set adopt to take "
+                         "it over",
+                         what, name, old->owner);
+    }
+    return strcmp(old->supervisor, supervisor) == 0 ||
+           fault_set(fault, FAULT_CONFLICT, field,
+                     "the %s '%s' belongs to the supervisor '%s', not to '%s': choose another "
+                     "name, or set adopt to take it over",
+                     what, name, old->supervisor, supervisor);
 }
 
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault)

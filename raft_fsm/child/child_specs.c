@@ -77,6 +77,23 @@ static struct child_record *successor_of(struct state *state, const struct child
     return next;
 }
 
+/* A child whose predecessor is still stopping cannot be completed yet, so it is stopped instead. */
+static void set_initial_state(const struct state *state, struct child_record *next,
+                              const struct child_origin *origin)
+{
+    bool stopped = origin->stopped || (origin->completed && next->node != NULL);
+    next->desired = stopped ? BROOD__DESIRED__DESIRED_STOPPED : BROOD__DESIRED__DESIRED_RUNNING;
+    if (next->node != NULL) return;
+    if (stopped) {
+        child_transition(next, ON_CANCELLED);
+        shared_string_set(&next->reason, REASON_STOPPED);
+    } else if (origin->completed) {
+        child_transition(next, ON_IMPORTED);
+        next->rare->ended_at_ms = MAX(state->at_ms, 1);
+        shared_string_set(&next->reason, "it was created as completed, and has not run");
+    }
+}
+
 void child_create(struct state *state, const char *name, struct spec *spec,
                   const struct child_origin *origin)
 {
@@ -87,12 +104,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     begin_generation(state, next, NULL);
     next->create_index = state->revision;
     next->place = state->made++;
-    next->desired =
-        origin->stopped ? BROOD__DESIRED__DESIRED_STOPPED : BROOD__DESIRED__DESIRED_RUNNING;
-    if (removed == NULL && origin->stopped) {
-        child_transition(next, ON_CANCELLED);
-        shared_string_set(&next->reason, REASON_STOPPED);
-    }
+    set_initial_state(state, next, origin);
     string_set(&next->rare->pinned_node, origin->pinned_node);
     /* It has no other node, so pending children must not take the memory of a new one first. */
     const struct node_record *own = removed == NULL && origin->pinned_node != NULL
@@ -102,6 +114,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     next->rare->surge = live != NULL;
     if (origin->deployed) child_set_policy(next, origin->update, origin->start_first);
     schedule_reset(state, next);
+    if (origin->paused && spec->scheduled) schedule_pause(next);
     data_inherit(state, next);
     if (origin->revision != 0) child_set_revision(next, origin->revision);
     if (live != NULL && spec_equal(live->spec, spec))

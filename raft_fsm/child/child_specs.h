@@ -17,6 +17,8 @@ struct child_origin {
     const char *pinned_node;                  /* or NULL */
     uint64_t revision; /* of a replica whose spec is not its service's newest; else 0 */
     bool stopped;
+    bool paused;    /* its schedule, if it has one */
+    bool completed; /* it has run in the cluster that it was exported from */
     /* For a workload without a count that a deployment creates: see child_set_policy. */
     bool deployed, start_first;
     const Brood__UpdatePolicy *update;

@@ -14,6 +14,7 @@ enum child_event {
     ON_CRASHED,     /* the same, after a delay */
     ON_NODE_LOST,   /* its node's lease has ended */
     ON_SUCCEEDED,   /* it has exited successfully, and is not restarted */
+    ON_IMPORTED,    /* it is created as completed */
     ON_STOP_ENDED,  /* it has stopped on request */
     ON_GIVEN_UP,    /* it is not restarted any more */
     ON_RETRIED,     /* a failed job has attempts left */

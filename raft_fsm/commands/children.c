@@ -1,5 +1,6 @@
 /* children.c — the commands for one child. */
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/admission.h"
 #include "raft_fsm/child/child_requests.h"
@@ -32,6 +33,36 @@ static bool check_no_run(const struct child_record *old, const Brood__ChildSpec 
                      "run %" G_GUINT64_FORMAT
                      " of '%s' is still in progress; no new run was started",
                      run->number, old->name);
+}
+
+static bool check_same_spec(const struct child_record *old, const Brood__ChildSpec *message,
+                            struct fault *fault)
+{
+    struct spec *spec = spec_new(message);
+    bool is_same = spec_equal(old->spec, spec);
+    spec_unref(spec);
+    return is_same ||
+           fault_set(
+               fault, FAULT_EXISTS, "/name",
+               "child '%s' already exists with a different spec: use --replace to replace it, or "
+               "'brood run --like %s' to run a command beside it",
+               old->name, old->name);
+}
+
+Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutChild *command,
+                                    struct fault *fault)
+{
+    struct workload source;
+    if (!state_workload(state, command->like, &source)) {
+        const struct child_record *child = state_child(state, command->like);
+        fault_set(fault, FAULT_NOT_FOUND, "/like", "workload '%s' not found%s", command->like,
+                  child != NULL && child->spec->service != NULL
+                      ? ": that is a replica; name its service"
+                      : "");
+        return NULL;
+    }
+    message_autofree Brood__ChildSpec *spec = spec_unpack(source.newest.spec);
+    return spec_inherit(command->spec, spec, fault);
 }
 
 static bool may_put(const struct state *state, const Brood__PutChild *command,
@@ -67,6 +98,9 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         !check_blobs_exist(state, spec, NULL, fault) ||
         !check_targets(state, &command->spec, 1, "/placement/same_node_as", fault) ||
         ((creates || room.joining > 0) && !check_supervisor_room(state, &room, fault)) ||
+        (!command->adopt &&
+         !check_owner(state, spec->name, spec->owner, spec->supervisor, "", fault)) ||
+        (!creates && command->keeps_spec && !check_same_spec(old, spec, fault)) ||
         !check_cluster_room(state, old == NULL, "", fault))
         return false;
     result->created = creates;

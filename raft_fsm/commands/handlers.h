@@ -209,4 +209,9 @@ void deployments_note_revocation(struct state *state, const char *token);
 void apply_deployment_timeout(struct state *state, const Brood__DeploymentTimeout *command,
                               struct apply_result *result);
 
+/* The spec that a command with `like` writes, without the inherited secrets. For message_free; NULL
+ * with a fault. */
+Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutChild *command,
+                                    struct fault *fault);
+
 #endif

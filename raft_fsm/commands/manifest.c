@@ -45,25 +45,12 @@ static bool may_adopt(const struct checking *checking, const char *entry)
 /* ------------------------------------------------------------------ entries */
 
 /* Otherwise two manifests with the same name in them would keep taking it over and pruning it. */
-static bool check_owner(const struct checking *checking, const char *name, const struct spec *old,
-                        const Brood__ChildSpec *spec)
+static bool may_take(const struct checking *checking, const char *name,
+                     const Brood__ChildSpec *spec)
 {
-    struct fault *fault = &checking->result->fault;
-    const char *what = old->service != NULL ? "service" : "child";
-    if (may_adopt(checking, spec->name) ||
-        (old->owner != NULL && g_strcmp0(old->owner, spec->owner) == 0))
-        return true;
-    if (old->owner != NULL) {
-        return fault_set(
-            fault, FAULT_CONFLICT, "/children",
-            "the %s '%s' has the owner '%s': specify that owner, or set adopt to take it over",
-            what, name, old->owner);
-    }
-    if (strcmp(old->supervisor, spec->supervisor) == 0) return true;
-    return fault_set(fault, FAULT_CONFLICT, "/children",
-                     "the %s '%s' belongs to the supervisor '%s', not to '%s': choose another "
-                     "name, or set adopt to take it over",
-                     what, name, old->supervisor, spec->supervisor);
+    return may_adopt(checking, spec->name) ||
+           check_owner(checking->state, name, spec->owner, spec->supervisor, "/children",
+                       &checking->result->fault);
 }
 
 static bool check_entry(const struct checking *checking, const Brood__ChildSpec *spec)
@@ -73,13 +60,15 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
     struct workload old;
     if (!g_hash_table_add(checking->named, spec->name))
         return fault_set(fault, FAULT_INVALID, "/children", "duplicate name");
+    bool exists = state_workload(state, spec->name, &old);
+    if (!check_condition(checking->command->condition, exists ? old.modify_index : 0, fault))
+        return false;
     if (!check_not_managed(state_child(state, spec->name), "/children", fault) ||
+        !may_take(checking, spec->name, spec) ||
         (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault)))
         return false;
-    if (!state_workload(state, spec->name, &old))
-        return check_name_free(state, spec->name, "/children", fault);
-    return check_owner(checking, spec->name, old.newest.spec, spec) &&
-           workload_check_keeps_data(state, spec->name, spec->service != NULL,
+    if (!exists) return check_name_free(state, spec->name, "/children", fault);
+    return workload_check_keeps_data(state, spec->name, spec->service != NULL,
                                      count_of(checking, spec->name), "/children", fault);
 }
 
@@ -108,7 +97,7 @@ static bool check_adoption(struct checking *checking, const struct child_record 
                              "'%s': give that secret to the service, or remove it from the "
                              "child",
                              child->name, spec->name, own->secrets[i]->key);
-    return check_owner(checking, child->name, child->spec, spec);
+    return may_take(checking, child->name, spec);
 }
 
 static void add_change(Brood__PlanStep *step, const char *field)

@@ -599,7 +599,13 @@ static bool drains_or_cordons(const Brood__NodeChange *change)
 
 static bool may_put_child(struct trial *trial, const Brood__Command *command)
 {
-    return may_put(trial, command->put_child->spec);
+    const Brood__PutChild *put = command->put_child;
+    if (put->like == NULL) return may_put(trial, put->spec);
+    /* The job can print the workload's secrets, as a new spec for the workload could. */
+    if (!may_alter(trial, put->like)) return blame(trial, "/like");
+    message_autofree Brood__ChildSpec *job =
+        put_child_inherit(trial->state, put, &(struct fault){0});
+    return job == NULL || may_put(trial, job); /* without a spec, the command is refused anyway */
 }
 
 static bool may_request_child(struct trial *trial, const Brood__Command *command)

@@ -52,6 +52,21 @@ void command_note_secrets_keys(struct state *state, const Brood__Command *comman
     }
 }
 
+/* The job gets copies of the sealed values, so they enter neither the log nor a response. */
+static bool merge_inherited(const struct state *state, const Brood__Command *command,
+                            Brood__Command **merged, struct fault *fault)
+{
+    struct workload source;
+    message_autofree Brood__ChildSpec *spec = put_child_inherit(state, command->put_child, fault);
+    if (spec == NULL || !state_workload(state, command->put_child->like, &source)) return false;
+    message_autofree Brood__ChildSpec *stored = spec_unpack(source.newest.spec);
+    if (!secrets_merge(spec, stored, state->at_ms, fault)) return false;
+    *merged = message_copy(&command->base);
+    message_free((*merged)->put_child->spec);
+    (*merged)->put_child->spec = g_steal_pointer(&spec);
+    return true;
+}
+
 bool command_merge_secrets(const struct state *state, const Brood__Command *command,
                            Brood__Command **merged, struct fault *fault)
 {
@@ -60,6 +75,8 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
     if (!state_check_sealed(state, requested, count, fault)) return false;
     /* A service request has no complete spec, and merges its secrets itself. */
     if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) return true;
+    if (command->kind_case == BROOD__COMMAND__KIND_PUT_CHILD && command->put_child->like != NULL)
+        return merge_inherited(state, command, merged, fault);
     if (!touches_secrets(state, requested, count)) return true;
     message_autofree Brood__Command *copy = message_copy(&command->base);
     Brood__ChildSpec **specs = command_specs(copy, &count);

@@ -191,6 +191,8 @@ void change_put_service(struct state *state, const struct change *change)
     if (change->target == NULL) return;
     const Brood__EntryRule *rule = change->rule;
     bool returns = change->deployment->head->rolling_back && !change_is_irreversible(change);
+    bool stopped =
+        change->was_stopped || change_initial_state(change, change->name) == INITIALLY(STOPPED);
     struct service_settings settings = {.spec = change->target,
                                         .count = change->count,
                                         .update = returns        ? change->update_before
@@ -198,7 +200,7 @@ void change_put_service(struct state *state, const struct change *change)
                                                                  : NULL,
                                         .start_first = returns ? change->start_first_before
                                                                : rule != NULL && rule->start_first,
-                                        .stopped = change->was_stopped,
+                                        .stopped = stopped,
                                         .deployment = change->deployment->head->create_index,
                                         .returns_to = change->returns_to};
     if (change->target->service != NULL) service_put(state, &settings);

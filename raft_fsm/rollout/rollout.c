@@ -241,6 +241,10 @@ static void create_subject(struct state *state, const struct step *step, const c
         origin.stopped = service != NULL
                              ? service->stopped
                              : change->was_stopped && deployment_is_rollback(change->deployment);
+        Brood__InitialState__Kind initial = change_initial_state(change, name);
+        origin.stopped = origin.stopped || initial == INITIALLY(STOPPED);
+        origin.paused = initial == INITIALLY(PAUSED);
+        origin.completed = initial == INITIALLY(COMPLETED);
     }
     if (live == NULL && change->target->service == NULL) {
         origin.deployed = true;

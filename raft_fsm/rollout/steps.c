@@ -46,7 +46,7 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
 {
     const struct deployment *deployment = derivation->change->deployment;
-    if (child->spec->scheduled) return false;
+    if (child->spec->scheduled || change_expects_idle(derivation->change, child)) return false;
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING)
         return change_has_stopped_job(derivation->change, child);
     if (child->state == BROOD__CHILD_STATE__COMPLETED)

@@ -178,8 +178,20 @@ bool change_is_irreversible(const struct change *change)
     return change_is_job(change) && (change->before == NULL || !change->before->scheduled);
 }
 
+Brood__InitialState__Kind change_initial_state(const struct change *change, const char *name)
+{
+    return change->before == NULL ? entry_initial_state(change->rule, name) : INITIALLY(RUNNING);
+}
+
+bool change_expects_idle(const struct change *change, const struct child_record *child)
+{
+    return !child_wants_to_run(child) &&
+           entry_initial_state(change->rule, child->name) != INITIALLY(RUNNING);
+}
+
 bool change_has_stopped_job(const struct change *change, const struct child_record *child)
 {
+    if (change_expects_idle(change, child)) return false;
     return change_is_job(change) && change->deployment->head->kind == DEPLOYMENT_KIND(APPLY) &&
            !change->deployment->head->rolling_back &&
            child->desired == BROOD__DESIRED__DESIRED_STOPPED &&
@@ -672,8 +684,8 @@ const struct step *state_step(const struct state *state, const char *name)
 
 bool child_has_quit(const struct state *state, const struct child_record *child)
 {
-    if (child->state != BROOD__CHILD_STATE__COMPLETED || child_ran_well(state, child) ||
-        child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
+    if (child->state != BROOD__CHILD_STATE__COMPLETED || child->epoch == 0 ||
+        child_ran_well(state, child) || child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
         child->rare->ended_at_ms < child->lineage.at_ms)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);

@@ -10,6 +10,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_DEPLOYMENTS_H
 #define BROOD_RAFT_FSM_STORE_DEPLOYMENTS_H
 
+#include "lib/model/manifest/manifest.h"
 #include "raft_fsm/store/services.h"
 
 #define DEPLOYMENT(state) BROOD__DEPLOYMENT__STATE__##state
@@ -151,5 +152,12 @@ void state_each_active_deployment(const struct state *state, deployment_visitor 
 const struct change *state_change(const struct state *state, const char *name);
 /* The step of an active deployment for this child or surge replica; NULL if there is none. */
 const struct step *state_step(const struct state *state, const char *name);
+
+/* The state in which the change creates the child `name`. An entry's initial_state applies only to
+ * a new workload. */
+Brood__InitialState__Kind change_initial_state(const struct change *change, const char *name);
+/* Whether the child is not to run, and its entry's initial_state says so too. The deployment then
+ * neither retries it nor fails because of it. */
+bool change_expects_idle(const struct change *change, const struct child_record *child);
 
 #endif

@@ -124,7 +124,8 @@ static void review_entries(struct judgement *judgement, const struct deployment 
             const char *name = is_whole ? service->name : child->name;
             jobs += runs && is_job;
             unchecked += runs && !is_job && !child->spec->has_readiness;
-            if (is_job && judgement->expected->goal == GOAL_COMPLETED)
+            if (is_job && judgement->expected->goal == GOAL_COMPLETED &&
+                !change_expects_idle(change, child))
                 judge_child(judgement, child, GOAL_COMPLETED);
             if (child->state == CHILD_STATE(STOPPED) && (k == 0 || !is_whole))
                 judgement_note(judgement, "%s remains stopped; run 'brood start %s' to start it",

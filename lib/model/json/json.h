@@ -58,6 +58,9 @@ char *json_encode_text(const ProtobufCMessage *message, size_t *size);
  * time. */
 char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size);
 
+/* Like json_encode, but omits the fields that are not set. */
+cJSON *json_encode_set_fields(const ProtobufCMessage *message);
+
 /* A pointer to a JsonValue that borrows `size` bytes of valid JSON at `json`. It lives until the
  * end of the enclosing block. */
 #define JSON_VALUE(json, size)                                                                     \

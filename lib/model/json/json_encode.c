@@ -6,10 +6,12 @@
 #include <glib.h>
 #include <math.h>
 
+enum form { FORM_FULL, FORM_FOR_AGENT, FORM_SET_FIELDS };
+
 struct text {
     char *data;
     size_t size, capacity;
-    bool for_agent;
+    enum form form;
 };
 
 #define FIRST_CAPACITY 2048 /* on the stack; a child with an ordinary spec fits */
@@ -257,6 +259,16 @@ static inline bool is_absent_value(const ProtobufCFieldDescriptor *field,
            field->label == PROTOBUF_C_LABEL_OPTIONAL && !is_set(field, message);
 }
 
+/* protobuf-c marks an unset string by a pointer to its default. A secret is just {"set": true}. */
+static bool is_given(const ProtobufCFieldDescriptor *field, const ProtobufCMessage *message)
+{
+    if (message->descriptor == &brood__secret__descriptor)
+        return field->offset == offsetof(Brood__Secret, set);
+    return is_set(field, message) &&
+           (field->type != PROTOBUF_C_TYPE_STRING ||
+            JSON_CONST_MEMBER(void *, message, field->offset) != field->default_value);
+}
+
 static void put_field(struct text *text, const ProtobufCFieldDescriptor *field,
                       const ProtobufCMessage *message)
 {
@@ -289,19 +301,20 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
         text_put(text, (const char *)json->data, json->len);
         return;
     }
-    if (text->for_agent && type == &brood__secret__descriptor &&
+    if (text->form == FORM_FOR_AGENT && type == &brood__secret__descriptor &&
         secret_is_plain((const Brood__Secret *)message)) {
         g_autofree char *value = secret_text((const Brood__Secret *)message);
         put_string(text, value);
         return;
     }
-    bool omits_unset = text->for_agent && text->size > 0;
+    bool omits_unset = text->form == FORM_FOR_AGENT && text->size > 0;
     char before = '{';
     for (unsigned i = 0; i < type->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         if (json_field_hidden(field) || is_absent_value(field, message)) continue;
         /* Defaults are written out: those of an agent of another release may differ. */
         if (omits_unset && field->default_value == NULL && !is_set(field, message)) continue;
+        if (text->form == FORM_SET_FIELDS && !is_given(field, message)) continue;
         put_key(text, before, field->name);
         before = ',';
         put_field(text, field, message);
@@ -310,10 +323,10 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     text_put_char(text, '}');
 }
 
-static char *encode(const ProtobufCMessage *message, bool for_agent, size_t *size)
+static char *encode(const ProtobufCMessage *message, enum form form, size_t *size)
 {
     char first[FIRST_CAPACITY];
-    struct text text = {.data = first, .capacity = sizeof first, .for_agent = for_agent};
+    struct text text = {.data = first, .capacity = sizeof first, .form = form};
     put_message(&text, message);
     text_put_char(&text, '\0');
     if (size != NULL) *size = text.size - 1;
@@ -322,21 +335,31 @@ static char *encode(const ProtobufCMessage *message, bool for_agent, size_t *siz
 
 char *json_encode_text(const ProtobufCMessage *message, size_t *size)
 {
-    return encode(message, false, size);
+    return encode(message, FORM_FULL, size);
 }
 
 char *json_encode_for_agent(const ProtobufCMessage *message, size_t *size)
 {
-    return encode(message, true, size);
+    return encode(message, FORM_FOR_AGENT, size);
+}
+
+static cJSON *encode_tree(const ProtobufCMessage *message, enum form form)
+{
+    size_t size;
+    g_autofree char *text = encode(message, form, &size);
+    cJSON *tree = cJSON_ParseWithLength(text, size);
+    g_assert(tree != NULL); /* our own text is JSON */
+    return tree;
 }
 
 cJSON *json_encode(const ProtobufCMessage *message)
 {
-    size_t size;
-    g_autofree char *text = json_encode_text(message, &size);
-    cJSON *tree = cJSON_ParseWithLength(text, size);
-    g_assert(tree != NULL); /* our own text is JSON */
-    return tree;
+    return encode_tree(message, FORM_FULL);
+}
+
+cJSON *json_encode_set_fields(const ProtobufCMessage *message)
+{
+    return encode_tree(message, FORM_SET_FIELDS);
 }
 
 Brood__JsonValue *json_value_new(char *json)

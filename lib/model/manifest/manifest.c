@@ -34,7 +34,8 @@ struct reading {
 
 static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
 
-static const char *const entry_keys[] = {"count", "after", "start_first", "update", NULL};
+static const char *const entry_keys[] = {"count",  "after",         "start_first",
+                                         "update", "initial_state", NULL};
 
 static const char *const list_keys[] = {"manifests", "prune", "adopt", NULL};
 
@@ -298,8 +299,10 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
                                     "'count' and 'schedule' cannot be used together: a scheduled "
                                     "job cannot have replicas");
     /* Only its record keeps the next apply from running a finished job again. */
-    spec->has_retain_ms = false;
-    spec->retain_ms = 0;
+    if (member(object, "initial_state") == NULL) {
+        spec->has_retain_ms = false;
+        spec->retain_ms = 0;
+    }
     spec_canonicalise(spec);
     g_free(spec->service);
     spec->service = entry.is_service ? g_strdup(spec->name) : NULL;

@@ -35,4 +35,8 @@ bool author_check(const char *by, struct fault *fault);
 /* name → Brood__EntryRule, both borrowed. The caller unrefs the table. */
 GHashTable *manifest_rules_by_name(Brood__EntryRule *const *rules, size_t count);
 
+#define INITIALLY(kind) BROOD__INITIAL_STATE__KIND__##kind
+/* The state in which an entry creates the child `name`. `rule` may be NULL. */
+Brood__InitialState__Kind entry_initial_state(const Brood__EntryRule *rule, const char *name);
+
 #endif

@@ -124,6 +124,58 @@ static bool read_start_first(struct reading *reading, size_t position, const str
     return true;
 }
 
+Brood__InitialState__Kind entry_initial_state(const Brood__EntryRule *rule, const char *name)
+{
+    for (size_t i = 0; rule != NULL && i < rule->n_initial; i++)
+        if (strcmp(rule->initial[i]->name, name) == 0 ||
+            strcmp(rule->initial[i]->name, rule->name) == 0)
+            return rule->initial[i]->kind;
+    return INITIALLY(RUNNING);
+}
+
+static bool add_initial_state(struct reading *reading, size_t position, const char *name,
+                              const cJSON *item, const struct json_path *path)
+{
+    const Brood__ChildSpec *spec = reading->entries[position].spec;
+    const char *text = cJSON_GetStringValue(item);
+    Brood__InitialState initial = BROOD__INITIAL_STATE__INIT;
+    initial.name = (char *)name;
+    if (g_strcmp0(text, "stopped") == 0) initial.kind = INITIALLY(STOPPED);
+    else if (g_strcmp0(text, "paused") == 0) initial.kind = INITIALLY(PAUSED);
+    else if (g_strcmp0(text, "completed") == 0) initial.kind = INITIALLY(COMPLETED);
+    else
+        return json_path_refuse(path, reading->fault, "must be 'stopped', 'paused' or 'completed'");
+    if (initial.kind == INITIALLY(PAUSED) && spec->schedule == NULL)
+        return json_path_refuse(path, reading->fault, "only a job with a schedule can be paused");
+    if (initial.kind == INITIALLY(COMPLETED) &&
+        (spec->schedule != NULL || spec->restart == BROOD__RESTART_POLICY__PERMANENT))
+        return json_path_refuse(path, reading->fault,
+                                "a permanent or scheduled child cannot be created as completed");
+    Brood__EntryRule *rule = rule_of(reading, position);
+    rule->initial = g_renew(Brood__InitialState *, rule->initial, rule->n_initial + 1);
+    rule->initial[rule->n_initial++] = message_copy(&initial.base);
+    return true;
+}
+
+static bool read_initial_state(struct reading *reading, size_t position,
+                               const struct json_path *parent)
+{
+    const struct manifest_entry *entry = &reading->entries[position];
+    const cJSON *value = json_member(entry->object, "initial_state");
+    struct json_path path = json_path_key(parent, "initial_state");
+    if (value == NULL || cJSON_IsNull(value)) return true;
+    if (!cJSON_IsObject(value))
+        return add_initial_state(reading, position, entry->spec->name, value, &path);
+    for (const cJSON *item = value->child; item != NULL; item = item->next) {
+        struct json_path key = json_path_key(&path, item->string);
+        if (!replica_is_within(entry->spec->name, entry->count, item->string))
+            return json_path_refuse(&key, reading->fault, "'%.64s' is not a replica of '%s'",
+                                    item->string, entry->spec->name);
+        if (!add_initial_state(reading, position, item->string, item, &key)) return false;
+    }
+    return true;
+}
+
 static bool read_entry(struct reading *reading, size_t position);
 
 /* Also reads the entry that `item` names, which detects cycles. */
@@ -184,7 +236,8 @@ static bool read_entry(struct reading *reading, size_t position)
     if (reading->entries[position].is_service)
         MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
     if (reading->entries[position].adopt) MESSAGE_SET(rule_of(reading, position), adopt, true);
-    return read_update(reading, position) && read_start_first(reading, position, &entry);
+    return read_update(reading, position) && read_start_first(reading, position, &entry) &&
+           read_initial_state(reading, position, &entry);
 }
 
 bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry *entries,

@@ -44,6 +44,14 @@ int64_t replica_index(const char *service, const char *name)
     return *digits == '\0' ? index : -1;
 }
 
+bool replica_is_within(const char *service, int32_t count, const char *name)
+{
+    if (count == COUNT_PER_NODE)
+        return g_str_has_prefix(name, service) && name[strlen(service)] == '-';
+    int64_t index = replica_index(service, name);
+    return index >= 0 && index < count;
+}
+
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_ports; i++)

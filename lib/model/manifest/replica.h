@@ -24,6 +24,9 @@ char *replica_name(const char *service, uint32_t index);
 char *replica_name_on_node(const char *service, const char *node);
 /* The index in the name of a replica, or -1 if `name` is not SERVICE-INDEX. */
 int64_t replica_index(const char *service, const char *name);
+/* Whether a service with this count, which may be COUNT_PER_NODE, can have a replica of that name.
+ */
+bool replica_is_within(const char *service, int32_t count, const char *name);
 
 /* With start_first, "web.next" serves while "web" is replaced. */
 #define SURGE_SUFFIX ".next"

@@ -26,6 +26,12 @@ bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
  * key, groups sorted without repeats. A spec with a schedule becomes temporary. */
 void spec_canonicalise(Brood__ChildSpec *spec);
 
+/* Returns a job with the environment of `source` (docs/guides/jobs.md), except its secrets. Fields
+ * that `own` sets take precedence, and its lists are appended. `own` need not be valid by itself.
+ * The result is valid and canonical, for message_free; or NULL with a fault. */
+Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSpec *source,
+                               struct fault *fault);
+
 /* Adds what `spec_canonicalise` leaves out, so that every default shows: sub-messages that have
  * defaults (backoff, restart_limit, ready, placement, logs) and 0 in success_exit_codes. Fields
  * that are unset keep their default in the struct, as protobuf-c's unpack leaves it. */

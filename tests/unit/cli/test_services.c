@@ -1,5 +1,4 @@
-/* Services on the command line: export, plans and progress. */
-#include "cli/manifest/manifest_export.h"
+/* Services on the command line: manifests, plans and progress. */
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/rollout_request.h"
@@ -32,42 +31,6 @@ END_TEST
 #define SPEC(name, more) "'name':'" name "','spec':{'name':'" name "','supervisor':'s'" more "}"
 #define TEMPLATE(name) SPEC(name, ",'service':'" name "'")
 
-START_TEST(an_export_keeps_counts_and_policies_even_when_it_is_read_again)
-{
-    g_autoptr(cJSON) supervisor = parse("{'name':'s'}"), manifests = cJSON_CreateArray();
-    g_autoptr(cJSON) services = parse("[{" TEMPLATE(
-        "b") ",'count':2,'update':{'start_first':true}},"
-             "{" TEMPLATE(
-                 "c") ",'count':7,'per_node':true,'update':null},"
-                      "{" TEMPLATE(
-                          "d") ",'count':0,'start_first':true,'update':{'start_first':true}}]");
-    g_autoptr(cJSON) children = parse("[{" SPEC("a", "") "},{" SPEC("b-0", ",'service':'b'") "}]");
-    manifest_export_supervisor(manifests, supervisor, services, children);
-    g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-    ck_assert(manifests_join(manifests, files, NULL));
-    expect_json(manifests,
-                "[{'supervisor':'s','update':null,'children':[{'name':'a','supervisor':'s'},"
-                "{'name':'c','supervisor':'s','count':'per_node'}]},"
-                "{'supervisor':'s','update':{'start_first':true},'children':["
-                "{'name':'b','supervisor':'s','count':2,'start_first':false},"
-                "{'name':'d','supervisor':'s','count':0}]}]");
-}
-END_TEST
-
-START_TEST(an_export_keeps_the_order_of_siblings)
-{
-    g_autoptr(cJSON) supervisor = parse("{'name':'s','order':['z','m-0','a']}");
-    g_autoptr(cJSON) services = parse("[{" TEMPLATE("m") ",'count':1}]");
-    g_autoptr(cJSON) children =
-        parse("[{" SPEC("a", "") "},{" SPEC("m-0", ",'service':'m'") "},{" SPEC("z", "") "}]");
-    g_autoptr(cJSON) manifests = cJSON_CreateArray();
-    manifest_export_supervisor(manifests, supervisor, services, children);
-    expect_json(manifests, "[{'supervisor':'s','children':[{'name':'z','supervisor':'s'},"
-                           "{'name':'m','supervisor':'s','count':1},"
-                           "{'name':'a','supervisor':'s'}]}]");
-}
-END_TEST
-
 START_TEST(a_service_as_the_api_shows_it_is_read_as_a_service)
 {
     g_autoptr(cJSON) manifests = cJSON_CreateArray();
@@ -75,7 +38,7 @@ START_TEST(a_service_as_the_api_shows_it_is_read_as_a_service)
         manifests, parse("{" TEMPLATE("b") ",'count':2,'replicas':1,'update':{'canary':1}}"),
         NULL));
     expect_json(manifests,
-                "[{'update':{'canary':1},'children':[{'name':'b','supervisor':'s','count':2}]}]");
+                "[{'children':[{'name':'b','supervisor':'s','count':2,'update':{'canary':1}}]}]");
 }
 END_TEST
 
@@ -115,8 +78,6 @@ Suite *services_suite(void)
     Suite *suite = suite_create("services");
     TCase *all = tcase_create("all");
     tcase_add_test(all, only_d_and_a_number_is_a_deployment);
-    tcase_add_test(all, an_export_keeps_counts_and_policies_even_when_it_is_read_again);
-    tcase_add_test(all, an_export_keeps_the_order_of_siblings);
     tcase_add_test(all, a_service_as_the_api_shows_it_is_read_as_a_service);
     tcase_add_test(all, a_plan_shows_count_and_policy_changes);
     tcase_add_test(all, canaries_that_await_promotion_are_neither_success_nor_failure);

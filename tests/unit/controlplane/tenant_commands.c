@@ -110,6 +110,8 @@ static Brood__Command *random_put_child(const struct draw *draw)
     Brood__Command *command = put_child("", "");
     message_free(command->put_child->spec);
     command->put_child->spec = message_copy(&manifest->apply_manifest->children[0]->base);
+    MESSAGE_SET(command->put_child, adopt, true);
+    if (one_in(draw, 3)) command->put_child->like = g_strdup(any_name(draw));
     return command;
 }
 

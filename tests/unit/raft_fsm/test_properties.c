@@ -165,6 +165,7 @@ static Brood__Command *random_put(GRand *random, const char *name)
     if (g_rand_int_range(random, 0, 5) == 0) add_random_schedule(random, command->put_child->spec);
     add_random_placement(random, command->put_child->spec);
     bind_randomly(random, command->put_child->spec);
+    MESSAGE_SET(command->put_child, adopt, true);
     if (g_rand_int_range(random, 0, 3) == 0) add_random_secret(random, command);
     if (g_rand_int_range(random, 0, 5) == 0)
         command->idempotency_key = g_strdup_printf("k%d", g_rand_int_range(random, 0, 9));

@@ -73,6 +73,7 @@ START_TEST(a_child_changes_its_supervisor_in_a_full_cluster)
         apply_result_clear(&result);
     }
     command->put_child->spec->supervisor = g_strdup("shop");
+    command->put_child->has_adopt = command->put_child->adopt = true;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
     ck_assert_uint_eq(state_supervisor_counts(state, "shop").specs, 1);
     ck_assert_int_eq(apply_code(state, put_child("another", "/bin/true")), FAULT_LIMIT);

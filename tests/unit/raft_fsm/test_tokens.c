@@ -97,7 +97,9 @@ START_TEST(authorization_is_checked_again_at_apply_time)
     ck_assert(access_command(state, stop, NULL) && access_command(state, put, NULL));
 
     ck_assert_int_eq(apply_code(state, put_supervisor("bank", -1)), FAULT_NONE);
-    ck_assert_int_eq(apply_code(state, put_with("web", "'supervisor':'bank'")), FAULT_NONE);
+    Brood__Command *move = put_with("web", "'supervisor':'bank'");
+    MESSAGE_SET(move->put_child, adopt, true);
+    ck_assert_int_eq(apply_code(state, move), FAULT_NONE);
     struct apply_result result = apply(state, stop);
     ck_assert(result.fault.code == FAULT_FORBIDDEN && result.child == NULL);
     ck_assert_int_eq(apply_code(state, revoke_token(ci)), FAULT_NONE);

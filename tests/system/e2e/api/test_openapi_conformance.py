@@ -123,7 +123,7 @@ def refusals_that_all_share(api):
         if (
             "404" in operation.responses
             and operation.arguments
-            and operation.id not in ("putChild", "beginRun", "pushBlob")
+            and operation.id not in ("putChild", "putService", "beginRun", "pushBlob")
         ):
             api(operation.id, 404, **{name: ABSENT[name] for name in operation.arguments})
         if "304" in operation.responses:
@@ -175,18 +175,28 @@ def field_examples_and_defaults(api):
 def reads(api):
     child = api("getChild", 200).json
     for operation in api.operations.values():
-        if operation.method == "GET" and operation.id not in ("getLogs", "getSnapshot"):
+        if operation.method == "GET" and operation.id not in (
+            "getLogs",
+            "getServiceLogs",
+            "getSnapshot",
+            "exportManifests",
+        ):
             exercise(api, operation.id, 200)
     exercise(api, "getLogs", 200, follow=False, epoch=None)
     api("getLogs", 200, epoch=child["epoch"])
     api("getLogs", 409, name="unplaced")
+    exercise(api, "getServiceLogs", 200, follow=False, **{"from": "api-0:1.1,api-1:1.1"})
     exercise(api, "getSnapshot", 200, plain_secrets=True)
     api("getSnapshot", 409)
+    exercise(api, "exportManifests", 200, name="api", revision=1, supervisor=None)
+    api("exportManifests", 200, supervisor="shop")
+    api("exportManifests", 404, name="nobody")
+    api("exportManifests", 409, name="api-0")
     api("getSnapshot", 504, min_index=99999, wait_ms=1)
     for name in ("listChildren", "listServices"):
         api(name, 404, supervisor="nobody")
     api("lookUpName", 504, **TOO_SOON)
-    for name in ("getLogs", "streamEvents"):
+    for name in ("getLogs", "getServiceLogs", "streamEvents"):
         api(name, 200, headers={"Accept": "text/event-stream"})
     for name in ("getBlobContent", "getAgentBlob"):
         api(name, 206, headers={"Range": "bytes=3-"})
@@ -283,6 +293,8 @@ def services(api):
     api("deleteChild", 409, name="api-0")
     api("putChild", 201, NOWHERE, name="api-2")
     api("scaleService", 409, {"count": 3})
+    api("putService", 409)
+    exercise(api, "putService", 200, SLEEP | {"count": 0}, name="spare")
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
     for name in ("updateService", "restartService"):
         follow(api, exercise(api, name, 200))
@@ -315,8 +327,8 @@ def children(api):
     api("putChild", 404, SLEEP | {"supervisor": "nobody"})
     api("beginRun", 409, NOWHERE | {"restart": "temporary"})
     api("stopChild", 200, name="backup")
-    api("beginRun", 404, SLEEP | {"restart": "temporary", "supervisor": "nobody"})
-    exercise(api, "beginRun", 200)
+    api("beginRun", 404, like="nobody")
+    exercise(api, "beginRun", 200, replace=True, like="web")
     exercise(api, "dismissFailure", 200)
     exercise(api, "createChild", 201)
     api("createChild", 409)

@@ -123,6 +123,7 @@ def test_the_run_command_repeats_a_job_unless_it_is_still_running(cluster):
     job = (
         "run",
         "backup",
+        "--replace",
         "--restart",
         "temporary",
         "--",
@@ -156,7 +157,16 @@ def test_the_run_command_repeats_a_job_unless_it_is_still_running(cluster):
 def test_a_job_that_is_waited_for_passes_its_exit_code_on(cluster):
     def run(name, script, *options, command=("/bin/sh", "-c")):
         return cluster.run(
-            "run", name, "--restart", "temporary", *options, "--", *command, script, timeout=60
+            "run",
+            name,
+            "--replace",
+            "--restart",
+            "temporary",
+            *options,
+            "--",
+            *command,
+            script,
+            timeout=60,
         )
 
     slow = "sleep 1.5; echo done; exit "  # longer than the second that a start is looked at

@@ -15,7 +15,9 @@ def runs_of(cluster, name):
 @pytest.mark.cluster(servers=1, agents=1)
 def test_runs_are_recorded_and_a_failure_stays_until_it_is_dismissed(cluster):
     def run(script, *options):
-        return cluster.run("run", "job", "--attach", *options, "--", "/bin/sh", "-c", script)
+        return cluster.run(
+            "run", "job", "--attach", "--replace", *options, "--", "/bin/sh", "-c", script
+        )
 
     expect_equal(run("echo first").returncode, 0, "exit code of the first run")
     hangs = "trap 'exit 0' TERM; echo second; sleep 1000 & wait"
@@ -61,7 +63,7 @@ def test_the_output_of_a_run_is_read_from_the_node_where_it_ran(cluster):
     for node, other in (("n1", "n2"), ("n2", "n1")):
         cluster.run("uncordon", node)
         cluster.run("cordon", other)
-        cluster.run("run", "job", "--attach", "--", "/bin/echo", node)
+        cluster.run("run", "job", "--attach", "--replace", "--", "/bin/echo", node)
     expect_equal([run["node"] for run in runs_of(cluster, "job")], ["n2", "n1"], "their nodes")
     for number in (1, 2):
         done = cluster.run("logs", "job", "--run", str(number))

@@ -120,6 +120,7 @@ def test_default_wait_timeouts_include_the_stop_and_readiness_timeouts(cluster):
             cluster.run,
             "run",
             "old",
+            "--replace",
             "--shutdown",
             "100s",
             "--",

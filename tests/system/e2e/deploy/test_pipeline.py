@@ -436,10 +436,33 @@ def check_jobs(cluster):
         "echo half way; exit 42",
     )
     says(cluster, DONE, "half way\nbrood: 'job' has failed", "logs", "job", "-f")
-    says(cluster, 42, "", "run", "--wait=completed", "job", "--", "/bin/sh", "-c", "exit 42")
+    says(
+        cluster,
+        42,
+        "",
+        "run",
+        "--wait=completed",
+        "--replace",
+        "job",
+        "--",
+        "/bin/sh",
+        "-c",
+        "exit 42",
+    )
     names = re.findall(
         r"^BROOD_\w+",
-        check(cluster, DONE, "run", "job", "--attach", "--port", "a-b", "--", "/usr/bin/env"),
+        check(
+            cluster,
+            DONE,
+            "run",
+            "job",
+            "--attach",
+            "--replace",
+            "--port",
+            "a-b",
+            "--",
+            "/usr/bin/env",
+        ),
         re.MULTILINE,
     )
     check(

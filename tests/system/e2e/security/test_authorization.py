@@ -25,7 +25,7 @@ ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
     "metrics backup read operate elsewhere here admin own other": "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
-        GET usage,
+        GET usage, GET export,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
         GET problems""",
@@ -35,7 +35,7 @@ ALLOWED = {
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
-        GET deployments/{id}, GET names/{name}/members,
+        GET deployments/{id}, GET names/{name}/members, GET services/{name}/logs,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome",
@@ -58,7 +58,7 @@ ALLOWED = {
         POST deployments/{id}/rollback, POST deployments/{id}/promote,
         POST rollback, PATCH services/{name},
         DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
-        POST children/{name}/runs""",
+        POST children/{name}/runs, PUT services/{name}""",
     "admin": """
         PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
@@ -128,6 +128,7 @@ def example(route, operation, names):
     own = {
         "PUT /v1/children/web": dict(SPEC, supervisor="shop"),
         "POST /v1/children/web/runs": dict(SPEC, supervisor="shop", restart="temporary"),
+        "PUT /v1/services/api": dict(SPEC, supervisor="shop", count=1),
         "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
         "POST /v1/apply": {"supervisor": "shop", "children": [dict(SPEC, name="new")]},
     }
@@ -448,7 +449,9 @@ def check_keys(cluster, shop):
             201,
             headers={**shop, **key},
         )
-    cluster.put(dict(SPEC, name="once", supervisor="bank", env={"A": "confidential"}), wait=None)
+    cluster.api(
+        "PUT", "/v1/children/once?adopt", dict(SPEC, supervisor="bank", env={"A": "confidential"})
+    )
     refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), **key)
 
 
@@ -460,6 +463,17 @@ def check_services(cluster, shop):
     )
     till = {"supervisor": "shop", "children": [dict(SPEC, name="till", count=1)]}
     cluster.api("POST", "/v1/apply", till, headers=shop)
+    exported = cluster.get("/v1/export", headers=shop).text
+    expect('"till"' in exported and '"bank"' not in exported, f"the export: {exported}")
+    refused(cluster, shop, "GET", "/v1/export?name=cards", None, "'cards'")
+    job = dict(SPEC, supervisor="shop")
+    refused(cluster, shop, "POST", "/v1/children/task/runs?like=cards", job, "'cards'")
+    refused(
+        cluster, shop, "POST", "/v1/children/task/runs?like=till", job | {"user": "root"}, "'root'"
+    )
+    cluster.api(
+        "POST", "/v1/children/task/runs?like=till&dry_run", {"command": ["/bin/true"]}, headers=shop
+    )
     for path, key, wanted in (
         ("/v1/services", "items", ["till"]),
         ("/v1/children?service=cards", "items", []),

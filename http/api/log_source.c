@@ -1,0 +1,270 @@
+#include "http/api/log_source.h"
+#include "http/api/log_places.h"
+#include "http/api/logs.h"
+#include "http/http_thread.h"
+
+#define BUFFER_BYTES ((size_t)128 * 1024) /* held here before the agent is made to wait */
+#define CONNECT_MS 2000
+#define RESPONSE_MS 10000 /* for the first agent to begin its response */
+#define SILENCE_MS 2000   /* of an agent whose child has moved on, until it is considered lost */
+#define RETRY_MS 1000     /* before a broken connection to an agent is retried */
+#define TAIL_ALL 1000000000
+
+static bool has_agent(const struct node_record *node)
+{
+    return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
+}
+
+/* Returns NULL if the node is not known any more. */
+static struct client_call *send_to_agent(struct client *client, const struct node_record *node,
+                                         const char *path, struct client_request call)
+{
+    static const char *const headers[] = {"Accept: text/plain", NULL};
+    if (!has_agent(node)) return NULL;
+    g_autofree char *url =
+        g_strdup_printf("%s://%s%s", client_scheme(client), node->registration->http, path);
+    call.method = "GET";
+    call.url = url;
+    call.pinned_key = node->registration->http_key;
+    call.headers = headers;
+    call.connect_timeout_ms = CONNECT_MS;
+    return client_send(client, &call);
+}
+
+bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
+                           struct client_request call)
+{
+    const struct state *state = shared_state_read(request->thread->plane->state);
+    call.data = request;
+    request->call =
+        send_to_agent(request->thread->client, state_node(state, node_name), path, call);
+    shared_state_done(request->thread->plane->state);
+    return request->call != NULL;
+}
+
+/* ------------------------------------------------------------------ the buffer */
+
+static uint64_t now_ms(const struct log_source *source)
+{
+    return http_thread_now_ms(source->query->request->thread);
+}
+
+const char *log_source_peek(const struct log_source *source, size_t *size)
+{
+    *size = source->buffer->len - source->taken;
+    return source->buffer->str + source->taken;
+}
+
+void log_source_consume(struct log_source *source, size_t size)
+{
+    source->taken += size;
+    if (!source->paused || source->buffer->len - source->taken > BUFFER_BYTES / 2) return;
+    source->paused = false;
+    source->heard_ms = now_ms(source);
+    client_resume(source->call);
+}
+
+static void end_line(struct log_source *source)
+{
+    if (source->in_line) g_string_append_c(source->buffer, '\n');
+    source->in_line = false;
+}
+
+/* ------------------------------------------------------------------ one agent */
+
+static bool follows_epochs(const struct log_source *source)
+{
+    return source->query->follow && source->query->epoch == 0;
+}
+
+static void on_header(struct client_call *call, const char *line, void *data)
+{
+    struct log_source *source = data;
+    (void)line;
+    if (client_call_status(call) != MHD_HTTP_OK) return;
+    /* The agent is back, and would repeat lines. */
+    if (source->lost && source->received) source->over = source->broken = true;
+    source->lost = false;
+    source->begun = source->begun || source->may_be_empty;
+    source->query->on_output(source->query->request);
+}
+
+static bool on_body(struct client_call *call, const char *bytes, size_t size, void *data)
+{
+    struct log_source *source = data;
+    if (source->over || client_call_status(call) != MHD_HTTP_OK) return true;
+    source->paused = source->buffer->len - source->taken > BUFFER_BYTES;
+    if (source->paused) return false;
+    g_string_erase(source->buffer, 0, (gssize)source->taken);
+    g_string_append_len(source->buffer, bytes, (gssize)size);
+    source->taken = 0;
+    source->begun = source->received = true;
+    source->in_line = bytes[size - 1] != '\n';
+    source->heard_ms = now_ms(source);
+    source->query->on_output(source->query->request);
+    return true;
+}
+
+/* The first agent's response has ended without any output. */
+static void judge_empty(struct log_source *source, const struct client_response *response)
+{
+    const struct log_query *query = source->query;
+    if (response->outcome != CLIENT_RESPONDED) {
+        fault_set(&source->fault, FAULT_UNAVAILABLE, "", "the agent cannot be reached: %s",
+                  response->outcome == CLIENT_CANCELLED ? "it does not respond" : response->error);
+    } else if (response->status != MHD_HTTP_OK && response->status != MHD_HTTP_NOT_FOUND) {
+        fault_set(&source->fault, FAULT_UNAVAILABLE, "", "the agent responded with status %u",
+                  response->status);
+    } else if (query->epoch > 0 && (query->follow || !source->may_be_empty)) {
+        fault_set(&source->fault, FAULT_NOT_FOUND, "/epoch",
+                  "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'", source->node,
+                  query->epoch, source->name);
+    } else { /* it has written nothing, or is about to be started there */
+        source->begun = true;
+    }
+}
+
+static void on_done(const struct client_response *response, void *data)
+{
+    struct log_source *source = data;
+    source->call = NULL;
+    source->paused = false;
+    if (!source->begun) judge_empty(source, response);
+    if (source->query->whole_lines) end_line(source);
+    source->lost = response->outcome != CLIENT_RESPONDED || !source->begun;
+    source->retry_ms = now_ms(source) + RETRY_MS;
+    if (!follows_epochs(source)) {
+        source->over = true;
+        source->broken = source->lost;
+    }
+    if (response->outcome != CLIENT_CANCELLED) source->query->on_end(source->query->request);
+}
+
+/* The node is looked up each time, because a restarted agent may listen elsewhere. */
+static void request_output(struct log_source *source, const struct state *state)
+{
+    struct client_request call = {
+        .data = source, .on_header = on_header, .on_body = on_body, .done = on_done};
+    source->call = send_to_agent(source->query->request->thread->client,
+                                 state_node(state, source->node), source->path, call);
+    source->heard_ms = now_ms(source);
+    source->retry_ms = source->heard_ms + RETRY_MS;
+}
+
+/* `range` holds the agent's parameters that select epochs. */
+static void read_node(struct log_source *source, const struct state *state, const char *node,
+                      uint64_t tail, const char *range)
+{
+    const struct log_query *query = source->query;
+    end_line(source);
+    source->received = source->moved = source->lost = false;
+    g_free(source->node);
+    g_free(source->path);
+    source->node = g_strdup(node);
+    source->path = g_strdup_printf(
+        "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT "&%s%s%s%s%s", source->name,
+        query->stream, tail, range, query->follow ? "&follow" : "",
+        query->timestamps ? "&timestamps" : "", query->positions ? "&positions" : "",
+        query->incarnations ? "&incarnations" : "");
+    request_output(source, state);
+}
+
+/* ------------------------------------------------------------------ from epoch to epoch */
+
+bool log_source_seek(struct log_source *source, const struct state *state, struct log_position from)
+{
+    const struct log_query *query = source->query;
+    const struct child_record *child = state_child(state, source->name);
+    uint64_t epoch = from.epoch > 0 ? from.epoch : query->epoch;
+    const char *node = log_place_of(state, child, epoch);
+    bool started = child->incarnation > 0 || child->node == NULL;
+    source->epoch = from.epoch > 0 ? from.epoch : started ? child->epoch : child->epoch - 1;
+    if (node == NULL || !has_agent(state_node(state, node))) return false;
+
+    /* For a past epoch, no output means that the node does not know it. */
+    source->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
+                                                 (!query->follow || child->node != NULL));
+    source->begun = source->over = false;
+    /* `since` leaves out the output of a removed child of the same name. */
+    g_autoptr(GString) range = g_string_new(epoch > 0 ? "epoch=" : "since=");
+    g_string_append_printf(range, "%" G_GUINT64_FORMAT, epoch > 0 ? epoch : source->created);
+    if (from.epoch > 0) g_string_append_printf(range, "&from_ms=%" G_GUINT64_FORMAT, from.ms);
+    if (epoch == 0 && query->follow)
+        g_string_append_printf(range, "&until=%" G_GUINT64_FORMAT, source->epoch);
+    read_node(source, state, node, from.epoch > 0 ? TAIL_ALL : query->tail, range->str);
+    return true;
+}
+
+/* Nodes that are no longer known are skipped. */
+static enum log_next find_next_epoch(const struct log_source *source, const struct state *state,
+                                     struct log_place *next)
+{
+    enum log_next outcome;
+    if (!follows_epochs(source)) return LOG_NEXT_NONE;
+    next->epoch = source->epoch;
+    do {
+        outcome = log_place_next(state, source->name, source->created, next->epoch, next);
+    } while (outcome == LOG_NEXT_EPOCH && !has_agent(state_node(state, next->node)));
+    return outcome;
+}
+
+/* When the agent of the open request is given up. */
+static uint64_t call_deadline_ms(const struct log_source *source)
+{
+    if (source->moved) return (source->paused ? now_ms(source) : source->heard_ms) + SILENCE_MS;
+    return source->begun ? UINT64_MAX : source->heard_ms + RESPONSE_MS;
+}
+
+uint64_t log_source_advance(struct log_source *source, const struct state *state)
+{
+    struct log_place next = {0};
+    enum log_next outcome = find_next_epoch(source, state, &next);
+    source->idle = false;
+    if (outcome != LOG_NEXT_NONE && !source->moved) {
+        source->moved = true;
+        source->heard_ms = now_ms(source);
+    }
+    if (source->call != NULL) {
+        if (now_ms(source) < call_deadline_ms(source)) return call_deadline_ms(source);
+        client_cancel(source->call);
+    }
+    source->over = source->over || outcome == LOG_NEXT_REMOVED;
+    if (source->over) return UINT64_MAX;
+    if (outcome == LOG_NEXT_EPOCH) {
+        g_autofree char *range = g_strdup_printf("epoch=%" G_GUINT64_FORMAT, next.epoch);
+        source->epoch = next.epoch;
+        source->begun = true;
+        read_node(source, state, next.node, TAIL_ALL, range);
+        return log_source_advance(source, state); /* that epoch may have ended too */
+    }
+    if (source->lost) {
+        if (now_ms(source) >= source->retry_ms) request_output(source, state);
+        return source->retry_ms;
+    }
+    Brood__ChildState current = state_child(state, source->name)->state;
+    source->idle =
+        current == BROOD__CHILD_STATE__COMPLETED || current == BROOD__CHILD_STATE__FAILED;
+    return UINT64_MAX;
+}
+
+struct log_source *log_source_new(const struct log_query *query, const struct child_record *child)
+{
+    struct log_source *source = g_new0(struct log_source, 1);
+    source->query = query;
+    source->name = g_strdup(child->name);
+    source->created = source->epoch = child->create_index;
+    source->buffer = g_string_new(NULL);
+    source->begun = true;
+    source->over = !query->follow;
+    return source;
+}
+
+void log_source_free(struct log_source *source)
+{
+    if (source->call != NULL) client_cancel(source->call);
+    g_string_free(source->buffer, TRUE);
+    g_free(source->name);
+    g_free(source->node);
+    g_free(source->path);
+    g_free(source);
+}

@@ -1,0 +1,71 @@
+/* spec_inherit.c — the spec of a one-off job that runs in the environment of another workload. */
+#include "lib/base/message.h"
+#include "lib/model/json/json_internal.h"
+#include "lib/model/spec/spec.h"
+#include <glib.h>
+
+/* Lists what is inherited, so that a new field is not. Everything that would interfere with the
+ * workload is left out: its groups, directories, hooks, fixed ports and memory reservation. */
+static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
+{
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    Brood__Placement placement = BROOD__PLACEMENT__INIT;
+#define BORROW_LIST(to, from, list) ((to).list = (from)->list, (to).n_##list = (from)->n_##list)
+    BORROW_LIST(spec, source, env);
+    BORROW_LIST(spec, source, env_files);
+    BORROW_LIST(spec, source, artifacts);
+    BORROW_LIST(spec, source, ports); /* a variable may refer to one */
+    if (source->placement != NULL) BORROW_LIST(placement, source->placement, require);
+#undef BORROW_LIST
+    spec.placement = &placement;
+    spec.supervisor = source->supervisor;
+    spec.user = source->user;
+    spec.cwd = source->cwd;
+    spec.umask = source->umask;
+    spec.sandbox = source->sandbox;
+    spec.process = source->process;
+    MESSAGE_SET(&spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
+
+    Brood__ChildSpec *copy = message_copy(&spec.base);
+    for (size_t i = 0; i < copy->n_ports; i++)
+        copy->ports[i]->value = 0;
+    Brood__Process *process = copy->process;
+    if (process == NULL) return copy;
+    /* These describe the workload's own command. */
+    process->has_forking = process->has_accept_main_pid = process->has_expand_variables = false;
+    g_clear_pointer(&process->pid_file, g_free);
+    return copy;
+}
+
+/* Of the entries of a map that have the same key, keeps the last. */
+static void drop_overridden(void *map, size_t *count)
+{
+    ProtobufCMessage **entries = map;
+    g_autoptr(GHashTable) last = g_hash_table_new(g_str_hash, g_str_equal);
+    size_t kept = 0;
+    for (size_t i = 0; i < *count; i++)
+        g_hash_table_replace(last, (char *)json_entry_key(entries[i]), entries[i]);
+    for (size_t i = 0; i < *count; i++)
+        if (g_hash_table_lookup(last, json_entry_key(entries[i])) == entries[i])
+            entries[kept++] = entries[i];
+        else message_free(entries[i]);
+    *count = kept;
+}
+
+Brood__ChildSpec *spec_inherit(const Brood__ChildSpec *own, const Brood__ChildSpec *source,
+                               struct fault *fault)
+{
+    /* In protobuf, the concatenation of two messages decodes as their merge. */
+    message_autofree Brood__ChildSpec *base = environment_of(source);
+    size_t size =
+        brood__child_spec__get_packed_size(base) + brood__child_spec__get_packed_size(own);
+    g_autofree uint8_t *packed = g_malloc(size);
+    brood__child_spec__pack(own, packed + brood__child_spec__pack(base, packed));
+    message_autofree Brood__ChildSpec *spec = brood__child_spec__unpack(NULL, size, packed);
+    drop_overridden(spec->env, &spec->n_env);
+    drop_overridden(spec->ports, &spec->n_ports);
+    if (spec->process != NULL) drop_overridden(spec->process->rlimits, &spec->process->n_rlimits);
+    if (!spec_check(spec, "", fault)) return NULL;
+    spec_canonicalise(spec);
+    return g_steal_pointer(&spec);
+}

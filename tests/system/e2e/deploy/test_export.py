@@ -1,0 +1,94 @@
+"""An export recreates the workloads, and starts nothing that was stopped, paused or finished."""
+
+import pathlib
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.system.e2e.cli.test_commands import DONE, check
+
+
+@pytest.mark.parametrize("client", ["cli", "http"])
+@pytest.mark.cluster(servers=1, agents=1)
+def test_applying_an_export_revives_nothing(cluster, client):
+    ran = pathlib.Path(cluster.directory, "ran")
+
+    def entry(name, then="exec sleep 1000", **fields):
+        command = ["/bin/sh", "-c", f"echo $BROOD_NAME >>{ran}; {then}"]
+        return {"name": name, "supervisor": "shop", "command": command, **fields}
+
+    entries = [
+        entry("web", count=2, update={"max_parallel": 2}),
+        entry("off", count=1),
+        entry("single", update={"on_failure": "pause"}),
+        entry("batch", "true", count=2, restart="temporary"),
+        entry("nightly", "true", schedule={"cron": "17 4 29 2 *"}),
+    ]
+    manifest = {"supervisor": "shop", "max_children": 20, "update": {"stable_ms": 0}}
+    cluster.api("POST", "/v1/apply?wait=running", manifest | {"children": entries})
+    cluster.put(entry("done", "true", restart="temporary", retain_ms=3600000), "completed")
+    cluster.put(entry("quit", "true", restart="transient", ports={"a": 0}), "completed")
+    cluster.put(entry("failed", "false", restart="temporary"), "completed", status=409)
+    for name in ("web-1", "off", "single"):
+        check(cluster, DONE, "stop", name)
+    check(cluster, DONE, "pause", "nightly")
+    exported, text = cluster.api("GET", "/v1/export"), check(cluster, DONE, "export")
+    ran.write_text("")
+
+    def apply():
+        if client == "cli":
+            check(cluster, DONE, "apply", "--wait", "-f", "-", stdin=text)
+        else:
+            cluster.api("POST", "/v1/apply?wait=running", exported)
+
+    apply()
+    expect_equal(ran.read_text(), "", "what ran in the same cluster")
+    cluster.api("DELETE", "/v1/supervisors/shop", status=(202, 204))
+    wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
+    apply()
+    apply()
+    expect_equal(wait_until("web-0 has run", ran.read_text), "web-0\n", "what ran")
+    expect_equal(
+        {child["name"]: child["state"] for child in cluster.children()},
+        {"web-0": "running", "nightly": "scheduled"}
+        | dict.fromkeys(("web-1", "off-0", "single", "failed"), "stopped")
+        | dict.fromkeys(("batch-0", "batch-1", "done", "quit"), "completed"),
+        "the states",
+    )
+    expect(cluster.child("nightly")["schedule"]["paused"], "the schedule was resumed")
+    policy = cluster.api("GET", "/v1/services/single")["update"]
+    expect_equal(policy["on_failure"], "pause", "the policy of a workload without count")
+    expect_equal(cluster.api("GET", "/v1/export"), exported, "the second export")
+
+    check(cluster, DONE, "start", "off")
+    apply()
+    expect_equal(cluster.child("off-0")["state"], "running", "a workload that was started since")
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_a_service_is_written_with_one_put(cluster):
+    path, web = "/v1/services/web", {"count": 2, "command": ["/bin/true"], "owner": "a"}
+    for fields, field in (
+        ({"name": "other"}, "/name"),
+        ({"count": -1}, "/count"),
+        ({"initial_state": "paused"}, "/initial_state"),
+        ({"initial_state": "completed"}, "/initial_state"),
+        ({"initial_state": {"web-2": "stopped"}}, "/initial_state/web-2"),
+    ):
+        expect_equal(cluster.api("PUT", path, web | fields, (400,))["field"], field, str(fields))
+    for status in (200, 412):
+        cluster.api("PUT", path, web, (status,), headers={"If-None-Match": "*"})
+    expect(not cluster.api("POST", "/v1/apply", web | {"name": "web"})["changed"], "as an apply")
+    cluster.api("PUT", path, web | {"owner": "b"}, (409,))
+    cluster.api("PUT", path + "?adopt", web | {"owner": "b", "count": 3})
+    expect_equal(cluster.api("GET", path)["count"], 3, "its count")
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_the_export_of_a_large_supervisor_stays_within_the_limit_of_a_manifest(cluster):
+    for name in "ab":
+        entry = {"name": name, "count": 501, "command": ["/bin/true"], "initial_state": "stopped"}
+        cluster.apply([entry], supervisor="shop", max_children=2000)
+    plan = cluster.api("POST", "/v1/apply?dry_run", cluster.api("GET", "/v1/export"))
+    expect_equal([step["action"] for step in plan["plan"]], ["none"] * 2, "the plan")
+    check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, "export"))
