@@ -1,5 +1,5 @@
-/* spec_change.h — plans the effects of a new spec on its child. A dry run shows this plan and the
- * real command follows it, so the two cannot differ. */
+/* spec_change.h — plans the effects of a new spec on its child. A dry run shows this plan. A
+ * rollout plans each child again when it reaches it. */
 #ifndef BROOD_RAFT_FSM_CHILD_SPEC_CHANGE_H
 #define BROOD_RAFT_FSM_CHILD_SPEC_CHANGE_H
 

@@ -186,23 +186,27 @@ static void inherit_surge_replicas(struct state *state, struct deployment *draft
 
 /* ---------------------------------------------------------------- beginning */
 
+const Brood__UpdatePolicy *change_stored_policy(const struct change *change, bool *start_first)
+{
+    if (change->deployment->head->rolling_back && !change_is_irreversible(change)) {
+        *start_first = change->start_first_before;
+        return change->update_before;
+    }
+    *start_first = change->rule != NULL && change->rule->start_first;
+    return change->rule != NULL ? change->rule->update : NULL;
+}
+
 void change_put_service(struct state *state, const struct change *change)
 {
     if (change->target == NULL) return;
-    const Brood__EntryRule *rule = change->rule;
-    bool returns = change->deployment->head->rolling_back && !change_is_irreversible(change);
     bool stopped =
         change->was_stopped || change_initial_state(change, change->name) == INITIALLY(STOPPED);
     struct service_settings settings = {.spec = change->target,
                                         .count = change->count,
-                                        .update = returns        ? change->update_before
-                                                  : rule != NULL ? rule->update
-                                                                 : NULL,
-                                        .start_first = returns ? change->start_first_before
-                                                               : rule != NULL && rule->start_first,
                                         .stopped = stopped,
                                         .deployment = change->deployment->head->create_index,
                                         .returns_to = change->returns_to};
+    settings.update = change_stored_policy(change, &settings.start_first);
     if (change->target->service != NULL) service_put(state, &settings);
     else child_put_policy(state, change->name, settings.update, settings.start_first);
 }

@@ -248,10 +248,7 @@ static void create_subject(struct state *state, const struct step *step, const c
     }
     if (live == NULL && change->target->service == NULL) {
         origin.deployed = true;
-        origin.start_first = change->rule != NULL && change->rule->start_first;
-        origin.update = deployment_is_rollback(change->deployment) ? change->update_before
-                        : change->rule != NULL                     ? change->rule->update
-                                                                   : NULL;
+        origin.update = change_stored_policy(change, &origin.start_first);
     }
     if (change->target->service != NULL && change->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);

@@ -52,6 +52,8 @@ void change_set_policy_before(const struct state *state, struct change *change);
 uint64_t deployment_begin(struct state *state, struct deployment *draft);
 /* Whether the change's target, count and policy are stored, and no deployment holds its name. */
 bool change_is_current(const struct state *state, const struct change *change);
+/* The policy that is stored with the target. Borrowed; NULL for the defaults. */
+const Brood__UpdatePolicy *change_stored_policy(const struct change *change, bool *start_first);
 /* Stores the target, count and policy of a change in its service's record, if it is a service. */
 void change_put_service(struct state *state, const struct change *change);
 

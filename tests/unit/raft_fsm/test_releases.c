@@ -4,8 +4,6 @@
 #include "raft_fsm/store/workload.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
-#define WEB " web-0=1 web-1=1 web-2=1"
-
 /* "a" and "b" run these programs, in two supervisors whose settings follow the programs. */
 static Brood__Command *pair(int a, int b, const char *update_of_b)
 {
@@ -52,7 +50,7 @@ START_TEST(a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entr
     deploy(
         apply_manifest("{'owner':'new','adopt':true,'children':[{'name':'a','command':['9']}]}"));
     REFUSED(roll_back("git", first), CONFLICT);
-    expect_children("a=9 b-0=2" WEB);
+    expect_children("a=9 b-0=2 web-0=1 web-1=1 web-2=1");
 }
 END_TEST
 
@@ -94,9 +92,10 @@ END_TEST
 
 static Brood__Command *release_with_job(void)
 {
-    return apply_manifest("{'supervisor':'shop','update':{'on_failure':'continue'},'children':["
-                          "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
-                          "{'name':'web','count':3,'command':['2'],'after':{'job':'completed'}}]}");
+    return apply_manifest(
+        "{'supervisor':'shop','update':{'on_failure':'continue','max_failures':9},'children':["
+        "{'name':'job','restart':'temporary','retries':3,'command':['j']},"
+        "{'name':'web','count':3,'command':['2'],'after':{'job':'completed'}}]}");
 }
 
 START_TEST(a_withdrawn_release_begins_no_attempt_of_its_job)

@@ -78,7 +78,6 @@ START_TEST(a_peer_that_goes_down_during_a_download_holds_the_stop_back)
         DO(report_fetched(state, "web-0", NULL));
         ck_assert(!state_child(state, "web-0")->want_down);
         DO(release_with_artifact("'update':{'max_parallel':0},"));
-        DO(report_fetched(state, "web-0", NULL));
     }
     ck_assert(state_child(state, "web-0")->want_down);
 }

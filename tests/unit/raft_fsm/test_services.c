@@ -277,7 +277,7 @@ END_TEST
 
 START_TEST(a_skipped_child_is_deployed_once_the_failed_replica_is_removed)
 {
-    DO(apply_manifest("{'update':{'on_failure':'continue'},'children':["
+    DO(apply_manifest("{'update':{'max_failures':1},'children':["
                       "{'name':'db','count':2,'command':['d']},"
                       "{'name':'app','after':{'db':'ready'},'command':['a']}]}"));
     bring_up("db-1"), crash("db-1");

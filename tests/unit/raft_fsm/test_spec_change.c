@@ -168,7 +168,7 @@ START_TEST(adding_apart_from_separates_children_as_far_as_nodes_allow)
     for (int i = 0; i < 3; i++) {
         run_child(state, names[i], "n1");
         puts[i] = put_child(names[i], "/bin/true");
-        join(puts[i]->put_child->spec, "web");
+        apply_code(state, put_member("web", names[i], false));
         keep_apart(puts[i]->put_child->spec, "group:web");
     }
     struct apply_result result = apply(state, manifest_of(puts, 3));
@@ -181,11 +181,15 @@ START_TEST(adding_apart_from_separates_children_as_far_as_nodes_allow)
     ck_assert_ptr_nonnull(strstr(second->reason, "no other node fits, so it is not moved"));
     apply_result_clear(&result);
     ck_assert(state_child(state, "web-0")->want_down);
+    uint64_t deployment = state_revision(state);
+    apply_code(state, report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
+    apply_code(state, assign(state, "web-0", "n2"));
+    apply_code(state, report(state, "web-0", BROOD__CHILD_STATE__RUNNING, false));
+    apply_code(state, deployment_timeout(deployment, state_revision(state), 0));
     const struct child_record *stays = state_child(state, "web-1");
     ck_assert(!stays->want_down);
     ck_assert_ptr_nonnull(strstr(stays->reason, "run 'brood move web-1' to move it"));
     /* It says so only as long as it is true. */
-    apply_code(state, report(state, "web-0", BROOD__CHILD_STATE__STOPPED, true));
     apply_code(state, child_request("web-2", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     apply_code(state, report(state, "web-2", BROOD__CHILD_STATE__STOPPED, true));
     ck_assert_str_eq(state_child(state, "web-1")->reason, "");
