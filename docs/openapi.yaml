@@ -2980,7 +2980,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
-        content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerRelease"}, "example": {"version": "0.1.0", "format": 2}}}
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/ServerRelease"}, "example": {"version": "0.1.0", "format": 3}}}
       responses:
         "204":
           description: "Recorded"

@@ -130,6 +130,7 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
                   struct apply_result *result, struct deployment **draft)
 {
     struct fault *fault = &result->fault;
+    if (!check_pace(command->pace, fault) || !author_check(command->by, fault)) return false;
     struct release_filter filter =
         filter_of(state, result->caller != NULL ? result->caller : state->caller, command);
     const struct deployment *deployment =
@@ -137,7 +138,6 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
     if (deployment == NULL) return false;
     const Brood__Deployment *head = deployment->head;
     result->deployment = head->create_index;
-    if (!check_pace(command->pace, fault) || !author_check(command->by, fault)) return false;
     if (has_no_effect(head, command))
         return command->kind != REQUEST(ROLLBACK) || head->rolling_back ||
                check_still_undone(state, deployment, fault);

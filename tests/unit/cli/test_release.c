@@ -81,7 +81,7 @@ START_TEST(replicas_are_shown_together_and_no_value_leaves_its_line)
 #define UPDATE                                                                                     \
     "'action':'update','restarts':true,'diff':[{'field':'/env/A','from':1,'to':'\\n```'}]"
     g_autoptr(cJSON) report =
-        parse("{'manifests':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
+        parse("{'supervisors':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
               "{'name':'c','action':'none'},{'name':'d','action':'delete'}]}");
     g_autofree char *text = plan_text(report, PLAN_MARKDOWN);
     ck_assert_str_eq(

@@ -561,7 +561,7 @@ START_TEST(the_plan_warns_of_a_new_name_for_its_state_directory)
 {
     must(manifest("db", "", _i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY "," BOUND(false)));
     Brood__Command *rename = manifest("store", "", STATE_DIRECTORY);
-    MESSAGE_SET(rename->apply_manifest, prune, true);
+    MESSAGE_SET(rename->apply_manifest->parts[0], prune, true);
     struct apply_result result = apply(state, rename);
     const Brood__PlanStep *step = result.plan->pdata[0];
     ck_assert_uint_eq(step->n_warnings, _i == 0);

@@ -534,6 +534,7 @@ static bool names_victim(const Brood__Command *command)
         return is_victims(command->service_request->name);
     if (command->kind_case != KIND(DEPLOYMENT_REQUEST)) return false;
     const Brood__DeploymentRequest *request = command->deployment_request;
+    if (request->deployment == 0) return false; /* it selects among what the token may read */
     if (request->deployment == handover)
         return request->kind != BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE;
     return is_victims_deployment(state_deployment(state, request->deployment)->head);

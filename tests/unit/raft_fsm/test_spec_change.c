@@ -56,13 +56,6 @@ static void keep_apart(Brood__ChildSpec *spec, const char *entry)
     placement->apart_from[0] = g_strdup(entry);
 }
 
-static void join(Brood__ChildSpec *spec, const char *group)
-{
-    spec->n_groups = 1;
-    spec->groups = g_new0(char *, 1);
-    spec->groups[0] = g_strdup(group);
-}
-
 static void run_on(const char *name, const char *node)
 {
     ck_assert_int_eq(apply_code(state, assign(state, name, node)), FAULT_NONE);

@@ -39,7 +39,7 @@ ALLOWED = {
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome",
-    "elsewhere here admin": "PUT blobs/{sha256}",
+    "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
     "operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
@@ -56,7 +56,7 @@ ALLOWED = {
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST deployments/{id}/pause, POST deployments/{id}/resume, POST deployments/{id}/abort,
         POST deployments/{id}/rollback, POST deployments/{id}/promote,
-        POST rollback, PATCH services/{name},
+        PATCH services/{name},
         DELETE services/{name}, POST services/{name}/scale, POST services/{name}/rollback,
         POST children/{name}/runs, PUT services/{name}""",
     "admin": """
@@ -375,7 +375,7 @@ def check_deployments(cluster, shop):
             "prune": True,
             "children": [dict(SPEC, name="x")],
         },
-        "the child 'first'",
+        "the deployment",
         "/prune",
     )
     cluster.put(dict(SPEC, name="mighty", supervisor="shop", user="root"), wait=None)
