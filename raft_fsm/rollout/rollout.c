@@ -213,7 +213,8 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
     }
 }
 
-/* A child that has failed with this very spec gets another try. */
+/* A child that has failed with this very spec gets another try, unless a schedule decides when it
+ * runs. */
 static void retry(struct state *state, const struct step *step)
 {
     const struct child_record *child = subject_of(state, step);
@@ -225,7 +226,7 @@ static void retry(struct state *state, const struct step *step)
                    child->state == BROOD__CHILD_STATE__BACKOFF || has_quit(state, step, child);
     bool is_stale = child->rare->reload_error != NULL &&
                     child->rare->reloaded_index == child->rare->reload_index;
-    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
+    if (child->desired != BROOD__DESIRED__DESIRED_RUNNING || child->spec->scheduled) return;
     if (is_down) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__START);
     else if (is_stale) request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RELOAD);
 }

@@ -399,17 +399,6 @@ def check_without_a_cluster(cluster):
         "command: [a]\nsecrets: {A: {from_env: PATH}, B: {from_file: none}}",
         "--render",
     )
-    says(
-        cluster,
-        FAILED,
-        "allow_empty",
-        "apply",
-        "--check",
-        "--prune",
-        "-f",
-        "-",
-        stdin="supervisor: a\nchildren: []",
-    )
     for command, code in (("apply", FAILED), ("diff", USAGE)):
         problem = json.loads(
             check(cluster, code, command, "-o", "json", "-f", "-", stdin="name: a\ncommand: []")

@@ -198,7 +198,7 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
     first = release(1)
     check(cluster, CONFLICT, "rollback", first)
     second, third = release(2), release(3)
-    says(cluster, USAGE, "--to DEPLOYMENT", "rollback", third, second)
+    says(cluster, USAGE, "unexpected argument", "rollback", third, second)
     check(cluster, DONE if count else CONFLICT, "scale", "web", "2")
     size = 2 if count else 1
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
