@@ -11,7 +11,7 @@ http_libhttp_a_SOURCES = \
 	http/response.c http/response.h \
 	http/routes.c http/routes.h \
 	http/target.c http/target.h \
-	http/wait.c http/wait.h \
+	http/waiting.c http/waiting.h \
 	http/api/agents.c \
 	http/api/alarms.c http/api/alarms.h \
 	http/api/blobs.c \

@@ -6,7 +6,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/httpd/connections.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"

@@ -74,8 +74,8 @@ struct route {
     /* For a body that is not JSON and not kept in memory: called once the headers are accepted, it
      * sets request->sink if there is a body. False with a fault. May be NULL. */
     bool (*receive)(struct request *request, struct fault *fault);
-    enum goal goal;             /* what ?wait means (wait.h); GOAL_NONE: the route has no ?wait */
-    size_t body_max;            /* 0: LIMIT_BODY_BYTES */
+    enum goal goal;  /* what ?wait means (waiting.h); GOAL_NONE: the route has no ?wait */
+    size_t body_max; /* 0: LIMIT_BODY_BYTES */
     const char *parameters[10]; /* besides routes_common_parameters; ends with NULL */
 };
 

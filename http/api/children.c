@@ -6,7 +6,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
 #include "lib/model/limits.h"

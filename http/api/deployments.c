@@ -6,7 +6,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"

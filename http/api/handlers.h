@@ -80,7 +80,7 @@ route_handler export_get;
 route_handler logs_get, logs_get_merged;
 /* health.c, metrics.c, dashboard.c */
 route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_openapi;
-/* wait.c */
+/* waiting.c */
 route_handler outcome_of_name, outcome_of_deployment;
 
 #endif

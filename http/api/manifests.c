@@ -3,7 +3,7 @@
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"

@@ -3,7 +3,7 @@
 #include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 

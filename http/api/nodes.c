@@ -5,7 +5,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"

@@ -6,7 +6,7 @@
 #include "http/api/handlers.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/deployments.h"

@@ -4,7 +4,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "http/wait.h"
+#include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"

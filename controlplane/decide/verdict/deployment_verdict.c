@@ -140,7 +140,10 @@ static void review_entries(struct judgement *judgement, const struct deployment 
                        "children without a 'ready' check (running, but readiness is unknown): %u",
                        unchecked);
     if (jobs > 0)
-        judgement_note(judgement, "jobs still running: %u (--wait=completed waits for them)", jobs);
+        judgement_note(judgement,
+                       "running jobs, which will not be restarted or moved: %u (--wait=completed "
+                       "waits for them)",
+                       jobs);
 }
 
 void judge_deployment(struct judgement *judgement)
@@ -158,6 +161,8 @@ void judge_deployment(struct judgement *judgement)
     Brood__Verdict__Outcome outcome = deployment_outcome(state, deployment);
     if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
         outcome = head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
+    if (outcome == OUTCOME(KILLED) && head->modify_index < expected->since)
+        outcome = OUTCOME(SUCCEEDED); /* a repeated apply has stopped nothing */
     /* A request to one service can join a deployment that also changes others. */
     bool is_visible = access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ,
                                         expected->deployment, NULL);

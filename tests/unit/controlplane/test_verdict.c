@@ -118,8 +118,10 @@ START_TEST(a_release_of_a_stopped_service_is_not_tried_however_often_it_is_appli
     report_stop("web-0", false), report_stop("web-1", false), report_stop("web-2", false);
     await(release(1, ""), GOAL_DEPLOYED, NULL);
     AFTER(0, SUCCEEDED);
-    for (int i = 0; i < 2; i++) {
-        await(release(2, ""), GOAL_DEPLOYED, NULL);
+    for (int i = 0; i < 3; i++) {
+        Brood__Command *command = release(2, "");
+        if (i == 2) command->apply_manifest->release->message = g_strdup("another try");
+        await(command, GOAL_DEPLOYED, NULL);
         AFTER(0, NOT_TRIED);
     }
 }

@@ -50,7 +50,9 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
 
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_killed_replica_is_reported_to_both_clients(cluster):
-    waited(cluster, "POST", "apply", manifest("1", stop_signal="SIGCONT", shutdown_ms=100))
+    for version, outcome in (("1", "succeeded"), ("2", "killed"), ("2", "succeeded")):
+        stubborn = manifest(version, stop_signal="SIGCONT", shutdown_ms=100)
+        waited(cluster, "POST", "apply", stubborn, outcome=outcome)
     waited(cluster, "POST", "services/web/restart", outcome="killed")
     expect_equal(cluster.run("restart", "web").returncode, 11, "the exit code of restart")
     waited(cluster, "DELETE", "services/web", outcome="killed")

@@ -89,7 +89,7 @@ def test_an_import_is_checked_where_that_is_safe_and_then_applied(cluster):
     unit = write_unit(cluster, "transient", "Restart=on-failure\nExecStart=/bin/sleep 1000")
     done = cluster.run("apply", "-f", "-", "--wait", stdin=cluster.run("import", unit).stdout)
     expect_equal(done.returncode, 0, done.stderr)
-    expect("jobs still running" not in done.stdout, f"a daemon is called a job: {done.stdout}")
+    expect("running jobs" not in done.stdout, f"a daemon is called a job: {done.stdout}")
 
     # supervisord would run this job four times; `run` must be found in its directory.
     folder = pathlib.Path(cluster.directory, "more")

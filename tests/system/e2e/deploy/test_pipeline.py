@@ -500,7 +500,7 @@ def check_jobs(cluster):
     says(
         cluster,
         ROLLOUT_FAILED,
-        "  | too late",
+        "exited with code 10",
         "apply",
         "--wait=completed",
         "--stable",
@@ -562,8 +562,8 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
 
     report = release("apply", 1, DONE, "--wait")
     expect_equal(
-        [(step["file"], child["ok"]) for step, child in zip(report["plan"], report["children"])],
-        [(file, True) for file in files],
+        ([step["file"] for step in report["plan"]], report["outcome"]),
+        (files, "succeeded"),
         "the report",
     )
     os.unlink(files[1])

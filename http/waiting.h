@@ -1,7 +1,7 @@
-/* wait.h — ?wait: holds a response until the outcome of the request is known
+/* waiting.h — ?wait: holds a response until the outcome of the request is known
  * (docs/reference/outcomes.md). A route supports it by naming its `goal`. HTTP thread only. */
-#ifndef BROOD_HTTP_WAIT_H
-#define BROOD_HTTP_WAIT_H
+#ifndef BROOD_HTTP_WAITING_H
+#define BROOD_HTTP_WAITING_H
 
 #include "http/request.h"
 

@@ -1,4 +1,4 @@
-#include "http/wait.h"
+#include "http/waiting.h"
 
 #include "controlplane/decide/verdict/verdict.h"
 #include "http/api/deployments.h"
