@@ -28,6 +28,8 @@
 static Brood__Command *manifest_of(char **entries)
 {
     g_autofree char *joined = g_strjoinv(",", entries);
+    /* Single children change at once. A service keeps its availability budget. */
+    if (strstr(joined, "'count'") != NULL) return apply_manifest("{'children':[%s]}", joined);
     return apply_manifest("{'update':{'max_parallel':0,'on_failure':'continue'},'children':[%s]}",
                           joined);
 }

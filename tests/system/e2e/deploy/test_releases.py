@@ -1,0 +1,38 @@
+"""Several files as one release."""
+
+import json
+
+import pytest
+
+from tests.lib.harness import expect_equal
+from tests.system.e2e.cli.test_commands import check
+
+DONE, CONFLICT, ROLLED_BACK = 0, 4, 10
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_files_with_different_policies_are_released_and_rolled_back_together(cluster, tmp_path):
+    def release(code, *options, **seconds):
+        files = []
+        for name, value in seconds.items():
+            entry = {"name": name, "command": ["sleep", value]}
+            if name == "web":
+                entry["update"] = {"stable_ms": 100}
+            path = tmp_path / f"{name}.json"
+            path.write_text(json.dumps({"supervisor": name, "children": [entry]}))
+            files += ["-f", str(path)]
+        arguments = ("apply", "-o", "json", "--owner", "git:shop", "--prune", *files, *options)
+        return json.loads(check(cluster, code, *arguments))
+
+    def versions():
+        children = cluster.api("GET", "/v1/children")["items"]
+        return [child["spec"]["command"][1] for child in children]
+
+    first = release(DONE, web="1001", worker="1001")["deployment"]
+    release(ROLLED_BACK, web="1002", worker="broken")
+    expect_equal(versions(), ["1001", "1001"], "after a failure in the second file")
+    release(CONFLICT, web="1003")
+    release(DONE, "--allow-empty", web="1003")
+    expect_equal(versions(), ["1003"], "after a confirmed prune")
+    check(cluster, DONE, "rollback", "--owner", "git:shop", "--to", first, "--stable", "0")
+    expect_equal(release(DONE, web="1001", worker="1001")["changed"], False, "after the rollback")
