@@ -548,6 +548,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
             "--stable",
             "0",
             "--prune",
+            "--allow-empty",
             "-o",
             "json",
             *options,
@@ -562,15 +563,15 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
 
     report = release("apply", 1, DONE, "--wait")
     expect_equal(
-        ([step["file"] for step in report["plan"]], report["outcome"]),
-        (files, "succeeded"),
+        ([step["name"] for step in report["supervisors"]], report["outcome"]),
+        (["api", "mail", "web"], "succeeded"),
         "the report",
     )
     os.unlink(files[1])
     plan = release("diff", 2, FAILED, "--rolling", "1")
     expect_equal(
         [(step["name"], step["action"]) for step in plan["plan"]],
-        [("api", "update"), ("mail", "delete"), ("web", "update")],
+        [("api", "update"), ("web", "update"), ("mail", "delete")],
         "the plan",
     )
     check(cluster, DONE, "run", "migrate", "--supervisor", "web", "--attach", "--", "/bin/true")
