@@ -61,6 +61,9 @@ static void append_entry(const struct draw *draw, GString *text, const char *sup
         g_string_append_printf(text, ",'count':%s", ONE_OF(draw, "0", "0", "1", "2", "'per_node'"));
     else if (one_in(draw, 8))
         g_string_append(text, ",'restart':'temporary','schedule':{'every_ms':2000}");
+    else if (one_in(draw, 16))
+        g_string_append(text, ONE_OF(draw, ",'initial_state':'stopped'",
+                                     ",'initial_state':'completed','restart':'transient'"));
     g_string_append_c(text, '}');
 }
 
