@@ -373,7 +373,7 @@ def test_a_write_keeps_the_secrets_that_it_leaves_out(cluster):
         first["deployment"],
         "the same manifest again",
     )
-    cluster.apply([dict(bare, name="many", count=3)])
+    cluster.apply([dict(bare, name="many", count=3)], update={"max_parallel": 0})
     expect_equal(
         variables_of(cluster, "many-2")["A"],
         "rotated",
