@@ -19,6 +19,7 @@ include tests/integration/local.mk
 include tests/system/e2e/local.mk
 include tests/system/partitions/local.mk
 include tests/system/linearizability/local.mk
+include tests/system/sequences/local.mk
 include tests/fuzz/local.mk
 include tests/bench/local.mk
 include tests/lint/local.mk

@@ -64,19 +64,88 @@ PATH=$(tail -n 1 "$GITHUB_PATH"):$PATH
 """
 
 
+def tutorial_blocks():
+    text = (ROOT / "docs/tutorials/deploying.md").read_text(encoding="utf-8")
+    return re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
+
+
+def checked(script):
+    """Turns the comments "exits with" and "prints" into checks."""
+    script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
+    return re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
+
+
+# The same steps as in the tutorial. Each of its commands is one request.
+TUTORIAL_WITH_CURL = r"""
+set -x
+brood() { exit 99; }
+api() { path=$1 && shift && curl -sS "$@" "$BROOD_ADDR/v1/$path"; }
+post() { api "$1?wait" --json "${2:-"{}"}" | tee response.json | jq -r .outcome; }
+versions() { api groups/web | jq -r '.members[] | "\(.address):\(.ports.http)"' | xargs curl -sf; }
+push() { build=$(sha256sum "$1" | cut -c1-64) && api "blobs/$build" --fail --upload-file "$1"; }
+manifest() {
+    jq -n --arg blob "$build" --arg message "$1" --argjson canary "${2:-0}" '{
+        supervisor: "shop", owner: "git:shop", $message, update: {stable_ms: 0, $canary},
+        children: [{name: "web", count: 3, artifacts: [{$blob, to: "shop.py"}],
+                    command: ["python3", "${BROOD_ARTIFACTS}/shop.py", "${BROOD_PORT_HTTP}"],
+                    ports: {http: 0}, ready: {type: "http", port: "http"}, groups: ["web"]}]}'
+}
+
+push shop.py
+post apply "$(manifest 'First release')"  # prints succeeded
+versions  # prints 1.0 1.0 1.0
+
+sed -i 's/"1.0"/"1.1"/' shop.py
+push shop.py
+api 'apply?dry_run' --json "$(manifest Review)" | jq -r '.plan[].changes[]'  # prints artifacts
+post apply "$(manifest 'Faster checkout')"  # prints succeeded
+versions  # prints 1.1 1.1 1.1
+
+sed 's/^import/import payments,/' shop.py >shop.broken
+push shop.broken
+post apply "$(manifest 'Take payments')"  # prints rolled_back
+grep "No module named 'payments'" response.json
+versions  # prints 1.1 1.1 1.1
+
+api services | jq -r '.items[].state'  # prints ready
+api deployments | jq -r '.items[].outcome'  # prints rolled_back succeeded succeeded
+api services/web/revisions | jq '.items[].revision'  # prints 4 3 2 1
+api services/web/logs | grep -o '^web-[0-9]' | sort -u  # prints web-0 web-1 web-2
+
+sed 's/"1.1"/"1.2"/' shop.py >shop.next
+push shop.next
+post apply "$(manifest Canary 1)"  # prints awaits_promotion
+versions  # prints 1.2 1.1 1.1
+post "deployments/$(api services/web | jq -r .deployment)/promote"  # prints succeeded
+versions  # prints 1.2 1.2 1.2
+
+post services/web/rollback  # prints succeeded
+versions  # prints 1.1 1.1 1.1
+post services/web/rollback '{"revision": 1, "pace": {"max_parallel": 2}}'  # prints succeeded
+versions  # prints 1.0 1.0 1.0
+post services/web/restart  # prints succeeded
+post services/web/scale '{"count": 2}'  # prints succeeded
+versions  # prints 1.0 1.0
+
+post children/migrate/runs '{"restart": "temporary", "command": ["true"]}'  # prints succeeded
+post apply "$(manifest Pipeline)"  # prints succeeded
+versions  # prints 1.2 1.2 1.2
+post rollback '{"owner": "git:shop"}'  # prints succeeded
+versions  # prints 1.0 1.0
+"""
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1)
+def test_the_deployment_tutorial_works_with_curl_instead_of_brood(cluster):
+    create_program = tutorial_blocks()[0]
+    shell(cluster, cluster.directory, create_program + checked(TUTORIAL_WITH_CURL))
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1)
 def test_the_commands_of_the_deployment_tutorial_work(cluster):
-    script = "".join(
-        re.findall(
-            r"```sh\n(.*?)```",
-            (ROOT / "docs/tutorials/deploying.md").read_text(encoding="utf-8"),
-            re.DOTALL,
-        )
-    )
-    script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
-    script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
-    said = shell(cluster, cluster.directory, hurried(script))
+    said = shell(cluster, cluster.directory, hurried(checked("".join(tutorial_blocks()))))
     expect(
         "  | ModuleNotFoundError: No module named 'payments'" in said and "your migration" in said,
         said,

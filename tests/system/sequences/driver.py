@@ -1,0 +1,201 @@
+"""Performs the actions of operations.py on a cluster. Each request is written twice, as a command
+and as an HTTP request."""
+
+import json
+import os
+import pathlib
+import tempfile
+import typing
+import uuid
+
+from tests.lib.harness import DEADLINE_S, expect, kill_all, process_alive, wait_until
+from tests.lib.programs import connect, send_request
+from tests.system.sequences.model import OWNER, instance_of
+
+NEVER_MS = 600_000  # a timeout that no stall of the machine reaches
+
+
+class Style(typing.NamedTuple):
+    """The choices between equivalent ways to make a request."""
+
+    http: bool
+    several_files: bool  # a manifest for each entry, instead of one for each supervisor
+    repeated: bool
+
+
+class Reply(typing.NamedTuple):
+    code: int  # the exit code or the HTTP status
+    body: dict
+    text: str  # only for people
+
+
+def policy_of(workload):
+    if workload.max_parallel is None:
+        return {}
+    update = {"max_parallel": workload.max_parallel, "stable_ms": 0, "canary": workload.canary}
+    if workload.unavailable_node:
+        update["deadline_ms"] = 500
+    return {"update": update}
+
+
+class Driver:
+    """With `counted`, a workload with a single instance has `count: 1`. Set `style` before each
+    request."""
+
+    def __init__(self, cluster, journal, counted):
+        self.cluster, self.journal, self.counted = cluster, journal, counted
+        self.style = None
+        self.deployments = {}  # ids, by the label that was passed to `apply`
+
+    # ------------------------------------------------------------ transport
+
+    def send(self, arguments, method, path, body=None, stdin=None):
+        return self.http(method, path, body) if self.style.http else self.cli(arguments, stdin)
+
+    def cli(self, arguments, stdin):
+        done = self.cluster.run(*arguments, stdin=stdin)
+        body = json.loads(done.stdout) if "--output=json" in arguments else {}
+        return Reply(done.returncode, body, done.stderr + done.stdout)
+
+    def http(self, method, path, body=None):
+        """Like `curl --retry`, repeats a request whose server has failed."""
+        headers = {} if method == "GET" else {"Idempotency-Key": str(uuid.uuid4())}
+        seconds = DEADLINE_S * self.cluster.slow
+
+        def attempt():
+            connection = connect(self.cluster.address(), seconds)
+            response = send_request(connection, method, f"/v1/{path}", body, headers)
+            connection.close()
+            expect(response.status < 503 or "outcome" in response.json, response)
+            return Reply(response.status, response.json, response.text)
+
+        return wait_until(f"{method} {path} is answered", attempt, seconds, 0.1)
+
+    def get(self, path):
+        reply = self.http("GET", path)
+        expect(reply.code == 200, f"GET {path}: {reply.text}")
+        return reply.body
+
+    # ------------------------------------------------------------ manifests
+
+    def command(self, version):
+        recorder = os.path.join(self.cluster.build, "tests/system/sequences/recorder")
+        return [recorder, str(self.journal.path), version]
+
+    def entry(self, name, workload):
+        entry = {
+            "name": name,
+            "command": self.command(workload.version),
+            "meta": {"note": workload.note},
+            "shutdown_ms": 100 if workload.version.startswith("stubborn") else NEVER_MS,
+        }
+        if workload.is_job:
+            entry["restart"] = "temporary"
+        else:
+            entry["ready"] = {"type": "notify", "timeout_ms": NEVER_MS}
+        if workload.count is not None:
+            entry["count"] = workload.count
+        elif self.counted:
+            entry["count"] = 1
+        if workload.unavailable_node:
+            entry["placement"] = {"require": [f"node == {workload.unavailable_node}"]}
+        if workload.after:
+            entry["after"] = {workload.after: "completed"}
+        return entry
+
+    def manifests(self, workloads):
+        manifests = {}
+        for name, workload in workloads.items():
+            entry, head = self.entry(name, workload), {"supervisor": workload.supervisor}
+            if self.style.several_files:
+                manifests[name] = head | policy_of(workload) | {"children": [entry]}
+            else:
+                manifest = manifests.setdefault(workload.supervisor, head | {"children": []})
+                manifest["children"].append(entry | policy_of(workload))
+        return list(manifests.values())
+
+    # ------------------------------------------------------------ requests
+
+    def apply(self, workloads, label=None, owner=OWNER, allow_empty=True, wait=True):
+        manifests = self.manifests(workloads)
+        folder = tempfile.mkdtemp(prefix="manifests.", dir=self.cluster.directory)
+        for number, manifest in enumerate(manifests):
+            pathlib.Path(folder, f"{number}.json").write_text(json.dumps(manifest))
+        flags = ["--allow-empty"] * allow_empty + ["--no-wait"] * (not wait)
+        reply = self.send(
+            ["apply", "-f", folder, "--owner", owner, "--prune", "--output=json", *flags],
+            "POST",
+            "apply?wait" if wait else "apply",
+            {"manifests": manifests, "owner": owner, "prune": True, "allow_empty": allow_empty},
+        )
+        if deployment := label and (reply.body.get("result") or reply.body.get("deployment")):
+            self.deployments.setdefault(label, deployment["id"])
+        return reply
+
+    def apply_export(self):
+        export = self.send(["export"], "GET", "export").text
+        return self.send(["apply", "-f", "-"], "POST", "apply?wait", export, stdin=export)
+
+    def rollback_owner(self, to=None):
+        body = {"owner": OWNER} | ({"to": self.deployments[to]} if to else {})
+        flags = [f"--{key}={value}" for key, value in body.items()]
+        return self.send(["rollback", *flags], "POST", "rollback?wait", body)
+
+    def rollback_deployment(self, label):
+        name = self.deployments[label]
+        return self.send(["rollback", name], "POST", f"deployments/{name}/rollback?wait")
+
+    def promote(self, label):
+        name = self.deployments[label]
+        return self.send(["promote", name], "POST", f"deployments/{name}/promote?wait")
+
+    def control(self, verb, name):
+        return self.send([verb, name], "POST", f"services/{name}/{verb}?wait")
+
+    def scale(self, name, count):
+        path = f"services/{name}/scale?wait"
+        return self.send(["scale", name, str(count)], "POST", path, {"count": count})
+
+    def set_secret(self, name, value):
+        arguments, body = ["secret", "set", name, "SECRET"], {"secrets": {"SECRET": value}}
+        return self.send(arguments, "PATCH", f"services/{name}?wait", body, stdin=value)
+
+    def remove(self, name, purge=False):
+        path = f"services/{name}?wait" + "&purge" * purge
+        return self.send(["rm", name] + ["--purge"] * purge, "DELETE", path)
+
+    def run(self, name, version, like=None, replace=False):
+        options = ([f"like={like}"] if like else []) + ["replace"] * replace
+        command = self.command(version)
+        return self.send(
+            ["run", name, "--attach", *(f"--{option}" for option in options), "--", *command],
+            "POST",
+            f"children/{name}/runs?" + "&".join(["wait", *options]),
+            {"command": command, "restart": "temporary"},
+        )
+
+    def control_node(self, verb, node):
+        return self.send([verb, node], "POST", f"nodes/{node}/{verb}" + "?wait" * (verb == "drain"))
+
+    # ------------------------------------------------------------ faults
+
+    def kill_process(self, name):
+        kill_all(process.pid for process in self.journal.alive if instance_of(process) == name)
+
+    def kill_node(self, node):
+        self.cluster.kill_node(node)
+
+    def kill_agent(self, node):
+        self.kill_units(f"agent-{node}")
+
+    def kill_leader(self):
+        self.kill_units(f"server-{self.cluster.wait_leader()}")
+
+    def kill_servers(self):
+        self.kill_units(*(f"server-{number}" for number in self.cluster.numbers()))
+
+    def kill_units(self, *units):
+        """Returns when `brood dev` has replaced them."""
+        pids = [self.cluster.kill(unit) for unit in units]
+        wait_until(f"{units} have exited", lambda: not any(map(process_alive, pids)))
+        wait_until(f"{units} run again", lambda: all(map(self.cluster.pid, units)))

@@ -1,0 +1,341 @@
+"""What users and failures do to a cluster.
+
+An operation is a generator that receives the model and a random number generator. It changes the
+model to the expected state, and then yields the Step that should lead there. When it ends, no
+release is unfinished, nothing is stopped or drained, and `web` and `db` exist."""
+
+from operator import methodcaller as call
+
+from tests.system.sequences.model import NO_SECRET, NODES, Step, Workload
+
+OPERATIONS = []
+INTERLUDES = []
+
+# The supervisor and the possible counts of each workload.
+CATALOG = {
+    "web": ("shop", (2, 3, 4)),
+    "db": ("shop", (None,)),
+    "worker": ("backend", (1, 2)),
+    "edge": ("backend", ("per_node",)),
+}
+
+
+def operation(function):
+    OPERATIONS.append(function)
+    return function
+
+
+def interlude(function):
+    """An operation that leaves the model as it was, and may also occur inside another one."""
+    INTERLUDES.append(function)
+    return operation(function)
+
+
+def sequence(model, rng):
+    """Yields the steps of all operations, in a random order."""
+    yield from release(model, rng)
+    for chosen in rng.sample(OPERATIONS, len(OPERATIONS)):
+        yield from chosen(model, rng)
+
+
+def maybe_interlude(model, rng):
+    if rng.random() < 0.4:
+        yield from rng.choice(INTERLUDES)(model, rng)
+
+
+def any_name(model, rng):
+    return rng.choice(list(model.workloads))
+
+
+def repeatable(action, outcome="succeeded", **expected):
+    return Step(action, outcome, again=outcome, **expected)
+
+
+# ---------------------------------------------------------------- releases
+
+
+def new_workload(model, rng, name):
+    supervisor, counts = CATALOG[name]
+    return Workload(model.unique("v"), rng.choice(counts), supervisor, rng.choice((1, 1, 1, 2, 0)))
+
+
+def edited(model, rng):
+    """Returns the workloads of a next release. It gives `web` or `db` a new version."""
+    workloads, certain = dict(model.workloads), rng.choice(("web", "db"))
+    for name in CATALOG:
+        edit = rng.choice(("keep", "replace", "annotate", "drop"))
+        if name not in workloads or name == certain or edit == "replace":
+            workloads[name] = new_workload(model, rng, name)
+        elif edit == "annotate":
+            workloads[name] = workloads[name]._replace(note=model.unique("note"))
+        elif edit == "drop" and name not in ("web", "db"):
+            del workloads[name]
+    return workloads
+
+
+def deploy(model, workloads, label=None, **expected):
+    """Returns the step of an apply that stores these workloads."""
+    for name in workloads.keys() - model.workloads.keys():
+        model.secrets.pop(name, None)
+    model.workloads = workloads
+    return repeatable(call("apply", workloads, label=label), **expected)
+
+
+@operation
+def release(model, rng):
+    yield deploy(model, edited(model, rng))
+
+
+@operation
+def undo_a_release(model, rng):
+    earlier, label = model.workloads, model.unique("release")
+    yield deploy(model, edited(model, rng), label)
+    yield from maybe_interlude(model, rng)
+    model.workloads = earlier
+    if rng.random() < 0.5:
+        yield Step(call("rollback_owner"), again="refused")
+    else:
+        yield Step(call("rollback_deployment", label))
+
+
+@operation
+def return_to_a_release(model, rng):
+    earlier, label = edited(model, rng), model.unique("release")
+    yield deploy(model, earlier, label)
+    if rng.random() < 0.5:
+        yield deploy(model, model.changed(any_name(model, rng), version=model.unique("v")))
+    yield from release(model, rng)
+    if rng.random() < 0.5:
+        yield from change_a_secret(model, rng)
+    model.workloads = earlier
+    yield repeatable(call("rollback_owner", to=label))
+
+
+@operation
+def roll_back_a_workload(model, rng):
+    earlier, name = model.workloads, any_name(model, rng)
+    yield deploy(model, model.changed(name, version=model.unique("v")))
+    yield from rng.choice((maybe_interlude, change_a_secret, restart))(model, rng)
+    model.workloads = earlier
+    yield Step(call("control", "rollback", name))
+
+
+@operation
+def broken_release(model, rng):
+    name, workloads = rng.choice(("web", "db")), edited(model, rng)
+    workloads[name] = workloads[name]._replace(version=model.unique("crash"))
+    touched = [
+        name
+        for name, new in workloads.items()
+        if name not in model.workloads or new.version != model.workloads[name].version
+    ]
+    yield repeatable(call("apply", workloads), "rolled_back", may_stop=touched, attempts=workloads)
+
+
+@operation
+def broken_release_without_a_policy(model, rng):
+    yield deploy(model, model.changed("web", max_parallel=1))
+    workloads = model.changed("web", version=model.unique("crash"))
+    workloads = {name: each._replace(max_parallel=None) for name, each in workloads.items()}
+    yield Step(call("apply", workloads), "rolled_back", may_stop=["web"])
+
+
+@operation
+def release_that_fits_nowhere(model, rng):
+    name = rng.choice(("web", "db"))
+    workloads = model.changed(
+        name, version=model.unique("v"), unavailable_node="absent", max_parallel=1
+    )
+    yield repeatable(call("apply", workloads), "rolled_back")
+
+
+@operation
+def release_that_hangs(model, rng):
+    name, version = any_name(model, rng), model.unique("hang")
+    workloads = model.changed(name, version=version, max_parallel=1)
+    model.trials[name] = version
+    action = call("apply", workloads, wait=False)
+    yield repeatable(action, "accepted", waits=False, may_stop=[name])
+    del model.trials[name]
+    if rng.random() < 0.5:
+        yield Step(rng.choice((call("rollback_owner"), call("control", "rollback", name))))
+    else:
+        yield deploy(model, model.changed(name, version=model.unique("v")))
+
+
+@operation
+def canary_of_a_per_node_service(model, rng):
+    yield deploy(model, model.workloads | {"edge": new_workload(model, rng, "edge")})
+    yield from canary(model, rng, "edge")
+
+
+@operation
+def canary(model, rng, name="web"):
+    version, label = model.unique("v"), model.unique("release")
+    workloads = model.changed(name, version=version, canary=1)
+    model.trials[name] = version
+    yield repeatable(call("apply", workloads, label=label), "awaits_promotion", may_stop=[name])
+    for node in rng.sample(NODES, 2):
+        yield from drain(model, rng, node)
+    yield from maybe_interlude(model, rng)
+    del model.trials[name]
+    if rng.random() < 0.5:
+        yield repeatable(call("rollback_deployment", label))
+    else:
+        model.workloads = workloads
+        yield repeatable(call("promote", label))
+        yield deploy(model, model.changed(name, canary=0))
+
+
+# ---------------------------------------------------------------- jobs
+
+
+def with_migration(model, job):
+    return model.changed("web", version=model.unique("v"), after="migrate") | {"migrate": job}
+
+
+@operation
+def migration(model, rng):
+    job = Workload(model.unique("job"))
+    yield deploy(model, with_migration(model, job), runs=[(job.version, NO_SECRET)])
+    model.secrets["migrate"] = model.unique("secret")
+    yield repeatable(call("set_secret", "migrate", model.secrets["migrate"]))
+    yield from maybe_interlude(model, rng)
+    model.workloads = model.changed("web", after=None)
+    del model.workloads["migrate"]
+    yield Step(call("remove", "migrate", purge=True))
+
+
+@operation
+def withdrawn_migration(model, rng):
+    node = rng.choice(NODES)
+    job = Workload(model.unique("job"), unavailable_node=node)
+    yield repeatable(call("control_node", "cordon", node), "accepted")
+    yield Step(call("apply", with_migration(model, job)), "rolled_back")
+    yield repeatable(call("control_node", "uncordon", node), "accepted")
+    yield from restart(model, rng)  # meanwhile, the job could start
+    yield Step(call("remove", "migrate", purge=True))
+
+
+@operation
+def one_off_job(model, rng):
+    name, version = any_name(model, rng), model.unique("job")
+    yield Step(call("run", version, version, like=name), runs=[(version, model.secret(name))])
+
+
+# ---------------------------------------------------------------- single workloads
+
+
+@operation
+def scale(model, rng):
+    for count in rng.randrange(6), rng.randrange(2, 5):
+        model.workloads = model.changed("web", count=count)
+        yield repeatable(call("scale", "web", count))
+
+
+@operation
+def restart(model, rng):
+    name = any_name(model, rng)
+    yield Step(call("control", "restart", name), restarts=[name])
+
+
+@operation
+def change_a_secret(model, rng):
+    name = any_name(model, rng)
+    model.secrets[name] = model.unique("secret")
+    yield repeatable(call("set_secret", name, model.secrets[name]))
+
+
+@operation
+def wrong_secret(model, rng):
+    name = rng.choice(("db", any_name(model, rng)))
+    action = call("set_secret", name, model.unique("wrong"))
+    yield repeatable(action, "rolled_back", may_stop=[name])
+
+
+@operation
+def release_while_stopped(model, rng):
+    name = any_name(model, rng)
+    model.stopped.add(name)
+    yield repeatable(call("control", "stop", name))
+    yield deploy(model, model.changed(name, version=model.unique("v")), outcome="not_tried")
+    yield from maybe_interlude(model, rng)
+    model.stopped.remove(name)
+    yield repeatable(call("control", "start", name))
+    yield deploy(model, model.workloads)  # proves the revision, so that rollbacks return to it
+
+
+@operation
+def remove_and_restore(model, rng):
+    earlier, name, purge = model.workloads, any_name(model, rng), rng.random() < 0.3
+    model.workloads = {other: earlier[other] for other in earlier if other != name}
+    yield Step(call("remove", name, purge=purge), again="missing")
+    if purge:
+        yield repeatable(call("control", "rollback", name), "missing")
+        yield deploy(model, earlier)
+    else:
+        model.workloads = earlier
+        yield Step(call("control", "rollback", name))
+
+
+@operation
+def process_that_ignores_sigterm(model, rng):
+    earlier = model.workloads
+    yield deploy(model, earlier | {"mule": Workload(model.unique("stubborn"))})
+    yield Step(call("control", "restart", "mule"), "killed", restarts=["mule"])
+    model.workloads = earlier
+    yield Step(call("remove", "mule"), "killed")
+
+
+@operation
+def apply_an_export(model, rng):
+    yield repeatable(call("apply_export"))
+
+
+# ---------------------------------------------------------------- mistakes
+
+
+@interlude
+def mistakes(model, rng):
+    invalid = edited(model, rng) | {"typo": Workload("v0", count=-1, supervisor="backend")}
+    yield Step(call("apply", invalid), "invalid")
+    yield Step(call("apply", edited(model, rng), owner="git:other"), "refused")
+    staging = {"staging": Workload("v0", supervisor="staging")}
+    yield Step(call("apply", staging, allow_empty=False), "refused")
+    yield Step(call("run", "db", model.unique("job"), replace=rng.random() < 0.5), "refused")
+
+
+# ---------------------------------------------------------------- nodes and faults
+
+
+@interlude
+def drain(model, rng, node=None):
+    node = node or rng.choice(NODES)
+    model.drained.add(node)
+    # A drain waits until the node is empty, but not until the children are ready elsewhere.
+    yield repeatable(call("control_node", "drain", node), waits=False)
+    model.drained.remove(node)
+    yield repeatable(call("control_node", "undrain", node), "accepted", waits=False)
+
+
+@interlude
+def crash_of_a_process(model, rng):
+    proven = [name for name in model.workloads if name not in model.trials]  # a canary would fail
+    name = rng.choice([each for name in proven for each in model.instances(name)])
+    yield Step(call("kill_process", name), None, waits=False, restarts=[name])
+
+
+@interlude
+def crash_of_a_node(model, rng):
+    node = rng.choice(NODES)
+    yield Step(call("kill_node", node), None, waits=False, budgeted=False, restarts=[node])
+
+
+@interlude
+def crash_of_all_servers(model, rng):
+    yield Step(call("kill_servers"), None)
+
+
+def harmless_fault(rng):
+    """Returns a fault that may strike during any request, and must not change its result."""
+    return rng.choice((call("kill_leader"), call("kill_agent", rng.choice(NODES))))
