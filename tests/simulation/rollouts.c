@@ -4,6 +4,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/history.h"
+#include "tests/simulation/faults.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/server.h"
@@ -20,6 +21,9 @@
 static struct {
     moment until; /* 0: this world has no services */
     bool has_per_node, has_channel;
+    /* Not 0: in this world, every second release takes down the machines that it starts on. */
+    moment deadly_lease;
+    moment down_until[NODES_MAX + 1];
     unsigned releases, requests;
     bool release_is_broken; /* the newest one */
 } rollouts;
@@ -27,6 +31,11 @@ static struct {
 void rollouts_open(void)
 {
     memset(&rollouts, 0, sizeof rollouts);
+}
+
+static bool is_deadly(unsigned release)
+{
+    return rollouts.deadly_lease != 0 && release % 2 == 0;
 }
 
 static unsigned draw(unsigned limit)
@@ -55,9 +64,11 @@ static char *draw_update(void)
     unsigned max_parallel = draw(3) == 0 ? 2 : 1, max_failures = draw(2) == 0 ? 1 : 3;
     const char *reaction = reactions[draw(G_N_ELEMENTS(reactions))];
     unsigned canary = strcmp(reaction, "continue") != 0 && draw(3) == 0 ? 1 + draw(2) : 0;
+    int stable_ms =
+        is_deadly(rollouts.releases) ? (int)(rollouts.deadly_lease / MILLISECOND) : STABLE_MS;
     return g_strdup_printf("'update':{'max_parallel':%u,'stable_ms':%d,'deadline_ms':30000,"
                            "'max_failures':%u,'on_failure':'%s','canary':%u,'start_first':%s},",
-                           max_parallel, STABLE_MS, max_failures, reaction, canary,
+                           max_parallel, stable_ms, max_failures, reaction, canary,
                            draw(4) == 0 ? "true" : "false");
 }
 
@@ -221,6 +232,33 @@ static Brood__Command *draw_move(void)
     return command;
 }
 
+/* ---- releases that take down machines */
+
+static bool crash_machines(const struct deployment *deployment, void *state)
+{
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        const struct child_record *child = state_child(state, deployment->steps[i].name);
+        if (deployment->steps[i].state != STEP(WATCHING) || !child_is_up(child) ||
+            child->spec->service == NULL || !is_deadly(release_of(child->spec)))
+            continue;
+        struct fault_event crash = {.kind = FAULT_REBOOT,
+                                    .lasts = 2 * rollouts.deadly_lease,
+                                    .target = node_named(child->node)->number};
+        if (rollouts.down_until[crash.target] > world_now()) continue;
+        rollouts.down_until[crash.target] = world_now() + crash.lasts;
+        fault_begin(&crash);
+    }
+    return true;
+}
+
+static void watch_deadly_releases(void *data)
+{
+    if (world_now() >= rollouts.until) return;
+    const struct state *state = servers_leader() != NULL ? server_state(servers_leader()) : NULL;
+    if (state != NULL) state_each_active_deployment(state, crash_machines, (void *)state);
+    world_in(200 * MILLISECOND, NULL, watch_deadly_releases, NULL, data);
+}
+
 /* ---- all of them */
 
 /* Operators look at the leader's state before they act. Without a leader they can only apply. */
@@ -236,6 +274,8 @@ static Brood__Command *draw_command(void)
         return deployment_command(newest, newest->head->awaits_promotion
                                               ? DEPLOYMENT_REQUEST(PROMOTE)
                                               : DEPLOYMENT_REQUEST(RESUME));
+    if (rollouts.deadly_lease != 0) /* nothing cuts such a release short */
+        return newest->head->state == DEPLOYMENT(RUNNING) ? draw_move() : draw_apply();
     unsigned dice = draw(100);
     return dice < 30   ? draw_apply()
            : dice < 68 ? draw_service_request(server_state(leader))
@@ -251,10 +291,12 @@ static void submit_more(void *data)
     world_in(random_below(RANDOM_WORKLOAD, 2 * GAP), NULL, submit_more, NULL, NULL);
 }
 
-void rollouts_begin(moment until)
+void rollouts_begin(moment until, moment deadly_lease)
 {
+    rollouts.deadly_lease = deadly_lease;
     rollouts.until = until;
-    rollouts.has_per_node = draw(3) == 0;
+    if (deadly_lease != 0) watch_deadly_releases(NULL);
+    rollouts.has_per_node = draw(deadly_lease != 0 ? 2 : 3) == 0;
     rollouts.has_channel = draw(4) == 0;
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
 }

@@ -7,8 +7,9 @@
 #include "tests/simulation/world.h"
 
 void rollouts_open(void);
-/* Sends random requests until that moment. */
-void rollouts_begin(moment until);
+/* Sends random requests until that moment. If `deadly_lease`, the length of a lease, is not 0, some
+ * releases take down the machines that they start on. */
+void rollouts_begin(moment until, moment deadly_lease);
 
 /* After the last fault: describes what has not settled (free with g_free), or returns NULL. */
 char *rollouts_unsettled(const struct state *state);

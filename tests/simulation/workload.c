@@ -466,7 +466,9 @@ void workload_open(const struct workload_options *options)
 void workload_begin(void)
 {
     submit_supervisors();
-    if (world_seed() % 3 == 1) rollouts_begin(workload.options.until);
+    if (world_seed() % 3 == 1) rollouts_begin(workload.options.until, 0);
+    else if (world_seed() % 6 == 5 && !workload.options.gentle)
+        rollouts_begin(workload.options.until, (moment)workload.options.lease_ms * MILLISECOND);
     if (world_seed() % 5 == 2) scheduled_jobs_begin(workload.options.until);
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
     if (world_seed() / 3 % 3 != 0) world_in(3 * SECOND, NULL, change_settings, NULL, NULL);

@@ -17,7 +17,7 @@ struct workload_options {
     moment gap;       /* between two commands, on average */
 };
 void workload_open(const struct workload_options *options);
-/* Starts sending random commands; in every third world also those of rollouts.h, and in every
+/* Starts sending random commands; in many worlds also those of rollouts.h, and in every
  * fifth those of scheduled_jobs.h. */
 void workload_begin(void);
 
