@@ -398,7 +398,7 @@ static void add_changes(const struct state *state, struct deployment *draft,
         bool stays = is_stored(state, change);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
-        change->unchanged = stays && change->step_count == 0;
+        change->unchanged = stays && change->step_count == 0 && !trial_is_open(state, change->name);
     }
     set_first_release_defaults(state, draft);
 }

@@ -137,6 +137,9 @@ void trial_note_begin(struct step *step);
 /* Called before steps begin and before a deployment succeeds. Returns false if it has paused the
  * deployment, because nothing is left that could pass. */
 bool trial_review(struct state *state, struct deployment *deployment);
+/* Whether the workload's active deployment still awaits a first pass or a promotion. It may do so
+ * without any steps, if the replicas have gone with their nodes. */
+bool trial_is_open(const struct state *state, const char *name);
 /* Continues the trials of the deployments that a draft supersedes with the same release. */
 void trial_inherit(const struct state *state, struct deployment *draft);
 /* If a release has ended unfinished, returns a replica that still has the last revision that ran

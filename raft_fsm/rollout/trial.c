@@ -176,12 +176,19 @@ void deployments_note_node_loss(struct state *state, const char *node)
 
 /* ----------------------------------------------------- beyond one deployment */
 
+bool trial_is_open(const struct state *state, const char *name)
+{
+    const struct change *change = state_change(state, name);
+    return change != NULL && !deployment_is_rollback(change->deployment) &&
+           (trial_needs_promotion(change) || has_lost_its_subjects(change));
+}
+
 void trial_inherit(const struct state *state, struct deployment *draft)
 {
     for (size_t i = 0; i < draft->change_count; i++) {
         struct change *change = &draft->changes[i];
         const struct change *older = state_change(state, change->name);
-        if (older == NULL || deployment_is_rollback(older->deployment) ||
+        if (older == NULL || change->unchanged || deployment_is_rollback(older->deployment) ||
             deployment_is_rollback(draft) || !spec_is_same_release(older->target, change->target))
             continue;
         const Brood__Deployment *head = older->deployment->head;

@@ -120,9 +120,19 @@ static bool check_deployment(const struct deployment *deployment, void *state)
     return true;
 }
 
+/* A resumed deployment may pause again at once, for another reason. */
+static void note_resume(const struct deployment *deployment)
+{
+    for (size_t i = 0; deployment != NULL && i < deployment->change_count; i++)
+        account_of(&deployment->changes[i])->is_halted = false;
+}
+
 void trial_checks_applied(const struct state *state, const Brood__Command *command)
 {
     /* A recovered cluster does not know what has happened since its copy was made. */
     if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) g_hash_table_remove_all(accounts);
+    if (command->kind_case == BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST &&
+        command->deployment_request->kind == BROOD__DEPLOYMENT_REQUEST__KIND__RESUME)
+        note_resume(state_deployment(state, command->deployment_request->deployment));
     state_each_deployment(state, UINT64_MAX, check_deployment, (void *)state);
 }

@@ -1,4 +1,5 @@
 /* How far a revision spreads before it is known to work: canaries, and the loss of nodes. */
+#include "lib/base/message.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 static const Brood__Deployment *head(void)
@@ -83,6 +84,9 @@ START_TEST(a_release_pauses_if_nothing_is_left_that_could_pass)
     DO(NODE("a", LOST));
     REFUSED(deployment_request(current, REQUEST(PROMOTE)), CONFLICT);
     DO(deployment_request(current, REQUEST(RESUME)));
+    Brood__Command *again = logger(2, _i == 0 ? "" : "'canary':1");
+    MESSAGE_SET(again->apply_manifest, stable_ms, 1); /* so it supersedes the paused one */
+    DO(again);
     EXPECT(_i == 0 ? "paused:" : "paused: 1/waiting");
     ck_assert_int_eq(head()->halt, HALT(NOTHING_PASSED));
     DO(register_node("a", "a", "second"));
