@@ -2492,7 +2492,7 @@ paths:
       responses:
         "200":
           description: "The node; with `dry_run`, the plan"
-          content: {"application/json": {"schema": {"type": "object", "x-one-of": [{"$ref": "#/components/schemas/Node"}, {"$ref": "#/components/schemas/DrainPlan"}]}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Node"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/DrainPlan"}}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
