@@ -5021,7 +5021,7 @@ components:
     Verdict:
       type: "object"
       description: "Whether a write has achieved what it was meant to (docs/reference/outcomes.md)."
-      required: ["outcome", "detail", "notes", "on_timeout", "bounded", "epoch", "exit_status"]
+      required: ["outcome", "detail", "notes", "on_timeout", "bounded", "epoch", "exit_status", "failed_child"]
       properties:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "A human-readable explanation; empty for `succeeded`."}
@@ -5030,6 +5030,7 @@ components:
         bounded: {"type": "boolean", "description": "With `pending`: the current phase has a time limit of its own, so a default timeout should not run."}
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`: the epoch of its last attempt, which selects its output."}
         exit_status: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`, once it has ended: the exit code of its process, or 128 plus the number of the signal."}
+        failed_child: {"type": "string", "nullable": true, "description": "A child that has failed, and whose output may explain why. A deployment lists its own in `failing`."}
     Witness:
       type: "object"
       description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot."

@@ -243,6 +243,7 @@ static int conclude(struct api *api, const char *id, const cJSON *deployment,
     fputs(failures, stderr);
     if (goes_on) show_unfinished(api, deployment);
     int exit_code = wait_report(verdict);
+    if (verdict->failed_child != NULL) show_output(api, verdict->failed_child);
     if (json_is(deployment, "state", "paused")) fprintf(stderr, "Next: %s\n", next);
     else if (goes_on)
         fprintf(stderr, "Next: brood deployments watch %s, or brood rollback %s\n", id, id);

@@ -34,6 +34,8 @@ static bool is_in_bounded_phase(const struct child_record *child)
 static void find(struct judgement *judgement, const struct child_record *child,
                  Brood__Verdict__Outcome outcome)
 {
+    if (outcome == OUTCOME(FAILED) && judgement->verdict->failed_child == NULL)
+        judgement->verdict->failed_child = g_strdup(child->name);
     judgement->verdict->bounded |= outcome == OUTCOME(PENDING) && is_in_bounded_phase(child);
     judgement_find(judgement, outcome, outcome == OUTCOME(UNPLACED) ? OUTCOME_GRACE_MS : 0,
                    "%s is %s%s%s", child->name,

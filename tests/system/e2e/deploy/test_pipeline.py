@@ -500,7 +500,7 @@ def check_jobs(cluster):
     says(
         cluster,
         ROLLOUT_FAILED,
-        "exited with code 10",
+        "  | too late",
         "apply",
         "--wait=completed",
         "--stable",
