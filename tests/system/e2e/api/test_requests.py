@@ -118,7 +118,10 @@ def test_a_blocking_query_answers_when_its_own_result_changes(cluster):
         return sum(int(re.search(r"^brood_http_waiting (\d+)", text, re.M)[1]) for text in texts)
 
     cluster.put({"name": "watched", "command": SLEEP}, wait=None)
-    wait_until("the leader has tried to place it", lambda: cluster.child("watched")["no_node_fits"])
+    wait_until(
+        "the leader has tried to place it",
+        lambda: cluster.child("watched")["waiting_for"] == "node",
+    )
     index = cluster.get("/v1/children/watched").index
     follower = 1 + cluster.leader() % 3
     for server, mode in ((cluster.leader(), ""), (follower, ""), (follower, "&stale")):
