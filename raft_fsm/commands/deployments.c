@@ -141,7 +141,9 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
     if (has_no_effect(head, command))
         return command->kind != REQUEST(ROLLBACK) || head->rolling_back ||
                check_still_undone(state, deployment, fault);
-    if (deployment_is_active(deployment))
+    /* A removal frees the name at once, so undoing it needs the checks of a new deployment. */
+    bool recreates = command->kind == REQUEST(ROLLBACK) && head->kind == DEPLOYMENT_KIND(REMOVE);
+    if (deployment_is_active(deployment) && !recreates)
         return result->changed = check_active(head, command->kind, fault);
     if (command->kind != REQUEST(ROLLBACK) && command->kind != REQUEST(RESTORE)) {
         return fault_set(fault, FAULT_CONFLICT, "", "%s has ended: its state is %s", head->id,

@@ -288,6 +288,7 @@ const struct deployment *service_request_reverses(const struct state *state,
 {
     const struct change *change = state_change(state, command->name);
     if (command->kind != REQUEST(ROLLBACK) || command->has_revision || change == NULL) return NULL;
+    if (change->deployment->head->kind == DEPLOYMENT_KIND(REMOVE)) return NULL;
     bool is_under_way = deployment_is_rollback(change->deployment);
     return is_under_way || (change->before != NULL && !change_is_irreversible(change) &&
                             !spec_is_same_release(change->before, change->target))

@@ -317,13 +317,35 @@ GPtrArray *releases_after(const struct state *state, const struct release_filter
     return selection.found;
 }
 
+static bool filter_matches(const struct release_filter *filter, const char *owner,
+                           const char *supervisor)
+{
+    return (filter->owner == NULL || g_strcmp0(filter->owner, owner) == 0) &&
+           (filter->supervisor == NULL || g_strcmp0(filter->supervisor, supervisor) == 0);
+}
+
+/* A release of several manifests may list the selected entries, but change only others. */
+static bool changes_selected(const struct release_filter *filter, const struct deployment *release)
+{
+    for (size_t i = 0; i < release->change_count; i++) {
+        const struct change *change = &release->changes[i];
+        const struct spec *spec = change->target != NULL ? change->target : change->before;
+        if (spec == NULL || !filter_matches(filter, spec->owner, spec->supervisor)) continue;
+        Brood__SupervisorSpec own = {.name = (char *)spec->supervisor};
+        if (!change->unchanged || g_ptr_array_find_with_equal_func(release->supervisors_before,
+                                                                   &own, is_same_supervisor, NULL))
+            return true;
+    }
+    return filter_matches(filter, release->head->owner, release->head->supervisor);
+}
+
 const struct deployment *release_latest(const struct state *state,
                                         const struct release_filter *filter)
 {
     g_autoptr(GPtrArray) all = releases_after(state, filter, 0);
     for (guint i = 0; i < all->len; i++) {
         const struct deployment *deployment = all->pdata[i];
-        if (deployment->head->release) return deployment;
+        if (deployment->head->release && changes_selected(filter, deployment)) return deployment;
     }
     return NULL;
 }

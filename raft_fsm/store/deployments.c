@@ -414,12 +414,13 @@ static size_t ended_bytes(const struct deployment *deployment)
     size_t bytes = (1 + deployment->head->n_failing) * LIMIT_TEXT_BYTES;
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
-        if (change->rule != NULL) bytes += (1 + change->rule->n_after) * OVERHEAD_BYTES;
+        if (change->rule != NULL)
+            bytes += (1 + change->rule->n_after + change->rule->n_initial) * OVERHEAD_BYTES;
         if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
         if (change->before != NULL && !change->unchanged)
             bytes += OVERHEAD_BYTES + change->before->size;
     }
-    return bytes + deployment->step_count * OVERHEAD_BYTES;
+    return bytes + (deployment->step_count + deployment->supervisors_before->len) * OVERHEAD_BYTES;
 }
 
 static void add_to_indexes(struct state *state, struct deployment *deployment)
@@ -583,13 +584,25 @@ void deployment_set_blocked(struct state *state, struct deployment *deployment, 
     else g_tree_remove(state->deployments->blocked, deployment);
 }
 
-/* The changes of a deployment decide who may read it, and so the output of its failed children. */
-static void drop_failures(Brood__Deployment *head, const char *workload)
+/* Whether `name` is the child of one of the steps, or its surge replica. */
+static bool has_subject(const struct deployment *deployment, const char *name)
 {
+    for (size_t i = 0; i < deployment->step_count; i++) {
+        if (!g_str_has_prefix(name, deployment->steps[i].name)) continue;
+        const char *rest = name + strlen(deployment->steps[i].name);
+        if (*rest == '\0' || strcmp(rest, SURGE_SUFFIX) == 0) return true;
+    }
+    return false;
+}
+
+/* The changes of a deployment decide who may read it, and so the output of its failed children. */
+static void drop_failures(struct deployment *deployment, const char *workload)
+{
+    Brood__Deployment *head = deployment->head;
     size_t kept = 0;
     for (size_t i = 0; i < head->n_failing; i++) {
         const char *name = head->failing[i]->name;
-        if (g_str_has_prefix(name, workload) && !g_ascii_isalnum(name[strlen(workload)]))
+        if (g_str_has_prefix(name, workload) && !has_subject(deployment, name))
             message_free(head->failing[i]);
         else head->failing[kept++] = head->failing[i];
     }
@@ -608,7 +621,7 @@ void deployments_erase_workload(struct state *state, const char *name, uint64_t 
             (change->unchanged || !deployment_is_active(deployment))) {
             remove_from_indexes(state, deployment);
             deployment = deployment_copy(deployment, change);
-            drop_failures(deployment->head, name);
+            drop_failures(deployment, name);
             state_load_deployment(state, deployment);
             deployment_edit(state, deployment);
         }

@@ -166,6 +166,8 @@ static bool read_initial_state(struct reading *reading, size_t position,
     if (value == NULL || cJSON_IsNull(value)) return true;
     if (!cJSON_IsObject(value))
         return add_initial_state(reading, position, entry->spec->name, value, &path);
+    if (cJSON_GetArraySize(value) > LIMIT_NODES)
+        return json_path_refuse(&path, reading->fault, "must not exceed %d entries", LIMIT_NODES);
     for (const cJSON *item = value->child; item != NULL; item = item->next) {
         struct json_path key = json_path_key(&path, item->string);
         if (!replica_is_within(entry->spec->name, entry->count, item->string))

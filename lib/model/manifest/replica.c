@@ -47,7 +47,8 @@ int64_t replica_index(const char *service, const char *name)
 bool replica_is_within(const char *service, int32_t count, const char *name)
 {
     if (count == COUNT_PER_NODE)
-        return g_str_has_prefix(name, service) && name[strlen(service)] == '-';
+        return g_str_has_prefix(name, service) && name[strlen(service)] == '-' &&
+               strlen(name) <= LIMIT_NAME_SIZE;
     int64_t index = replica_index(service, name);
     return index >= 0 && index < count;
 }

@@ -54,6 +54,52 @@ START_TEST(a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entr
 }
 END_TEST
 
+START_TEST(a_rollback_of_a_supervisor_skips_a_release_that_changed_only_another)
+{
+    deploy(pair(1, 1, ""));
+    deploy(pair(2, 1, ""));
+    deploy(pair(2, 2, ""));
+    Brood__Command *command = roll_back(NULL, 0);
+    command->deployment_request->supervisor = g_strdup("x");
+    deploy(command);
+    expect_children("a=1 b-0=2 web-0=1 web-1=1 web-2=1");
+}
+END_TEST
+
+START_TEST(a_purge_keeps_the_failure_of_a_workload_with_a_similar_name)
+{
+    DO(apply_manifest("{'update':{'on_failure':'pause'},'children':"
+                      "[{'name':'db','command':['1']},{'name':'db-proxy','command':['1']}]}"));
+    uint64_t number = current;
+    bring_up("db-proxy");
+    DO(report(state, "db-proxy", BROOD__CHILD_STATE__FAILED, true));
+    DO(service_request("{'name':'db','kind':'remove','purge':true}"));
+    ck_assert_uint_eq(state_deployment(state, number)->head->n_failing, 1);
+    DO(service_request("{'name':'db-proxy','kind':'remove','purge':true}"));
+    ck_assert_uint_eq(state_deployment(state, number)->head->n_failing, 0);
+}
+END_TEST
+
+START_TEST(an_unfinished_removal_is_not_undone_without_its_name_or_its_supervisor)
+{
+    DO(WEB("'remove'"));
+    uint64_t removal = current;
+    DO(_i == 0 ? put_name("web", "10.0.0.1", 60000) : delete_supervisor("shop"));
+    ck_assert(deployment_is_active(state_deployment(state, removal)));
+    enum fault_code code = _i == 0 ? FAULT_EXISTS : FAULT_CONFLICT;
+    ck_assert_int_eq(ask(WEB("'rollback'")), code);
+    ck_assert_int_eq(ask(deployment_request(removal, REQUEST(ROLLBACK))), code);
+}
+END_TEST
+
+START_TEST(an_unfinished_removal_can_be_undone_by_its_number)
+{
+    DO(WEB("'remove'"));
+    deploy(deployment_request(current, REQUEST(ROLLBACK)));
+    expect_children("web-0=1 web-1=1 web-2=1");
+}
+END_TEST
+
 START_TEST(each_entry_follows_its_own_policy)
 {
     deploy(pair(1, 1, ""));
@@ -129,6 +175,11 @@ Suite *suite_releases(void)
     tcase_add_loop_test(tests, every_kind_of_rollback_restores_specs_policies_and_supervisors, 0,
                         8);
     tcase_add_test(tests, a_rollback_is_refused_as_a_whole_if_another_owner_has_adopted_an_entry);
+    tcase_add_test(tests, a_rollback_of_a_supervisor_skips_a_release_that_changed_only_another);
+    tcase_add_test(tests, a_purge_keeps_the_failure_of_a_workload_with_a_similar_name);
+    tcase_add_loop_test(
+        tests, an_unfinished_removal_is_not_undone_without_its_name_or_its_supervisor, 0, 2);
+    tcase_add_test(tests, an_unfinished_removal_can_be_undone_by_its_number);
     tcase_add_test(tests, each_entry_follows_its_own_policy);
     tcase_add_test(tests, a_release_does_not_lock_an_entry_whose_spec_it_keeps);
     tcase_add_test(tests, a_failed_first_release_and_a_failed_fix_of_it_stay_in_place);
