@@ -207,8 +207,11 @@ void change_put_service(struct state *state, const struct change *change)
                                         .deployment = change->deployment->head->create_index,
                                         .returns_to = change->returns_to};
     settings.update = change_stored_policy(change, &settings.start_first);
+    const struct child_record *child = state_child(state, change->name);
     if (change->target->service != NULL) service_put(state, &settings);
-    else child_put_policy(state, change->name, settings.update, settings.start_first);
+    else if (child != NULL &&
+             (child->deployed || change->deployment->head->kind == DEPLOYMENT_KIND(APPLY)))
+        child_put_policy(state, change->name, settings.update, settings.start_first);
 }
 
 static bool is_release(const struct deployment *deployment)

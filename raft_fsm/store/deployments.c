@@ -623,6 +623,7 @@ void deployments_erase_workload(struct state *state, const char *name, uint64_t 
             deployment = deployment_copy(deployment, change);
             drop_failures(deployment, name);
             state_load_deployment(state, deployment);
+            deployment_edit(state, deployment); /* an active one may have been marked */
             deployment_edit(state, deployment);
         }
         at = g_tree_upper_bound(all, deployment);

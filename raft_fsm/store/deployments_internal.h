@@ -62,8 +62,8 @@ void deployment_enter(struct state *state, struct deployment *deployment,
                       Brood__Deployment__State next, const char *reason);
 void deployment_set_blocked(struct state *state, struct deployment *deployment,
                             uint64_t blocked_by);
-/* Deletes the specs of a workload from the ended deployments with a number in this closed range.
- * Invalidates pointers to those deployments. Cost: O(their changes). */
+/* Deletes the specs of a workload from the deployments with a number in this closed range, except
+ * from one that is changing it. Invalidates pointers to them. Cost: O(stored changes). */
 void deployments_erase_workload(struct state *state, const char *name, uint64_t first,
                                 uint64_t last);
 /* Deletes the ended deployments that exceed the limits, and the specs of workloads whose removal

@@ -736,6 +736,19 @@ def test_a_service_is_scaled_restarted_rolled_back_stopped_and_started(trial):
     wait_service(trial, "ready", "2/2")
 
 
+def test_a_child_without_a_count_leads_to_its_revisions_and_is_rolled_back(trial):
+    for seconds in ("1001", "1002"):
+        entry = {"name": "dash-single", "command": ["/bin/sleep", seconds]}
+        trial.api.ask("POST", "/v1/apply?wait", {"update": {"stable_ms": 0}, "children": [entry]})
+    trial.go("#/child/dash-single")
+    trial.click('#drawer-panel a[href*="service="]')
+    trial.click('#service-list [data-revision="1"] [data-action=rollback]')
+    trial.confirm()
+    trial.wait_text("#service-list [data-revision]", "back to 1")
+    expect(trial.api.child("dash-single")["spec"]["command"][1] == "1001", "it is rolled back")
+    trial.api.ask("DELETE", "/v1/services/dash-single?purge&wait")
+
+
 def test_the_layout_fits_a_phone_in_light_and_dark_mode(trial):
     browser = trial.browser
     for scheme in ("light", "dark"):

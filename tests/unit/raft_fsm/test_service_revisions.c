@@ -231,6 +231,9 @@ START_TEST(a_token_needs_the_rights_for_the_revision_that_it_returns_to)
                                          "'secrets','spec':{'name':'web','secrets':{'KEY':'new'}}"};
     for (size_t i = 0; i < G_N_ELEMENTS(writes); i++)
         REFUSED(by_token(ci, service_request("{'name':'db','kind':%s}", writes[i])), FORBIDDEN);
+    deploy(service_request("{'name':'db','kind':'remove'}"));
+    REFUSED(by_token(ci, service_request("{'name':'db','kind':'rollback'}")), FORBIDDEN);
+    REFUSED(by_token(ci, service_request("{'name':'db','kind':'remove','purge':true}")), FORBIDDEN);
     DO(put_child("own-0", "x"));
     REFUSED(by_token(ci, apply_manifest("{'supervisor':'shop','adopt':true,'children':["
                                         "{'name':'own','count':1,'user':'www','command':['x']}]}")),

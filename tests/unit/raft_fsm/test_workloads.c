@@ -135,6 +135,17 @@ START_TEST(a_purge_erases_a_workload_during_its_rollout_or_after_its_removal)
 }
 END_TEST
 
+START_TEST(a_purge_erases_an_unchanged_entry_from_a_running_release)
+{
+    deploy(entry(_i, 1, "", ",'secrets':{'KEY':'key'}"));
+    DO(entry(_i, 1, "", "},{'name':'db','command':['d']"));
+    DO(WEB("'remove','purge':true"));
+    bring_up(INSTANCE);
+    ck_assert(!stores_secrets());
+    EXPECT("running: d/starting");
+}
+END_TEST
+
 START_TEST(undoing_the_removal_of_a_job_does_not_run_it)
 {
     DO(entry(_i, 1, "", JOB));
@@ -181,6 +192,7 @@ Suite *suite_workloads(void)
     tcase_add_loop_test(tests, a_removed_workload_is_erased_after_the_time_limit, 0, 2);
     tcase_add_loop_test(tests, a_purge_erases_a_workload_during_its_rollout_or_after_its_removal, 0,
                         2);
+    tcase_add_loop_test(tests, a_purge_erases_an_unchanged_entry_from_a_running_release, 0, 2);
     tcase_add_loop_test(tests, undoing_the_removal_of_a_job_does_not_run_it, 0, 2);
     tcase_add_loop_test(tests, a_new_secret_does_not_run_a_job_again, 0, 2);
     suite_add_tcase(suite, tests);
