@@ -216,6 +216,8 @@ class Components:
         """StoredX: X with all fields required, also in the messages within it."""
         complete = self.object([message], COMPLETE)
         nested = {f.name: complete["properties"][f.name] for f in message.fields if f.message}
+        for schema in nested.values():
+            schema.pop("example", None)  # it shows a request
         parts = [{"type": "object", "properties": nested}] if nested else []
         return {"required": complete["required"], "allOf": [reference(name_of(message)), *parts]}
 
