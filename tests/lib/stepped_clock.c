@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #define SECOND_NS INT64_C(1000000000)
-#define OVERSLEEP_MAX_MS 10 /* ordinary scheduling delays count, or tests would crawl under load   \
-                             */
+/* Ordinary scheduling delays count, or tests would be very slow under load. */
+#define OVERSLEEP_MAX_MS 10
 
 static const clockid_t clocks[] = {CLOCK_MONOTONIC, CLOCK_MONOTONIC_COARSE, CLOCK_MONOTONIC_RAW,
                                    CLOCK_BOOTTIME};

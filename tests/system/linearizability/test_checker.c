@@ -366,7 +366,8 @@ int main(void)
 {
     Suite *suite = suite_create("linearizability");
     TCase *checker = tcase_create("checker");
-    tcase_add_loop_test(checker, linearizable_histories_are_accepted, 0, G_N_ELEMENTS(linearizable));
+    tcase_add_loop_test(checker, linearizable_histories_are_accepted, 0,
+                        G_N_ELEMENTS(linearizable));
     tcase_add_loop_test(checker, non_linearizable_histories_are_rejected, 0,
                         G_N_ELEMENTS(not_linearizable));
     tcase_add_test(checker, each_name_is_checked_independently);
