@@ -2,6 +2,7 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/cli/test_cli
 tests_unit_cli_test_cli_SOURCES = tests/unit/cli/test_main.c tests/unit/cli/suites.h \
+	tests/lib/stepped_clock.c tests/lib/stepped_clock.h \
 	tests/unit/lib/client/http_peer.c tests/unit/lib/client/http_peer.h \
 	tests/unit/cli/test_exit_code.c tests/unit/cli/test_wait.c tests/unit/cli/test_job.c tests/unit/cli/test_release.c \
 	tests/unit/cli/test_api.c tests/unit/cli/test_config_file.c tests/unit/cli/test_dev.c tests/unit/cli/test_human.c \

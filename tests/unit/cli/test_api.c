@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/wait/job.h"
 #include "lib/base/message.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/unit/cli/suites.h"
 #include "tests/unit/lib/client/http_peer.h"
 #include <netinet/in.h>
@@ -28,6 +29,7 @@ static void open_peers(void)
 
 static void close_peers(void)
 {
+    stepped_clock_end();
     close(silent_fd);
     http_peer_close();
 }
@@ -41,6 +43,14 @@ static struct api *open_api(bool with_server)
     struct api *api = api_open(&exit_code);
     ck_assert_ptr_nonnull(api);
     return api;
+}
+
+/* The limit leaves no time for a pause between rounds. It cuts no attempt short, because the clock
+ * is stopped. */
+static void try_each_server_once(struct api *api)
+{
+    stepped_clock_begin();
+    api_limit(api, 1);
 }
 
 static void close_api(struct api *api, struct api_response *response)
@@ -95,7 +105,7 @@ START_TEST(an_error_response_is_preferred_to_a_connection_error)
     struct api *api = api_open(&exit_code);
     g_autofree char *wanted = g_strdup_printf(
         "http://127.0.0.1:%u responded: none is known (no_leader)", http_peer_port());
-    api_limit(api, 1000);
+    try_each_server_once(api);
     ck_assert(!api_get(api, "/leaderless", &response));
     ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
     ck_assert_uint_eq(response.status, 503);
@@ -204,12 +214,11 @@ START_TEST(a_stream_cut_before_its_first_byte_counts_as_begun)
     struct api *api = open_api(true);
     struct api_response response = {0};
     size_t total = 0;
-    api_limit(api, 1000);
+    try_each_server_once(api);
     api_stream(api, &(struct api_request){.method = "GET", .path = "/cut"}, count_bytes, &total,
                &response);
     ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);
     ck_assert(response.begun);
-    api_limit(api, 1000);
     api_stream(api, &(struct api_request){.method = "GET", .path = "/leaderless"}, count_bytes,
                &total, &response);
     ck_assert_int_eq(response.exit_code, EXIT_NO_SERVER);

@@ -14,6 +14,7 @@ tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_reconciler.c tests/unit/controlplane/test_scheduler.c \
 	tests/unit/controlplane/test_terms_planner.c tests/lib/terms.c tests/lib/terms.h \
 	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
+tests_unit_controlplane_test_decisions_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=g_strcmp0
 tests_unit_controlplane_test_decisions_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/controlplane/test_tenants

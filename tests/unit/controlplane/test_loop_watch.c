@@ -40,11 +40,14 @@ static void do_nothing(uv_timer_t *timer)
     (void)timer;
 }
 
-/* One wait of `wait_ms`, then work of `work_ms`, then one more turn. */
-static void run_turns(uint64_t wait_ms, unsigned work_ms, unsigned limit_ms, uint64_t *longest_us)
+/* One wait of `wait_ms`, then work of `work_ms`, then one more turn. Returns the microseconds
+ * spent outside the wait, which include any stall of the process. */
+static uint64_t run_turns(uint64_t wait_ms, unsigned work_ms, unsigned limit_ms,
+                          uint64_t *longest_us)
 {
     uv_loop_t loop;
     uv_timer_t timer;
+    uint64_t began_ns = uv_hrtime();
     uv_loop_init(&loop);
     struct busy busy = {.watch = loop_watch_open(&loop, limit_ms), .ms = work_ms};
     uv_timer_init(&loop, &timer);
@@ -57,11 +60,13 @@ static void run_turns(uint64_t wait_ms, unsigned work_ms, unsigned limit_ms, uin
     uv_timer_start(&timer, do_nothing, 0, 0); /* a loop without anything to do takes no turn */
     uv_run(&loop, UV_RUN_NOWAIT);
     *longest_us = loop_watch_longest_us(busy.watch);
+    uint64_t awake_ns = uv_hrtime() - began_ns - uv_metrics_idle_time(&loop);
     loop_watch_close(busy.watch);
     uv_close((uv_handle_t *)&timer, NULL);
     uv_run(&loop, UV_RUN_DEFAULT);
     loop_watch_free(busy.watch);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
+    return awake_ns / 1000;
 }
 
 START_TEST(a_slow_loop_iteration_is_logged_with_its_activities)
@@ -80,9 +85,9 @@ START_TEST(a_wait_for_events_is_no_long_turn)
 {
     uint64_t longest_us = 0;
     g_log_set_writer_func(note_warning, NULL, NULL);
-    run_turns(1500, 0, 1000, &longest_us);
-    ck_assert_uint_eq(warnings, 0);
-    ck_assert_uint_lt(longest_us, 1500000);
+    uint64_t awake_us = run_turns(300, 0, 100, &longest_us);
+    ck_assert_uint_le(longest_us, awake_us);
+    ck_assert_uint_le(warnings, awake_us / 100000);
 }
 END_TEST
 

@@ -2,7 +2,6 @@
 #include "controlplane/decide/scheduler.h"
 #include "raft_fsm/store/era.h"
 #include "tests/unit/controlplane/decisions.h"
-#include <time.h>
 
 static void settle(uint64_t at_ms)
 {
@@ -55,18 +54,28 @@ START_TEST(many_waiting_children_are_placed_within_a_second)
 }
 END_TEST
 
-/* Processor time of 100 choices for one child. */
-static clock_t time_of_choices(const char *name)
+/* The scheduler compares two nodes, or their refusals, with g_strcmp0. Counting the calls measures
+ * its work independently of the machine's load. */
+static unsigned comparisons;
+
+int __real_g_strcmp0(const char *a, const char *b);
+int __wrap_g_strcmp0(const char *a, const char *b);
+
+int __wrap_g_strcmp0(const char *a, const char *b)
+{
+    comparisons++;
+    return __real_g_strcmp0(a, b);
+}
+
+static unsigned comparisons_to_choose(const char *name)
 {
     char reason[256];
     struct scheduler *scheduler = scheduler_new(state);
-    const struct child_record *child = state_child(state, name);
-    clock_t begun = clock();
-    for (int i = 0; i < 100; i++)
-        scheduler_choose(scheduler, child, reason, sizeof reason);
-    clock_t spent = clock() - begun;
+    comparisons = 0;
+    scheduler_choose(scheduler, state_child(state, name), reason, sizeof reason);
     scheduler_free(scheduler);
-    return spent;
+    ck_assert_uint_gt(comparisons, 0);
+    return comparisons;
 }
 
 /* A thousand such children once held the leader until its nodes' leases had run out. */
@@ -78,8 +87,8 @@ START_TEST(an_unplaceable_child_is_as_cheap_to_schedule_as_a_placeable_one)
     }
     add_child("somewhere", "zone == a", NULL);
     add_child("nowhere", "zone == z", NULL);
-    clock_t fits = time_of_choices("somewhere");
-    ck_assert_int_lt(time_of_choices("nowhere"), 5 * fits);
+    unsigned fits = comparisons_to_choose("somewhere");
+    ck_assert_uint_le(comparisons_to_choose("nowhere"), fits);
 }
 END_TEST
 

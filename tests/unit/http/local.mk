@@ -2,6 +2,7 @@
 if HAVE_CHECK
 check_PROGRAMS += tests/unit/http/test_http
 tests_unit_http_test_http_SOURCES = tests/unit/http/test_main.c tests/lib/cases.c tests/lib/cases.h tests/lib/ports.c tests/lib/ports.h tests/lib/busy_daemon.c tests/lib/busy_daemon.h \
+	tests/lib/stepped_clock.c tests/lib/stepped_clock.h \
 	tests/unit/http/suites.h \
 	tests/unit/http/api_fixture.c tests/unit/http/api_fixture.h \
 	tests/unit/http/test_target.c tests/unit/http/test_problem.c tests/unit/http/test_routes.c tests/unit/http/test_audit.c \

@@ -1,4 +1,5 @@
 #include "http/auth/foreign_agents.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -206,33 +207,33 @@ START_TEST(a_log_request_fails_without_the_child_or_its_agent)
 }
 END_TEST
 
-/* How long a poll takes that finds a new child during a mass placement. If `moves`, the child ends
- * meanwhile and is placed again, as after the loss of a node. */
-static int64_t held_poll_ms(unsigned number, bool moves)
+START_TEST(a_mass_placement_holds_back_only_new_children)
 {
-    g_autofree char *name = g_strdup_printf("child%u", number);
-    g_autofree char *restart = g_strdup_printf("/v1/children/%s/restart", name);
-    double epoch = start_child(name);
+    join_node();
+    double epoch = start_child("web");
     g_autofree char *poll =
         g_strdup_printf("/v1/agents/n1/assignments?wait_ms=5000&index=%.0f", epoch - 1);
     api_exhaust_assignment_budget();
     int64_t began_us = g_get_monotonic_time();
-    struct async_request *async = send_async("GET", poll, NULL);
-    if (moves) {
-        expect(200, "POST", restart, NULL);
-        report(name, epoch, "\"state\":\"stopped\",\"ended\":true");
-    }
-    ck_assert_uint_eq(async_wait(async)->status, 200);
-    return (g_get_monotonic_time() - began_us) / 1000;
-}
+    expect(200, "GET", poll, NULL);
+    ck_assert_int_ge(g_get_monotonic_time() - began_us, 500000);
 
-START_TEST(a_mass_placement_holds_back_only_new_children)
-{
-    join_node();
-    ck_assert_int_ge(held_poll_ms(0, false), 500);
-    /* Load can only lengthen a poll, so the shortest counts. */
-    for (unsigned number = 1; held_poll_ms(number, true) >= 500; number++)
-        ck_assert_msg(number < 8, "a child that is placed again is held back");
+    /* The clock advances by less than that delay, so a poll that stays held never returns. */
+    api_exhaust_assignment_budget();
+    stepped_clock_begin();
+    struct async_request *held = send_async("GET", poll, NULL);
+    expect(200, "POST", "/v1/children/web/restart", NULL);
+    stepped_clock_sleep(300);
+    ck_assert_str_eq(text_of(async_wait(held)->json, "assignments/0/want"), "down");
+    stepped_clock_end();
+
+    /* Nor is a child held back that is placed again, as after the loss of a node. */
+    report("web", epoch, "\"state\":\"stopped\",\"ended\":true");
+    ck_assert_double_gt(number_of(assignment_of("web", (uint64_t)epoch), "epoch"), epoch);
+    api_exhaust_assignment_budget();
+    stepped_clock_begin();
+    ck_assert_str_eq(text_of(expect(200, "GET", poll, NULL)->json, "assignments/0/want"), "up");
+    stepped_clock_end();
 }
 END_TEST
 

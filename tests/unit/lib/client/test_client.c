@@ -1,10 +1,12 @@
 /* The client against a small HTTP server in a thread of its own. */
 #include "lib/client/client.h"
+#include "tests/lib/stepped_clock.h"
 #include "tests/unit/lib/client/http_peer.h"
 #include "tests/unit/lib/client/suites.h"
 #include <dirent.h>
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -245,36 +247,30 @@ START_TEST(a_malformed_url_is_unreachable)
 }
 END_TEST
 
-/* Something of a request has arrived there; takes its connection. */
-static bool heard(int listener)
+static void run_until_readable(struct seen *seen, int fd)
 {
-    char byte;
-    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-    bool something = fd >= 0 && read(fd, &byte, 1) == 1;
-    if (fd >= 0) close(fd);
-    return something;
+    while (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 1) != 1)
+        uv_run(&seen->loop, UV_RUN_NOWAIT);
 }
 
-/* On a busy machine a short limit ends before the request has left, which is unreachable, and
- * right: it gets a longer one. */
 START_TEST(a_silent_server_is_broken_after_the_time_limit)
 {
     struct seen seen;
     seen_open(&seen);
     unsigned silent = 0;
     int fd = silent_socket(&silent, true);
-    fcntl(fd, F_SETFL, O_NONBLOCK);
     g_autofree char *url = g_strdup_printf("http://127.0.0.1:%u/", silent);
-    uint64_t limit_ms = 50;
-    do {
-        limit_ms *= 2;
-        ck_assert_uint_lt(limit_ms, 20000);
-        seen.dones = 0;
-        send_to(&seen, (struct client_request){.method = "GET", .timeout_ms = limit_ms}, url);
-        run_until_done(&seen, 1);
-        ck_assert(seen.outcome == CLIENT_BROKEN || !heard(fd));
-    } while (seen.outcome == CLIENT_UNREACHABLE);
+    stepped_clock_begin(); /* the limit must not expire before the request is sent */
+    send_to(&seen, (struct client_request){.method = "GET", .timeout_ms = 100}, url);
+    run_until_readable(&seen, fd);
+    int connection = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+    ck_assert_int_ge(connection, 0);
+    run_until_readable(&seen, connection);
+    ck_assert_uint_eq(seen.dones, 0);
+    stepped_clock_end();
+    run_until_done(&seen, 1);
     ck_assert_int_eq(seen.outcome, CLIENT_BROKEN);
+    close(connection);
     close(fd);
     seen_close(&seen);
 }
