@@ -77,6 +77,10 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
         const struct service_record *service = state_service(state, command->service_request->name);
         result->service = service != NULL ? service_ref(service) : NULL;
     }
+    if (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE) {
+        const struct node_record *node = state_node(state, command->node_change->name);
+        result->node = node != NULL ? node_ref(node) : NULL;
+    }
     if (command->kind_case == BROOD__COMMAND__KIND_CREATE_TOKEN &&
         command->create_token->token->sha256 != NULL) {
         const struct token_record *token =

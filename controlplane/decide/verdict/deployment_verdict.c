@@ -161,7 +161,8 @@ void judge_deployment(struct judgement *judgement)
     Brood__Verdict__Outcome outcome = deployment_outcome(state, deployment);
     if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
         outcome = head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
-    if (outcome == OUTCOME(KILLED) && head->modify_index < expected->since)
+    if (outcome == OUTCOME(KILLED) && head->kind != DEPLOYMENT_KIND(RESTART) &&
+        head->modify_index < expected->since)
         outcome = OUTCOME(SUCCEEDED); /* a repeated apply has stopped nothing */
     /* A request to one service can join a deployment that also changes others. */
     bool is_visible = access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ,
