@@ -20,7 +20,8 @@ class Style(typing.NamedTuple):
 
     http: bool
     several_files: bool  # a manifest for each entry, instead of one for each supervisor
-    repeated: bool
+    repeated: bool  # a second request follows when the first has ended
+    resent: bool  # an HTTP client stops waiting, and sends the same Idempotency-Key again
 
 
 class Reply(typing.NamedTuple):
@@ -50,16 +51,20 @@ class Driver:
     # ------------------------------------------------------------ transport
 
     def send(self, arguments, method, path, body=None, stdin=None):
-        return self.http(method, path, body) if self.style.http else self.cli(arguments, stdin)
+        if not self.style.http:
+            return self.cli(arguments, stdin)
+        headers = {"Idempotency-Key": str(uuid.uuid4())} if method == "POST" else {}
+        if self.style.resent and headers and "?wait" in path:
+            self.http(method, path.replace("?wait", "?wait&timeout_ms=1"), body, headers)
+        return self.http(method, path, body, headers)
 
     def cli(self, arguments, stdin):
         done = self.cluster.run(*arguments, stdin=stdin)
         body = json.loads(done.stdout) if "--output=json" in arguments else {}
         return Reply(done.returncode, body, done.stderr + done.stdout)
 
-    def http(self, method, path, body=None):
+    def http(self, method, path, body=None, headers=None):
         """Like `curl --retry`, repeats a request whose server has failed."""
-        headers = {} if method == "GET" else {"Idempotency-Key": str(uuid.uuid4())}
         seconds = DEADLINE_S * self.cluster.slow
 
         def attempt():
@@ -67,7 +72,7 @@ class Driver:
             response = send_request(connection, method, f"/v1/{path}", body, headers)
             connection.close()
             expect(response.status < 503 or "outcome" in response.json, response)
-            return Reply(response.status, response.json, response.text)
+            return Reply(response.status, response.json if response.body else {}, response.text)
 
         return wait_until(f"{method} {path} is answered", attempt, seconds, 0.1)
 

@@ -86,6 +86,7 @@ class Step:
     again: str | None = None  # the outcome of a repetition; None if that would be a new operation
     waits: bool = True  # the effect is complete when the action returns
     budgeted: bool = True
+    resumable: bool = True  # a client that loses its server can send it again for the same answer
     restarts: typing.Collection = ()  # their processes must be replaced
     may_stop: typing.Collection = ()  # their processes may be replaced, even repeatedly
     runs: typing.Collection = ()  # the (version, secret) of each job that must run once

@@ -203,7 +203,7 @@ def migration(model, rng):
     yield from maybe_interlude(model, rng)
     model.workloads = model.changed("web", after=None)
     del model.workloads["migrate"]
-    yield Step(call("remove", "migrate", purge=True))
+    yield Step(call("remove", "migrate", purge=True), resumable=False)
 
 
 @operation
@@ -214,7 +214,7 @@ def withdrawn_migration(model, rng):
     yield Step(call("apply", with_migration(model, job)), "rolled_back")
     yield repeatable(call("control_node", "uncordon", node), "accepted")
     yield from restart(model, rng)  # meanwhile, the job could start
-    yield Step(call("remove", "migrate", purge=True))
+    yield Step(call("remove", "migrate", purge=True), resumable=False)
 
 
 @operation
@@ -248,9 +248,9 @@ def change_a_secret(model, rng):
 
 @operation
 def wrong_secret(model, rng):
-    name = rng.choice(("db", any_name(model, rng)))
-    action = call("set_secret", name, model.unique("wrong"))
-    yield repeatable(action, "rolled_back", may_stop=[name])
+    for name in "db", any_name(model, rng):
+        action = call("set_secret", name, model.unique("wrong"))
+        yield repeatable(action, "rolled_back", may_stop=[name], resumable=False)
 
 
 @operation
@@ -269,7 +269,7 @@ def release_while_stopped(model, rng):
 def remove_and_restore(model, rng):
     earlier, name, purge = model.workloads, any_name(model, rng), rng.random() < 0.3
     model.workloads = {other: earlier[other] for other in earlier if other != name}
-    yield Step(call("remove", name, purge=purge), again="missing")
+    yield Step(call("remove", name, purge=purge), again="missing", resumable=False)
     if purge:
         yield repeatable(call("control", "rollback", name), "missing")
         yield deploy(model, earlier)
@@ -284,7 +284,7 @@ def process_that_ignores_sigterm(model, rng):
     yield deploy(model, earlier | {"mule": Workload(model.unique("stubborn"))})
     yield Step(call("control", "restart", "mule"), "killed", restarts=["mule"])
     model.workloads = earlier
-    yield Step(call("remove", "mule"), "killed")
+    yield Step(call("remove", "mule"), "killed", resumable=False)
 
 
 @operation

@@ -57,7 +57,7 @@ def steps_of(seed):
     rng, model = random.Random(seed // 2), Model()
     for step in operations.sequence(model, rng):
         style = Style(*(rng.randrange(2) == seed % 2 for _ in Style._fields))
-        has_fault = step.outcome and rng.random() < FAULT_PROBABILITY
+        has_fault = step.outcome and step.resumable and rng.random() < FAULT_PROBABILITY
         after = copy.deepcopy(model)
         yield step, style, operations.harmless_fault(rng) if has_fault else None, after
         if style.repeated and step.again:
