@@ -74,6 +74,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     }
     if (deployment_is_rollback(deployment) && child->state == BROOD__CHILD_STATE__COMPLETED &&
         !child->spec->scheduled && !change->target->scheduled &&
+        change->target->restart != BROOD__RESTART_POLICY__PERMANENT &&
         !child_has_quit(derivation->state, child))
         return false;
     if (!spec_equal(child->spec, change->target) &&

@@ -175,7 +175,10 @@ bool change_starts_no_run(const struct change *change)
 
 bool change_is_irreversible(const struct change *change)
 {
-    return change_is_job(change) && (change->before == NULL || !change->before->scheduled);
+    const struct spec *before = change->before;
+    return change_is_job(change) &&
+           (before == NULL ||
+            (!before->scheduled && before->restart != BROOD__RESTART_POLICY__PERMANENT));
 }
 
 Brood__InitialState__Kind change_initial_state(const struct change *change, const char *name)

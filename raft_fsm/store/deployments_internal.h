@@ -75,7 +75,7 @@ bool change_is_job(const struct change *change);
 /* Whether it only stores new secrets for the next run of such a job. */
 bool change_starts_no_run(const struct change *change);
 /* A job is not rolled back, because that would run the previous job again. The exception is a job
- * that had a schedule, because restoring a schedule runs nothing. */
+ * that had a schedule or was a permanent child, because restoring those repeats no work. */
 bool change_is_irreversible(const struct change *change);
 /* Does an apply need `child` to complete, although it is stopped? */
 bool change_has_stopped_job(const struct change *change, const struct child_record *child);

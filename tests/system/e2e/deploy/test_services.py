@@ -146,6 +146,26 @@ def test_a_wrong_secret_and_a_removal_are_rolled_back(cluster, count):
     says(cluster, DONE, "stores no secrets", "secret", "reseal", "--dry-run")
 
 
+@pytest.mark.cluster(servers=1, agents=1)
+def test_undoing_a_removal_does_not_promote_a_canary(cluster):
+    apply(cluster, DONE, web(1))
+    apply(cluster, AWAITS_PROMOTION, web(2), canary=1)
+    check(cluster, DONE, "rm", "web")
+    check(cluster, DONE, "rollback", "web")
+    expect_equal(releases(cluster), [1] * 3, "after the rollback")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@each_count
+def test_a_daemon_that_was_replaced_by_a_job_is_rolled_back(cluster, count):
+    apply(cluster, DONE, web(1, count))
+    apply(cluster, ROLLED_BACK, web(2, count, restart="temporary", command=["/bin/false"]))
+    expect_equal(releases(cluster), [1] * (count or 1), "after the job has failed")
+    apply(cluster, DONE, web(3, count, restart="temporary", command=["/bin/true"]))
+    check(cluster, DONE, "rollback", "web")
+    expect_equal(releases(cluster), [1] * (count or 1), "after the job has completed")
+
+
 @pytest.mark.cluster(servers=1, agents=2)
 def test_a_service_is_scaled_and_its_replicas_cannot_be_changed_individually(cluster):
     apply(cluster, DONE, web(1))
