@@ -171,10 +171,8 @@ static int run_promote(const struct invocation *call)
         if (exit_code != EXIT_DONE) return exit_code;
         ids[0] = (char *)json_string(resource.service, "deployment");
     }
-    if (ids[0] == NULL) {
-        return command_fail(EXIT_CONFLICT, "'%s' is not a service with a rollout in progress",
-                            resource.name);
-    }
+    if (ids[0] == NULL)
+        return command_fail(EXIT_CONFLICT, "'%s' has no rollout in progress", resource.name);
     return rollout_steer(call->api, ids, "/promote", NULL, !wait_options.no_wait);
 }
 

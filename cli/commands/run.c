@@ -241,7 +241,7 @@ const struct command run_command = {
         "the same spec and has exited, this command starts it again.\n\n"
         "  brood run web --port http --env MODE=prod -- \\\n"
         "    /usr/bin/python3 -m http.server '${BROOD_PORT_HTTP}'\n\n"
-        "A job is a child with --restart transient or temporary. With --attach or\n"
+        "A job is a child with --restart temporary. With --attach or\n"
         "--wait=completed, brood waits for the job and exits with the job's exit code.\n"
         "Both options imply --restart temporary. A new run is refused while another run\n"
         "is in progress.\n\n"
