@@ -32,10 +32,28 @@ bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct d
     return false;
 }
 
+/* The limit bounds the memory for specs that only a deployment holds. Those of a removal, or of a
+ * first release that has created all its children, are already bounded by the limit on children. */
+static bool is_rollout(const struct deployment *deployment)
+{
+    return deployment->head->kind != DEPLOYMENT_KIND(REMOVE) &&
+           !deployment_only_watches(deployment);
+}
+
+static bool count_rollout(const struct deployment *deployment, void *count)
+{
+    *(size_t *)count += is_rollout(deployment);
+    return true;
+}
+
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault)
 {
-    return g_tree_nnodes(state->deployments->active) < LIMIT_ROLLOUTS || replaced != NULL ||
+    if (replaced != NULL && is_rollout(replaced->deployment)) return true;
+    if (g_tree_nnodes(state->deployments->active) < LIMIT_ROLLOUTS) return true;
+    size_t rollouts = 0;
+    state_each_active_deployment(state, count_rollout, &rollouts);
+    return rollouts < LIMIT_ROLLOUTS ||
            fault_set(fault, FAULT_LIMIT, "",
                      "the cluster has reached the limit of %d running or paused rollouts",
                      LIMIT_ROLLOUTS);

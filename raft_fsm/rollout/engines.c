@@ -1,4 +1,5 @@
 #include "raft_fsm/rollout/engines.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/child/misplaced.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/sibling_restart.h"
@@ -15,14 +16,14 @@
 #define REASON_ENDLESS                                                                             \
     "internal error: the effects of a command did not settle; please report this as a bug"
 
-/* Far more than correct rules need. Each deployment may also wake each of the others. */
+/* Far more than correct rules need. Each deployment may also wake each rollout. */
 static int64_t round_limit(const struct state *state)
 {
     const struct deployments *store = state->deployments;
     int64_t active = g_tree_nnodes(store->active);
     int64_t objects = (int64_t)state_node_count(state) + g_hash_table_size(store->changes) +
                       g_hash_table_size(store->steps);
-    return ROUNDS_MIN + ROUNDS_PER_OBJECT * objects + active * active;
+    return ROUNDS_MIN + ROUNDS_PER_OBJECT * objects + active * MIN(active, LIMIT_ROLLOUTS);
 }
 
 static void review_nodes(struct state *state, int64_t *rounds)

@@ -16,7 +16,7 @@ bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct s
 /* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
  * active deployment, which may be about to create more, even if the two have no name in common. */
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
-/* Checks the limit on active deployments. Superseding the deployment of `replaced` (which
+/* Checks the limit on active rollouts. Superseding the rollout of `replaced` (which
  * may be NULL) is always allowed. */
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault);

@@ -789,6 +789,8 @@ def test_nothing_was_written_to_the_console(trial):
         "/dash-broken - Failed to load",
         "/dash-broken?stale&min_index=",
         "/dash-cron?stale&min_index=",  # removed while its page is open
+        "/dash-single?stale&min_index=",  # likewise
+        "/services/dash-single",
         "/dash-web-2?stale&min_index=",  # removed by the lower count
     )
     messages = [

@@ -378,10 +378,13 @@ START_TEST(deployments_are_bounded)
         apply_code(state,
                    apply_manifest("{'children':[{'name':'a','command':['%u','%s']}]}", i, large));
     ck_assert_ptr_null(state_deployment(state, current));
+    for (int i = 1; i <= LIMIT_ROLLOUTS + 1; i++) /* first releases do not count */
+        ck_assert_int_eq(
+            apply_code(state, apply_manifest("{'children':[{'name':'a%d','command':['a']}]}", i)),
+            FAULT_NONE);
     for (int i = 1; i <= LIMIT_ROLLOUTS; i++)
         ck_assert_int_eq(
-            apply_code(state, apply_manifest(
-                                  "{'update':{},'children':[{'name':'a%d','command':['a']}]}", i)),
+            apply_code(state, apply_manifest("{'children':[{'name':'a%d','command':['b']}]}", i)),
             i < LIMIT_ROLLOUTS ? FAULT_NONE : FAULT_LIMIT);
 }
 END_TEST

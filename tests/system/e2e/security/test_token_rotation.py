@@ -134,10 +134,11 @@ def test_commands_name_the_right_token_and_never_repeat_its_secret(cluster):
         new_token(cluster, name, "deploy all")["secret"] for name in ("first", "second")
     )
     manifest = {"children": [dict(SPEC, name="web", count=2)], "update": {"max_parallel": 1}}
+    cluster.apply([dict(SPEC, name="web", count=2, env={"EARLIER": "1"})])
     began = cluster.api("POST", "/v1/apply", manifest, headers=bearer(first))
     change = {"secrets": {"A": "value"}}
     cluster.api("PATCH", "/v1/services/web", change, (200, 202), headers=bearer(second))
-    rows = cluster.run("history", "web").stdout.splitlines()[1:]
+    rows = cluster.run("history", "web").stdout.splitlines()[1:3]
     expect_equal(
         [re.findall(r"d-\d+|token:\w+", row) for row in rows],
         [[began["deployment"], "token:second"], [began["deployment"], "token:first"]],

@@ -251,6 +251,8 @@ def test_a_spec_is_not_assigned_to_an_agent_that_is_too_old_for_it(cluster):
         in cluster.apply([spec("plain", artifacts=newer["artifacts"])])["plan"][0]["reason"],
         "the plan",
     )
+    expect_equal(cluster.child("plain")["state"], "running", "a rollout checks before it stops")
+    cluster.put(spec("plain", artifacts=newer["artifacts"]), wait=None)
     expect_equal(
         cluster.child("plain")["state"], "stopping", "a child whose node would never fetch"
     )
