@@ -178,6 +178,8 @@ def try_cluster_setup(page, machines, environment):
 
 
 def try_operating(page, machines, environment):
+    # A warden refuses a reload if the machine is too slow to start an agent within the lease.
+    page = page.replace("bootstrap-expect = 3\n", "bootstrap-expect = 3\nlease-ms = 30000\n")
     run_page(page, machines, environment)
     return (
         f"{len(blocks(page, 'sh'))} blocks of commands, "
