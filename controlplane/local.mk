@@ -49,6 +49,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/token_review.c controlplane/decide/token_review.h \
 	controlplane/decide/tolerance.c controlplane/decide/tolerance.h \
 	controlplane/decide/verdict/child_verdict.c \
+	controlplane/decide/verdict/cluster_verdict.c \
 	controlplane/decide/verdict/deployment_verdict.c \
 	controlplane/decide/verdict/drain_verdict.c \
 	controlplane/decide/verdict/judges.h \

@@ -2821,14 +2821,38 @@ paths:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       responses:
         "200":
-          description: "With `dry_run`: the planned moves"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/RebalancePlan"}}}
+          description: "With `dry_run` or `wait`: the planned moves. `wait` adds the outcome"
+          content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/RebalancePlan"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "202":
           description: "Started. The response lists the moves currently expected"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/RebalancePlan"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/rebalance/outcome:
+    get:
+      operationId: getRebalanceOutcome
+      tags: ["nodes"]
+      summary: "Get the outcome of a rebalance"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      parameters:
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "rebalanced"]}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/since"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The verdict"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -2921,6 +2945,8 @@ paths:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       requestBody:
         required: true
@@ -2931,10 +2957,10 @@ paths:
       responses:
         "200":
           description: "The server was already added or announced"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
+          content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "201":
-          description: "The server is being added"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
+          description: "The server is being added; with `wait`, it is a voter"
+          content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "204":
           description: "With `dry_run`: the request is valid"
         "307": {"$ref": "#/components/responses/Redirect"}
@@ -2954,9 +2980,14 @@ paths:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
       responses:
+        "200":
+          description: "With `wait`: the server has been removed"
+          content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "202":
-          description: "The supervisor is being removed"
+          description: "The server is being removed"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Server"}}}
         "204":
           description: "With `dry_run`: the request is valid"
@@ -2966,6 +2997,29 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/servers/{name}/outcome:
+    get:
+      operationId: getServerOutcome
+      tags: ["cluster"]
+      summary: "Get the outcome of adding or removing a server"
+      description: "Continues a wait on any server (docs/reference/outcomes.md). Repeat the request while `outcome` is `pending`."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "1"}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "joined", "removed"]}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/since"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The verdict"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Verdict"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers/{name}/release:
     put:

@@ -16,7 +16,7 @@ http_libhttp_a_SOURCES = \
 	http/api/alarms.c http/api/alarms.h \
 	http/api/blobs.c \
 	http/api/children.c http/api/children.h \
-	http/api/cluster.c \
+	http/api/cluster.c http/api/cluster.h \
 	http/api/cluster_leases.c http/api/cluster_leases.h \
 	http/api/dashboard.c \
 	http/api/deployments.c http/api/deployments.h \

@@ -190,7 +190,10 @@ const struct route routes[] = {
     ROUTE(PUT, BLOB "/copy", SERVER, NONE, .where = HERE, .handle = blobs_copy,
           .parameters = {"size_bytes", "from", "asked_index"}),
 
-    ROUTE(POST, "/v1/rebalance", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_rebalance),
+    ROUTE(POST, "/v1/rebalance", OPERATE, ALL, .where = ON_LEADER, .handle = nodes_rebalance,
+          WAITS(REBALANCED)),
+    ROUTE(GET, "/v1/rebalance/outcome", READ, ALL, .where = ON_LEADER_OR_STALE,
+          .handle = outcome_of_rebalance, .goal = GOAL_REBALANCED, .parameters = {WAIT, "since"}),
 
     ROUTE(GET, "/v1/cluster", READ, ANY, .servers_too = true, .where = ON_LEADER_OR_STALE,
           .leader_knows_more = true, .handle = cluster_get, .interest = cluster_interest),
@@ -199,11 +202,13 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/cluster/self", ADMIN, ALL, .servers_too = true, .where = HERE,
           .handle = cluster_self),
     ROUTE(POST, "/v1/cluster/servers", ADMIN, ALL, .servers_too = true, .where = ON_LEADER,
-          .handle = cluster_add_server),
+          .handle = cluster_add_server, WAITS(SERVER_JOINED)),
     ROUTE(PUT, "/v1/cluster/servers/{name}/release", SERVER, NONE, .where = ON_LEADER,
           .handle = cluster_put_release),
     ROUTE(DELETE, "/v1/cluster/servers/{name}", ADMIN, ALL, .where = ON_LEADER,
-          .handle = cluster_remove_server),
+          .handle = cluster_remove_server, WAITS(SERVER_REMOVED)),
+    ROUTE(GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, .where = ON_LEADER_OR_STALE,
+          .handle = outcome_of_server, .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, .where = ON_LEADER, .handle = cluster_transfer),
 
     ROUTE(GET, "/v1/cluster/snapshot", BACKUP, ALL, .where = HERE_CAUGHT_UP, .handle = snapshot_get,

@@ -1,6 +1,7 @@
 #include "http/waiting.h"
 
 #include "controlplane/decide/verdict/verdict.h"
+#include "http/api/cluster.h"
 #include "http/api/deployments.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
@@ -53,6 +54,7 @@ static bool is_of_process(enum goal goal)
 static bool is_alternative(const struct route *route, enum goal goal)
 {
     if (route->handle == outcome_of_name) return route->goal != GOAL_DRAINED && goal < GOAL_DRAINED;
+    if (route->handle == outcome_of_server) return goal_is_of_server(goal);
     if (route->handle == outcome_of_deployment && goal == GOAL_ROLLED_BACK) return true;
     if (route->goal == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && route->scope != SCOPE_CHILD;
     return is_of_process(route->goal) && is_of_process(goal);
@@ -85,6 +87,7 @@ static bool parse(struct request *request, struct wait *wait)
                                 "query parameter 'wait' has an invalid value; omit the value, or "
                                 "use '%s'",
                                 goal_name(request->route->goal));
+    if (goal_is_of_server(goal)) wait->expected.server = request->number;
     if (goal != GOAL_READY) wait->expected.stable_ms = STABLE_DEFAULT_MS;
     /* The stable_ms of a deployment is part of its policy. */
     return request_number(request, "timeout_ms", 0, LIMIT_WAIT_MS, &wait->timeout_ms) &&
@@ -118,7 +121,11 @@ static struct awaited render_awaited(struct request *request, const struct state
         return (struct awaited){"node",
                                 node != NULL ? render_node(state, node, NULL, -1, &size) : NULL};
     }
-    if (expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
+    if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
+        return (struct awaited){
+            .json = cluster_render_server(request->thread, state, expected->server)};
+    if (expected->server != 0 || expected->goal == GOAL_REBALANCED ||
+        expected->goal == GOAL_SUPERVISOR_REMOVED || wait->verdict->outcome == OUTCOME(NOT_FOUND))
         return (struct awaited){0};
     struct workload workload;
     if (state_workload(state, expected->name, &workload) &&
@@ -177,9 +184,11 @@ static void respond_success(struct request *request, const struct wait *wait, co
     g_autoptr(cJSON) sentence = cJSON_CreateString(wait->verdict->detail);
     g_autofree char *detail = cJSON_PrintUnformatted(sentence);
     g_autofree char *outcome = outcome_json(wait->verdict->outcome);
-    char *text = g_strdup_printf("%.*s,\"outcome\":%s,\"detail\":%s%s%s}", (int)strlen(body) - 1,
-                                 body, outcome, detail, result != NULL ? ",\"result\":" : "",
-                                 result != NULL ? result : "");
+    g_autofree char *head =
+        body != NULL ? g_strdup_printf("%.*s,", (int)strlen(body) - 1, body) : g_strdup("{");
+    char *text =
+        g_strdup_printf("%s\"outcome\":%s,\"detail\":%s%s%s}", head, outcome, detail,
+                        result != NULL ? ",\"result\":" : "", result != NULL ? result : "");
     response_json(request, wait->status, text, strlen(text));
 }
 
@@ -204,8 +213,8 @@ static void respond(struct request *request, const struct state *state, struct w
     const struct expectation *expected = &wait->expected;
     Brood__Verdict *verdict = wait->verdict;
     if (verdict->outcome == OUTCOME(PENDING)) verdict->outcome = verdict->on_timeout;
-    if (expected->name == NULL ||
-        (expected->deployment != 0 &&
+    if (expected->deployment != 0 &&
+        (expected->name == NULL ||
          access_deployment(state, expected->token, BROOD__RULE__RIGHT__READ, expected->deployment,
                            NULL))) {
         request_read_unlock(request);
@@ -221,6 +230,15 @@ static void respond(struct request *request, const struct state *state, struct w
 
 /* ------------------------------------------------------------------ waiting */
 
+/* A leader that is being removed hands over, and then stops receiving the log. It will never see
+ * the outcome, so the client has to ask again. */
+static bool is_being_removed(struct request *request, const struct expectation *expected)
+{
+    if (expected->goal != GOAL_SERVER_REMOVED) return false;
+    const struct server_status *status = http_thread_status(request->thread);
+    return expected->server == status->id && !status->leads;
+}
+
 static void check(struct request *request, enum wake_reason reason)
 {
     (void)reason;
@@ -230,6 +248,9 @@ static void check(struct request *request, enum wake_reason reason)
     bool was_bounded = wait->verdict != NULL && wait->verdict->bounded;
     message_free(wait->verdict);
     expected->token = request->caller.rules;
+    if (expected->server != 0)
+        expected->server_votes = cluster_server_votes(request->thread, expected->server);
+    if (is_being_removed(request, expected)) wait->deadline_ms = now_ms;
     const struct state *state = request_read_lock(request);
     const Brood__Verdict *verdict = wait->verdict =
         verdict_judge(state, expected, &wait->seen, now_ms, clock_wall_ms());
@@ -351,6 +372,16 @@ void outcome_of_name(struct request *request)
     struct fault fault;
     if (name_check(request->arguments[0], "", &fault)) query(request, 0);
     else response_fault(request, &fault);
+}
+
+void outcome_of_server(struct request *request)
+{
+    if (cluster_read_server_id(request)) query(request, 0);
+}
+
+void outcome_of_rebalance(struct request *request)
+{
+    query(request, 0);
 }
 
 void outcome_of_deployment(struct request *request)

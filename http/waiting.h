@@ -12,7 +12,7 @@ bool wait_check(struct request *request);
 /* For a write_done callback. Returns false if the request does not wait, or is a dry run; the
  * caller then responds. Otherwise it replaces request->data, and responds later: with `status`, a
  * copy of `body` and the outcome, or with a problem. A NULL `body` stands for the object that was
- * waited for, as it is by then. */
+ * waited for, as it is by then. A server is identified by request->number. */
 bool wait_begin(struct request *request, const struct apply_result *result, unsigned status,
                 const ProtobufCMessage *body);
 

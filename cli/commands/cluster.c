@@ -4,6 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/pages.h"
+#include "cli/wait/wait.h"
 #include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
@@ -135,60 +136,52 @@ static bool is_voter(const Brood__ClusterServer *server)
     return server != NULL && strcmp(server->role, "voter") == 0;
 }
 
-static int out_of_time(const Brood__Cluster *cluster, unsigned id, const char *what)
+/* Alarms often explain a timeout, for example that a voter is unreachable. */
+static void report_alarms(struct api *api)
 {
-    const Brood__ClusterServer *server = find_server(cluster, id);
-    command_fail(EXIT_TIMED_OUT, "timed out waiting for server %u to %s (current state: %s)", id,
-                 what,
-                 server == NULL    ? "not a cluster member"
-                 : server->awaited ? "being added, but has not been started"
-                                   : server->role);
-    for (size_t i = 0; i < cluster->n_alarms; i++) {
-        g_autofree char *detail = text_for_terminal(cluster->alarms[i]->detail);
+    g_auto(api_response) response = {0};
+    if (!api_get_cluster(api, false, &response)) return;
+    for (size_t i = 0; i < response.cluster->n_alarms; i++) {
+        g_autofree char *detail = text_for_terminal(response.cluster->alarms[i]->detail);
         fprintf(stderr, "brood: alarm: %s\n", detail);
     }
-    return EXIT_TIMED_OUT;
 }
 
-/* Polls until the server is a voter (or, without `voter`, is removed). Tolerates elections. */
-static int await_server(struct api *api, unsigned id, bool voter, int64_t deadline_ms)
+static int await_outcome(struct api *api, unsigned id, struct wait wait)
 {
     if (options.no_wait) return EXIT_DONE;
-    for (;;) {
-        g_auto(api_response) response = {0};
-        bool responded = api_get_cluster(api, false, &response);
-        const Brood__ClusterServer *server = responded ? find_server(response.cluster, id) : NULL;
-        if (responded && (voter ? is_voter(server) : server == NULL)) {
-            if (output_is_for_people()) printf("server %u: %s\n", id, voter ? "voter" : "removed");
-            return EXIT_DONE;
-        }
-        if (monotonic_ms() >= deadline_ms)
-            return responded
-                       ? out_of_time(response.cluster, id, voter ? "become a voter" : "be removed")
-                       : api_fail(&response);
-        g_usleep(POLL_MS * 1000);
-    }
+    g_autofree char *name = g_strdup_printf("%u", id);
+    wait.name = name;
+    int exit_code = wait_await(api, &wait);
+    if (exit_code == EXIT_TIMED_OUT) report_alarms(api);
+    if (exit_code == EXIT_DONE && output_is_for_people())
+        printf("server %u: %s\n", id, wait.goal == GOAL_SERVER_JOINED ? "voter" : "removed");
+    return exit_code;
 }
 
-/* Retries while another change of membership is under way, or blobs are being copied. */
-static int send_retrying(struct api *api, const struct api_request *request, int64_t deadline_ms)
+/* Retries while another change of membership is under way, or blobs are being copied. Sets
+ * `wait->since`. */
+static int send_retrying(struct api *api, const struct api_request *request, struct wait *wait)
 {
     g_auto(api_response) response = {0};
     while (!api_send(api, request, &response)) {
         bool again =
             !options.no_wait && response.status == 409 && json_true(response.json, "retryable");
-        if (!again || monotonic_ms() >= deadline_ms) return api_fail(&response);
+        if (!again || monotonic_ms() >= wait->deadline_ms) return api_fail(&response);
         g_usleep(POLL_MS * 1000);
     }
+    wait->since = response.index;
     return EXIT_DONE;
 }
 
 static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
 {
     g_autofree char *path = g_strdup_printf("/v1/cluster/servers/%u", id);
+    struct wait wait = {.goal = GOAL_SERVER_REMOVED, .deadline_ms = deadline_ms};
+    api_learn_servers(api); /* the only server that was given may be this one */
     int exit_code =
-        send_retrying(api, &(struct api_request){.method = "DELETE", .path = path}, deadline_ms);
-    return exit_code != EXIT_DONE ? exit_code : await_server(api, id, false, deadline_ms);
+        send_retrying(api, &(struct api_request){.method = "DELETE", .path = path}, &wait);
+    return exit_code != EXIT_DONE ? exit_code : await_outcome(api, id, wait);
 }
 
 /* Has the server copied all blobs, except those that the leader lacks too? */
@@ -230,6 +223,8 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
     g_auto(api_response) response = {0};
     if (!api_get_cluster(api, false, &response)) return api_fail(&response);
     const Brood__ClusterServer *server = find_server(response.cluster, id);
+    struct wait wait = {.goal = GOAL_SERVER_JOINED, .deadline_ms = deadline_ms};
+    api_learn_servers(api);
     if (server == NULL && options.raft != NULL) {
         Brood__ServerRequest server_request = BROOD__SERVER_REQUEST__INIT;
         server_request.has_id = true;
@@ -239,13 +234,13 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
         g_autofree char *body = json_encode_text(&server_request.base, NULL);
         struct api_request request = {
             .method = "POST", .path = "/v1/cluster/servers", .body = body};
-        int exit_code = send_retrying(api, &request, deadline_ms);
+        int exit_code = send_retrying(api, &request, &wait);
         if (exit_code != EXIT_DONE) return exit_code;
     }
     if (!is_voter(server))
         fprintf(stderr, "waiting for server %u; start it with: brood server --id %u --join …\n", id,
                 id);
-    int exit_code = await_server(api, id, true, deadline_ms);
+    int exit_code = await_outcome(api, id, wait);
     return exit_code != EXIT_DONE || options.no_wait ? exit_code
                                                      : await_blobs(api, id, deadline_ms);
 }

@@ -364,6 +364,8 @@ static const struct cli_option rebalance_options[] = {
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Show the moves without making them"},
     {"policy", 0, OPTION_TEXT(&options.policy, "POLICY"),
      "Set the rebalance policy instead of rebalancing: on_request (default) or on_join"},
+    {"wait", 'w', OPTION_FLAG(&options.wait), "Wait until the moves have ended"},
+    {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait; implies --wait"},
     {0},
 };
 
@@ -404,7 +406,9 @@ static void print_rebalance(const struct api_response *response)
 
 static int run_rebalance(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
+    bool waits = options.wait || options.timeout_ms >= 0;
+    if (waits && options.policy != NULL)
+        return command_fail(EXIT_USAGE, "--policy cannot be used with --wait or --timeout");
     if (options.policy != NULL && strcmp(options.policy, "on_join") != 0 &&
         strcmp(options.policy, "on_request") != 0) {
         return command_fail(EXIT_USAGE, "--policy must be on_request or on_join");
@@ -416,9 +420,15 @@ static int run_rebalance(const struct invocation *call)
     struct api_request request = {
         .method = body == NULL ? "POST" : "PATCH", .path = path, .body = body};
     g_auto(api_response) response = {0};
-    if (!api_send(call->api, &request, &response)) exit_code = api_fail(&response);
-    else print_rebalance(&response);
-    return exit_code;
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    print_rebalance(&response);
+    if (!waits || options.dry_run) return EXIT_DONE;
+    api_learn_servers(call->api);
+    fflush(stdout);
+    struct wait wait = {.goal = GOAL_REBALANCED,
+                        .since = response.index,
+                        .deadline_ms = wait_deadline(options.timeout_ms)};
+    return wait_await(call->api, &wait);
 }
 
 const struct command rebalance_command = {

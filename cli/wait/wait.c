@@ -19,13 +19,18 @@ static void add_number(GString *path, const char *name, uint64_t value)
     g_string_append_printf(path, "&%s=%" G_GUINT64_FORMAT, name, value);
 }
 
+static char *subject_path(const struct wait *wait)
+{
+    if (wait->goal == GOAL_REBALANCED) return g_strdup("/v1/rebalance");
+    if (wait->name == NULL) return api_path("/v1/deployments/", wait->deployment, "");
+    if (goal_is_of_server(wait->goal)) return api_path("/v1/cluster/servers/", wait->name, "");
+    return api_path(wait->goal == GOAL_DRAINED ? "/v1/nodes/" : "/v1/names/", wait->name, "");
+}
+
 static Brood__Verdict *query(struct api *api, const struct wait *wait, uint64_t timeout_ms,
                              uint64_t epoch, struct api_response *response)
 {
-    g_autofree char *subject =
-        wait->name == NULL
-            ? api_path("/v1/deployments/", wait->deployment, "")
-            : api_path(wait->goal == GOAL_DRAINED ? "/v1/nodes/" : "/v1/names/", wait->name, "");
+    g_autofree char *subject = subject_path(wait);
     g_autoptr(GString) path = g_string_new(subject);
     g_string_append_printf(path, "/outcome?wait=%s", goal_name(wait->goal));
     add_number(path, "timeout_ms", timeout_ms);

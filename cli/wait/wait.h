@@ -18,8 +18,8 @@ extern struct wait_options wait_options;
 /* The strings are borrowed. */
 struct wait {
     enum goal goal;
-    const char *name;              /* of a child or service, or of the drained node … */
-    const char *deployment;        /* … or else this id */
+    const char *name;              /* of a child, service, node or server … */
+    const char *deployment;        /* … or else this id; neither for a rebalance */
     uint64_t since, revision, run; /* the query parameters of these names; 0: omitted */
     int64_t deadline_ms;           /* from wait_deadline */
     /* Optional: called for each attempt of the run, once it has a node. */

@@ -1,4 +1,5 @@
 /* cluster.c — the cluster: its leader, settings and alarms; adding and removing servers. */
+#include "http/api/cluster.h"
 #include "config.h"
 #include "http/api/alarms.h"
 #include "http/api/blobs/server_removal.h"
@@ -8,9 +9,11 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "http/waiting.h"
 #include "lib/base/address.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/format.h"
 
@@ -155,25 +158,37 @@ void cluster_trace(struct request *request)
 
 /* ------------------------------------------------------------------ servers */
 
-static void respond_server(struct request *request, unsigned status, uint64_t id)
+bool cluster_server_votes(struct http_thread *thread, uint64_t id)
+{
+    struct server_peer peers[PEERS_MAX];
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
+    const struct server_peer *peer = find_peer(peers, count, id);
+    return peer != NULL && strcmp(peer->role, "voter") == 0;
+}
+
+char *cluster_render_server(struct http_thread *thread, const struct state *state, uint64_t id)
 {
     Brood__Server response = BROOD__SERVER__INIT;
-    const struct state *state = request_read_lock(request);
     const Brood__ServerRecord *server = state_find_server(state, id);
     struct server_peer peers[PEERS_MAX];
-    size_t count = server_status_peers(request->thread->plane->status, peers, PEERS_MAX);
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
     const struct server_peer *peer = find_peer(peers, count, id);
-    g_autofree char *raft = server == NULL ? NULL : g_strdup(server->raft);
-    g_autofree char *http = server == NULL ? NULL : g_strdup(server->http);
-    request_read_unlock(request);
 
     MESSAGE_SET(&response, id, id);
-    response.raft = raft;
-    response.http = http;
+    response.raft = server == NULL ? NULL : server->raft;
+    response.http = server == NULL ? NULL : server->http;
     response.role = (char *)(peer == NULL ? "spare" : peer->role);
     response.has_reachable = peer != NULL;
     response.reachable = peer != NULL && peer->reachable;
-    response_message(request, status, &response.base);
+    return json_encode_text(&response.base, NULL);
+}
+
+static void respond_server(struct request *request, unsigned status)
+{
+    char *text =
+        cluster_render_server(request->thread, request_read_lock(request), request->number);
+    request_read_unlock(request);
+    response_json(request, status, text, strlen(text));
 }
 
 static bool check_server(struct request *request, const Brood__ServerRequest *body)
@@ -199,8 +214,9 @@ static bool check_server(struct request *request, const Brood__ServerRequest *bo
 
 static void add_done(struct request *request, struct apply_result *result)
 {
+    unsigned status = result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK;
     if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else respond_server(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, request->number);
+    else if (!wait_begin(request, result, status, NULL)) respond_server(request, status);
 }
 
 /* A joining server sends its directory token and may run a later release, so its request is decoded
@@ -231,7 +247,7 @@ void cluster_add_server(struct request *request)
     }
 }
 
-static bool read_server_id(struct request *request)
+bool cluster_read_server_id(struct request *request)
 {
     if (g_ascii_string_to_unsigned(request->arguments[0], 10, 1, G_MAXINT32, &request->number,
                                    NULL)) {
@@ -259,7 +275,7 @@ void cluster_put_release(struct request *request)
 {
     Brood__PutServerRelease put = BROOD__PUT_SERVER_RELEASE__INIT;
 
-    if (!read_server_id(request)) return;
+    if (!cluster_read_server_id(request)) return;
     put.id = request->number;
     put.release = request_decode_tolerant(request, &brood__server_release__descriptor);
     if (put.release == NULL) return;
@@ -276,9 +292,9 @@ void cluster_put_release(struct request *request)
 
 static void remove_done(struct request *request, struct apply_result *result)
 {
-    (void)result;
     if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
-    else respond_server(request, MHD_HTTP_ACCEPTED, request->number);
+    else if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
+        respond_server(request, MHD_HTTP_ACCEPTED);
 }
 
 static void propose_removal(struct request *request)
@@ -290,7 +306,7 @@ static void propose_removal(struct request *request)
 
 void cluster_remove_server(struct request *request)
 {
-    if (request_check_empty(request) && read_server_id(request))
+    if (request_check_empty(request) && cluster_read_server_id(request))
         blobs_check_server_removal(request, request->number, propose_removal);
 }
 

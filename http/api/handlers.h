@@ -81,6 +81,6 @@ route_handler logs_get, logs_get_merged;
 /* health.c, metrics.c, dashboard.c */
 route_handler health_live, health_ready, metrics_get, dashboard_file, dashboard_openapi;
 /* waiting.c */
-route_handler outcome_of_name, outcome_of_deployment;
+route_handler outcome_of_name, outcome_of_deployment, outcome_of_server, outcome_of_rebalance;
 
 #endif

@@ -15,6 +15,9 @@ static const struct {
     [GOAL_ROLLED_BACK] = {"rolled_back", 300000},
     [GOAL_DRAINED] = {"drained", 300000},
     [GOAL_SUPERVISOR_REMOVED] = {"removed", 300000},
+    [GOAL_REBALANCED] = {"rebalanced", 300000},
+    [GOAL_SERVER_JOINED] = {"joined", 300000},
+    [GOAL_SERVER_REMOVED] = {"removed", 300000},
 };
 
 const char *goal_name(enum goal goal)
@@ -30,6 +33,11 @@ uint64_t goal_timeout_ms(enum goal goal)
 bool goal_is_of_deployment(enum goal goal)
 {
     return goal == GOAL_DEPLOYED || goal == GOAL_ROLLED_BACK;
+}
+
+bool goal_is_of_server(enum goal goal)
+{
+    return goal == GOAL_SERVER_JOINED || goal == GOAL_SERVER_REMOVED;
 }
 
 bool outcome_is_reached(Brood__Verdict__Outcome outcome)

@@ -24,6 +24,9 @@ enum goal {
     GOAL_ROLLED_BACK, /* as GOAL_DEPLOYED, but a rollback is the desired end */
     GOAL_DRAINED,
     GOAL_SUPERVISOR_REMOVED,
+    GOAL_REBALANCED,
+    GOAL_SERVER_JOINED, /* it is a voter */
+    GOAL_SERVER_REMOVED,
     GOALS
 };
 
@@ -32,6 +35,7 @@ const char *goal_name(enum goal goal);
 /* The default timeout. Time in which the verdict is `bounded` does not count towards it. */
 uint64_t goal_timeout_ms(enum goal goal);
 bool goal_is_of_deployment(enum goal goal);
+bool goal_is_of_server(enum goal goal);
 
 /* Whether the requested state was reached: `succeeded` or `killed`. */
 bool outcome_is_reached(Brood__Verdict__Outcome outcome);

@@ -29,5 +29,8 @@ void judge_child(struct judgement *judgement, const struct child_record *child, 
 void judge_name(struct judgement *judgement);
 void judge_deployment(struct judgement *judgement);
 void judge_drain(struct judgement *judgement);
+void judge_rebalance(struct judgement *judgement);
+void judge_server_joined(struct judgement *judgement);
+void judge_server_removed(struct judgement *judgement);
 
 #endif

@@ -43,6 +43,12 @@ static void judge(struct judgement *judgement)
         judgement_find(judgement, OUTCOME(PENDING), 0, "this server has not applied the write yet");
     } else if (expected->goal == GOAL_DRAINED) {
         judge_drain(judgement);
+    } else if (expected->goal == GOAL_REBALANCED) {
+        judge_rebalance(judgement);
+    } else if (expected->goal == GOAL_SERVER_JOINED) {
+        judge_server_joined(judgement);
+    } else if (expected->goal == GOAL_SERVER_REMOVED) {
+        judge_server_removed(judgement);
     } else if (expected->goal == GOAL_SUPERVISOR_REMOVED) {
         const struct supervisor_record *found = state_supervisor(judgement->state, expected->name);
         if (found != NULL && found->removing)

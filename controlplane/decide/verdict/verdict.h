@@ -18,6 +18,8 @@ struct expectation {
     uint64_t revision;   /* that the write gave the child; 0: any */
     uint64_t run;        /* that the write began or joined; 0: the newest */
     uint64_t stable_ms;  /* how long a process without a readiness check must have run */
+    uint64_t server;     /* the id of the server that joins or leaves */
+    bool server_votes;   /* now, in Raft's configuration, which is not part of the state */
     const Brood__Token *token; /* the verdict mentions only what this token may read */
 };
 

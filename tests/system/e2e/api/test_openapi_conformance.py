@@ -362,6 +362,7 @@ def removals(api):
 
 def nodes(api):
     """This test is the agent of n2."""
+    api("rebalance", 200, wait="true")
     for name, status in (
         ("updateNode", 200),
         ("rebalance", 202),
@@ -411,6 +412,9 @@ def servers(api):
     api("addServer", 200)
     api("addServer", 409, api.operations["addServer"].example | {"id": 1})
     exercise(api, "removeServer", 202)
+    api("getServerOutcome", 200, name=4, wait="removed")
+    api("addServer", 201, api.operations["addServer"].example | {"id": 5})
+    api("removeServer", 200, name=5, wait="true")
     api("streamEvents", 200)  # by now there are events of every topic
 
 

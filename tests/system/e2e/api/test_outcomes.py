@@ -83,6 +83,24 @@ def test_apply_says_that_a_job_was_not_run_only_if_that_is_true(cluster):
         expect_equal((done.returncode, "not run again" in done.stdout), (0, is_skipped), str(done))
 
 
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_rebalance_is_waited_for_until_the_moved_child_is_ready(cluster):
+    gate = pathlib.Path(cluster.directory, "gate")
+    ready = {"type": "command", "command": ["/usr/bin/test", "-e", str(gate)], "timeout_ms": 600000}
+    gate.touch()
+    cluster.api("POST", "/v1/nodes/n2/cordon")
+    waited(cluster, "POST", "apply", manifest("1", ready=ready))
+    cluster.api("POST", "/v1/nodes/n2/uncordon")
+    gate.unlink()
+    expect_equal(cluster.run("rebalance", "--timeout", "500ms").returncode, 7, "the exit code")
+    cluster.api("POST", "/v1/rebalance?wait&timeout_ms=100", status=504)
+    gate.touch()
+    waited(cluster, "POST", "rebalance")
+    nodes = {child["node"] for child in cluster.children("state=running")}
+    expect_equal(nodes, {"n1", "n2"}, "the nodes of the running replicas")
+    expect_equal(cluster.run("rebalance", "--wait").returncode, 0, "the exit code")
+
+
 @pytest.mark.cluster(agents=1, restart=False)
 def test_a_command_keeps_waiting_when_the_leader_is_killed(cluster):
     gate = pathlib.Path(cluster.directory, "gate")

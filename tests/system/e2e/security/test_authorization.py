@@ -38,7 +38,8 @@ ALLOWED = {
         GET deployments/{id}, GET names/{name}/members, GET services/{name}/logs,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
-    "read operate admin": "GET blobs, GET nodes/{name}/outcome",
+    "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
+    "GET cluster/servers/{name}/outcome",
     "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
     "operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,

@@ -1,6 +1,7 @@
 """Servers join and leave while clients write. No acknowledged write is lost, and no server id is
 reused."""
 
+import concurrent.futures
 import json
 import os
 import shutil
@@ -290,3 +291,51 @@ def test_a_server_alone_grows_to_three(cluster):
         wait_leader(second)
         first.start()
         writers.finish([first, second, third])
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
+def test_a_change_of_membership_has_taken_effect_when_its_wait_ends(cluster):
+    def ask(server, method, path, body=None):
+        status, response = server.api(method, f"/v1/cluster/servers{path}", body, timeout=60)
+        return status, response and response["outcome"]
+
+    with Grown(cluster, "grown", count=1) as grown:
+        first, second = grown.servers[0], extra_server(cluster, "grown", 2, [1])
+        grown.servers.append(second)
+        body = {"id": 2, "raft": second.raft, "http": second.http}
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            added = threads.submit(ask, first, "POST", "?wait", body)
+            wait_until("it is announced", lambda: 2 in roles(first))
+            early = ask(first, "POST", "?wait&timeout_ms=100", body)
+            second.start()
+        expect_equal(early, (504, None), "before it is started")
+        expect_equal(added.result(), (201, "succeeded"), "the addition")
+        expect_equal(roles(first), {1: "voter", 2: "voter"}, "the roles")
+        expect_equal(ask(first, "GET", "/2/outcome?wait=removed"), (200, "conflict"), "a member")
+        expect_equal(ask(first, "GET", "/9/outcome?wait=removed"), (200, "not_found"), "no member")
+
+        old = grown.at(wait_leader(first))
+        stays = second if old is first else first
+        expect_equal(ask(old, "DELETE", f"/{old.number}?wait"), (504, None), "the leader")
+        outcome = f"/{old.number}/outcome?wait="
+        expect_equal(ask(stays, "GET", outcome + "removed"), (200, "succeeded"), "the removal")
+        expect_equal(roles(stays), {stays.number: "voter"}, "the roles")
+        expect_equal(ask(stays, "GET", outcome + "joined"), (200, "superseded"), "a used id")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.parametrize(("removed", "asked"), [(0, 0), (0, 1), (1, 1)])
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
+def test_cluster_remove_outlasts_the_leader_and_the_server_that_it_asks(cluster, removed, asked):
+    """0 is the leader, and 1 is a follower."""
+    with Grown(cluster, "grown") as grown:
+        wait_voters(grown.servers[0], (1, 2, 3))
+        leader = wait_leader(grown.servers[0])
+        servers = sorted(grown.servers, key=lambda server: server.number != leader)
+        number, url = servers[removed].number, f"http://{servers[asked].http}"
+        command = [cluster.brood, "--server", url, "cluster", "remove", str(number), "-o", "json"]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        expect_equal(done.returncode, 0, f"the exit code of {done}")
+        members = {server["id"] for server in json.loads(done.stdout)["servers"]}
+        expect_equal(members, {1, 2, 3} - {number}, "the members")
