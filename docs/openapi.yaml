@@ -3020,6 +3020,7 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/servers/{name}/release:
     put:
