@@ -53,6 +53,27 @@ static bool may_take(const struct checking *checking, const char *name,
                        &checking->result->fault);
 }
 
+/* A canary takes the place of one instance, which is impossible if all instances get new names. */
+static bool check_canary(const struct checking *checking, const struct workload *old,
+                         const Brood__ChildSpec *spec)
+{
+    const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, spec->name);
+    if (rule == NULL || rule->update == NULL || rule->update->canary == 0) return true;
+    if ((spec->service != NULL) == (old->service != NULL) &&
+        (rule->count == COUNT_PER_NODE) == (old->count == COUNT_PER_NODE))
+        return true;
+    g_autoptr(GPtrArray) children = workload_children(checking->state, spec->name);
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) continue;
+        return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
+                         "this change of 'count' replaces every instance of '%s', so it cannot "
+                         "have a canary; change 'count' in a separate release with 'canary: 0'",
+                         spec->name);
+    }
+    return true;
+}
+
 static bool check_entry(const struct checking *checking, const Brood__ChildSpec *spec)
 {
     const struct state *state = checking->state;
@@ -69,7 +90,8 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
         return false;
     if (!exists) return check_name_free(state, spec->name, "/children", fault);
     return workload_check_keeps_data(state, spec->name, spec->service != NULL,
-                                     count_of(checking, spec->name), "/children", fault);
+                                     count_of(checking, spec->name), "/children", fault) &&
+           check_canary(checking, &old, spec);
 }
 
 static void add_joining(struct checking *checking, char *supervisor, size_t count)

@@ -81,6 +81,7 @@ void fuzz_seed(GPtrArray *corpus)
     add(corpus, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__RESTORE));
     add(corpus,
         apply_manifest("{'update':{'canary':1},'children':[{'name':'web','count':2,"
+                       "'update':{'canary':0},"
                        "'command':['a']},{'name':'all','count':'per_node','command':['a']}]}"));
     add(corpus, service_request("{'name':'web','kind':'rollback','revision':1}"));
     add(corpus, put_supervisor("shop", 1));

@@ -113,6 +113,18 @@ START_TEST(the_second_node_that_goes_down_under_a_new_revision_pauses_the_releas
 }
 END_TEST
 
+START_TEST(a_release_that_renames_all_instances_cannot_have_a_canary)
+{
+    static const char *const forms[] = {"'env':{}", "'count':3", "'count':'per_node'"};
+    const char *from = forms[_i / 2], *to = forms[(_i / 2 + 1 + _i % 2) % 3];
+    g_autofree char *with_canary = g_strconcat(to, ",'update':{'canary':1}", NULL);
+    deploy(web_with(2, from));
+    REFUSED(web_with(3, with_canary), CONFLICT);
+    deploy(web_with(2, to));
+    DO(web_with(3, with_canary));
+}
+END_TEST
+
 Suite *suite_trials(void)
 {
     Suite *suite = suite_create("trials");
@@ -126,6 +138,7 @@ Suite *suite_trials(void)
     tcase_add_loop_test(tests, a_release_pauses_if_nothing_is_left_that_could_pass, 0, 2);
     tcase_add_loop_test(
         tests, the_second_node_that_goes_down_under_a_new_revision_pauses_the_release, 0, 2);
+    tcase_add_loop_test(tests, a_release_that_renames_all_instances_cannot_have_a_canary, 0, 6);
     suite_add_tcase(suite, tests);
     return suite;
 }
