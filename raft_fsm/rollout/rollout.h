@@ -129,10 +129,13 @@ bool needs_canaries(const struct change *change);
 /* Whether the change cannot be completed without a promotion, even if no step is left. */
 bool trial_needs_promotion(const struct change *change);
 bool trial_is_canary(const struct change *change, const char *name);
-/* Whether any child of the change could run as a canary. Cost: O(steps). */
-bool trial_has_candidate(const struct state *state, const struct change *change);
+/* The replica with the highest rank is the next canary. Those that an unfinished release has left
+ * with an unproven revision go first, so that the canaries of successive releases do not add up. */
+enum canary_rank { RANK_CANNOT_RUN, RANK_CAN_RUN, RANK_UNPROVEN, RANK_UNPROVEN_DOWN };
+/* The rank that the change's next canary must have. Cost: O(steps). */
+enum canary_rank trial_best_rank(const struct state *state, const struct change *change);
 /* Whether a waiting step that creates or updates a child has to wait for the promotion. */
-bool trial_withholds(const struct state *state, const struct step *step, bool has_candidate);
+bool trial_withholds(const struct state *state, const struct step *step, enum canary_rank best);
 void trial_note_begin(struct step *step);
 /* Called before steps begin and before a deployment succeeds. Returns false if it has paused the
  * deployment, because nothing is left that could pass. */

@@ -23,11 +23,11 @@ struct order_decision {
 
 /* The steps of one change. */
 struct tally {
-    size_t replacing;   /* creations and updates that have not ended, other than stranded ones */
-    bool has_candidate; /* see trial_has_candidate */
-    bool has_failed;    /* a replica that will remain has failed */
-    bool cannot_move;   /* a search of all nodes has found no room for the target */
-    bool is_ordered;    /* `order` has been worked out */
+    size_t replacing; /* creations and updates that have not ended, other than stranded ones */
+    enum canary_rank best_rank; /* see trial_best_rank */
+    bool has_failed;            /* a replica that will remain has failed */
+    bool cannot_move;           /* a search of all nodes has found no room for the target */
+    bool is_ordered;            /* `order` has been worked out */
     struct order_decision order;
 };
 
@@ -297,7 +297,7 @@ void pacer_open(struct pacer *pacer, const struct state *state, const struct dep
     for (size_t i = 0; i < deployment->change_count; i++) {
         if (!trial_needs_promotion(&deployment->changes[i])) continue;
         pacer->needs_promotion = true;
-        pacer->tallies[i].has_candidate = trial_has_candidate(state, &deployment->changes[i]);
+        pacer->tallies[i].best_rank = trial_best_rank(state, &deployment->changes[i]);
     }
     for (size_t i = 0; i < deployment->step_count; i++)
         count_step(pacer, &deployment->steps[i]);
@@ -377,7 +377,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
     if (order->decision != PACER_GO) return order->decision;
     if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
-    if (trial_withholds(pacer->state, step, tally_of(pacer, step->change)->has_candidate))
+    if (trial_withholds(pacer->state, step, tally_of(pacer, step->change)->best_rank))
         return PACER_WAIT;
     bool stops = step->disrupts && child != NULL &&
                  (step->action == STEP_ACTION(RESTART) ||

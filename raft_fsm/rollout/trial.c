@@ -48,19 +48,33 @@ static bool can_run(const struct state *state, const struct step *step)
            (child->node == NULL || !node_is_gone(state_node(state, child->node)));
 }
 
-bool trial_has_candidate(const struct state *state, const struct change *change)
+static enum canary_rank rank_of(const struct state *state, const struct step *step)
 {
-    for (size_t i = 0; i < change->step_count; i++)
-        if (step_target(change_step(change, i)) != NULL && can_run(state, change_step(change, i)))
-            return true;
-    return false;
+    if (!can_run(state, step)) return RANK_CANNOT_RUN;
+    const struct change *change = step->change;
+    const struct child_record *child = state_child(state, step->name);
+    if (child == NULL || change->before == NULL || step->state != STEP(WAITING) ||
+        trial_is_canary(change, step->name) || spec_is_same_release(child->spec, change->before))
+        return RANK_CAN_RUN;
+    return child_is_up(child) ? RANK_UNPROVEN : RANK_UNPROVEN_DOWN;
 }
 
-bool trial_withholds(const struct state *state, const struct step *step, bool has_candidate)
+enum canary_rank trial_best_rank(const struct state *state, const struct change *change)
+{
+    enum canary_rank best = RANK_CANNOT_RUN;
+    for (size_t i = 0; canaries_left(change) > 0 && i < change->step_count; i++) {
+        if (step_target(change_step(change, i)) == NULL) continue;
+        enum canary_rank rank = rank_of(state, change_step(change, i));
+        best = MAX(best, rank);
+    }
+    return best;
+}
+
+bool trial_withholds(const struct state *state, const struct step *step, enum canary_rank best)
 {
     const struct change *change = step->change;
     if (!trial_needs_promotion(change) || trial_is_canary(change, step->name)) return false;
-    return canaries_left(change) == 0 || (has_candidate && !can_run(state, step));
+    return canaries_left(change) == 0 || rank_of(state, step) < best;
 }
 
 void trial_note_begin(struct step *step)

@@ -125,6 +125,20 @@ START_TEST(a_release_that_renames_all_instances_cannot_have_a_canary)
 }
 END_TEST
 
+START_TEST(the_next_release_replaces_the_canary_of_an_unfinished_one)
+{
+    crash("web-1");
+    DO(release(2, "'canary':1"));
+    settle();
+    if (_i == 1) DO(deployment_request(current, REQUEST(ABORT)));
+    DO(web_with(3,
+                _i == 2 ? "'count':5,'update':{'canary':2}" : "'count':5,'update':{'canary':1}"));
+    settle();
+    expect_children(_i == 2 ? "web-0=1 web-1=3 web-2=1 web-3=3" : "web-0=1 web-1=3 web-2=1");
+    deploy(deployment_request(current, REQUEST(PROMOTE)));
+}
+END_TEST
+
 Suite *suite_trials(void)
 {
     Suite *suite = suite_create("trials");
@@ -139,6 +153,7 @@ Suite *suite_trials(void)
     tcase_add_loop_test(
         tests, the_second_node_that_goes_down_under_a_new_revision_pauses_the_release, 0, 2);
     tcase_add_loop_test(tests, a_release_that_renames_all_instances_cannot_have_a_canary, 0, 6);
+    tcase_add_loop_test(tests, the_next_release_replaces_the_canary_of_an_unfinished_one, 0, 3);
     suite_add_tcase(suite, tests);
     return suite;
 }
