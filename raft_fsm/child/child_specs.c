@@ -13,6 +13,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 
@@ -129,8 +130,9 @@ void child_create(struct state *state, const char *name, struct spec *spec,
         sibling_restart_admit(state, next);
 }
 
-/* A spec that is written directly is assumed to be good. But a change of only the secrets does not
- * mark a release as good. */
+/* A spec that is written directly is assumed to be good, unless it replaces a deployed daemon,
+ * whose next release may roll back to it. A change of only the secrets does not mark a release as
+ * good. */
 static void update_lineage(const struct state *state, struct child_record *next,
                            const struct child_record *old)
 {
@@ -143,6 +145,8 @@ static void update_lineage(const struct state *state, struct child_record *next,
     bool ran_well = workload.newest.lineage.ran_well = workload_ran_well(state, &workload);
     begin_generation(state, next, history_extend(&workload.newest, next->spec));
     if (!ran_well && spec_is_same_release(old->spec, next->spec)) next->lineage.ran_well = false;
+    if (old->deployed && !next->spec->scheduled && !spec_is_job(next->spec))
+        next->lineage.ran_well = false;
 }
 
 /* Failures under the old spec say nothing about the new one. */

@@ -178,6 +178,18 @@ START_TEST(a_new_secret_does_not_run_a_job_again)
 }
 END_TEST
 
+START_TEST(a_failed_release_returns_to_a_direct_write_only_if_that_has_run_well)
+{
+    deploy(apply_manifest("{'children':[{'name':'web','command':['1']}]}"));
+    DO(put_child("web", "2"));
+    bring_up("web");
+    if (_i == 1) advance_clock(MUCH_LATER_MS);
+    DO(apply_manifest("{'children':[{'name':'web','command':['3']}]}"));
+    bring_up("web"), crash("web"), settle();
+    expect_children(_i == 1 ? "web=2" : "web=1");
+}
+END_TEST
+
 Suite *suite_workloads(void)
 {
     Suite *suite = suite_create("workloads");
@@ -195,6 +207,8 @@ Suite *suite_workloads(void)
     tcase_add_loop_test(tests, a_purge_erases_an_unchanged_entry_from_a_running_release, 0, 2);
     tcase_add_loop_test(tests, undoing_the_removal_of_a_job_does_not_run_it, 0, 2);
     tcase_add_loop_test(tests, a_new_secret_does_not_run_a_job_again, 0, 2);
+    tcase_add_loop_test(tests, a_failed_release_returns_to_a_direct_write_only_if_that_has_run_well,
+                        0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }
