@@ -365,12 +365,33 @@ static uint64_t generation_made(const struct state *state, const struct change *
     return 0;
 }
 
+/* Whether deployment_reverse has replaced its targets with the earlier specs. The state does not
+ * tell: a release that is undone after its end is `rolled_back` too, but keeps its targets. */
+static bool was_reversed(const struct deployment *ended)
+{
+    if (ended->head->kind == DEPLOYMENT_KIND(ROLLBACK)) return false;
+    for (size_t i = 0; i < ended->change_count; i++) {
+        const struct change *change = &ended->changes[i];
+        if (change->unchanged) continue;
+        if (change->returns_to != 0 || (change->before == NULL && change->target == NULL))
+            return true;
+    }
+    return false;
+}
+
 struct deployment *rollback_to_deployment(const struct state *state, const struct deployment *ended,
                                           const struct release_filter *filter,
                                           const Brood__Pace *pace, struct fault *fault)
 {
     if (!is_selected(filter, ended)) {
         fault_set(fault, FAULT_NOT_FOUND, "/to", "%s is not a release of this owner or supervisor",
+                  ended->head->id);
+        return NULL;
+    }
+    if (was_reversed(ended)) {
+        fault_set(fault, FAULT_CONFLICT, "/to",
+                  "cannot return to %s: it was rolled back before it had finished; choose another "
+                  "release, or apply its manifest again",
                   ended->head->id);
         return NULL;
     }

@@ -166,6 +166,17 @@ START_TEST(a_withdrawn_release_begins_no_attempt_of_its_job)
 }
 END_TEST
 
+START_TEST(there_is_no_return_to_a_release_that_was_reversed)
+{
+    deploy(pair(1, 1, ""));
+    DO(pair(2, 2, ""));
+    uint64_t reversed = current;
+    bring_up("a"), crash("a"), settle();
+    deploy(pair(3, 3, ""));
+    REFUSED(roll_back("git", reversed), CONFLICT);
+}
+END_TEST
+
 Suite *suite_releases(void)
 {
     Suite *suite = suite_create("releases");
@@ -184,6 +195,7 @@ Suite *suite_releases(void)
     tcase_add_test(tests, a_release_does_not_lock_an_entry_whose_spec_it_keeps);
     tcase_add_test(tests, a_failed_first_release_and_a_failed_fix_of_it_stay_in_place);
     tcase_add_loop_test(tests, a_withdrawn_release_begins_no_attempt_of_its_job, 0, 12);
+    tcase_add_test(tests, there_is_no_return_to_a_release_that_was_reversed);
     suite_add_tcase(suite, tests);
     return suite;
 }
