@@ -55,7 +55,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/rollout_pacer.c \
 	raft_fsm/rollout/service_changes.c raft_fsm/rollout/service_changes.h \
 	raft_fsm/rollout/steps.c \
-	raft_fsm/rollout/trial.c \
+	raft_fsm/rollout/trial.c raft_fsm/rollout/trial.h \
 	raft_fsm/snapshot/deployment_snapshot.c raft_fsm/snapshot/deployment_snapshot.h \
 	raft_fsm/snapshot/snapshot.c raft_fsm/snapshot/snapshot.h \
 	raft_fsm/snapshot/snapshot_file.c raft_fsm/snapshot/snapshot_file.h \

@@ -1,5 +1,6 @@
 /* export.c — GET /v1/export: the workloads as manifests for POST /v1/apply. Applying them changes
- * nothing in this cluster, and starts nothing in a new one that is stopped or finished here. */
+ * nothing in this cluster, and starts nothing in a new one that is stopped or finished here.
+ * The exception is a revision that a release holds back: its predecessor is exported instead. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/response.h"
@@ -9,6 +10,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 
@@ -96,10 +98,12 @@ static bool visit_name(const struct export *export, const char *name)
 {
     struct workload workload;
     if (!state_workload(export->state, name, &workload)) return true;
-    GArray *entries = g_hash_table_lookup(export->entries, workload.newest.spec->supervisor);
+    struct spec *spec = trial_accepted_spec(export->state, &workload, NULL);
+    GArray *entries = g_hash_table_lookup(export->entries, spec->supervisor);
     if (entries != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, NULL))
-        add_entry(export, entries, &workload, workload.newest.spec);
+        add_entry(export, entries, &workload, spec);
+    spec_unref(spec);
     return true;
 }
 
@@ -123,7 +127,7 @@ static void collect_all(struct export *export)
     g_hash_table_unref(export->entries);
 }
 
-/* `revision` is 0 for the newest. */
+/* `revision` is 0 for that of trial_accepted_spec. */
 static bool collect_one(struct export *export, const char *name, uint64_t revision,
                         struct fault *fault)
 {
@@ -136,9 +140,14 @@ static bool collect_one(struct export *export, const char *name, uint64_t revisi
                          "'%s' is a replica; export its service '%s'", name, child->spec->service);
     if (!state_workload(export->state, name, &workload))
         return state_no_child(export->state, name, "/name", fault);
+    if (revision == 0) {
+        struct spec *spec = trial_accepted_spec(export->state, &workload, NULL);
+        add_entry(export, add_section(export, NULL), &workload, spec);
+        spec_unref(spec);
+        return true;
+    }
     g_autoptr(GArray) history = history_list(&workload.newest);
-    const struct generation *found =
-        revision != 0 ? history_find(history, revision) : &workload.newest;
+    const struct generation *found = history_find(history, revision);
     if (found == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/revision",
                          "revision %" G_GUINT64_FORMAT " of '%s' not found", revision, name);

@@ -11,6 +11,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -61,7 +62,9 @@ Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutC
                       : "");
         return NULL;
     }
-    message_autofree Brood__ChildSpec *spec = spec_unpack(source.newest.spec);
+    struct spec *accepted = trial_accepted_spec(state, &source, NULL);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(accepted);
+    spec_unref(accepted);
     return spec_inherit(command->spec, spec, fault);
 }
 

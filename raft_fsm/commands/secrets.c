@@ -5,6 +5,7 @@
 #include "raft_fsm/commands/command_table.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/permissions.h"
+#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/workload.h"
@@ -59,7 +60,9 @@ static bool merge_inherited(const struct state *state, const Brood__Command *com
     struct workload source;
     message_autofree Brood__ChildSpec *spec = put_child_inherit(state, command->put_child, fault);
     if (spec == NULL || !state_workload(state, command->put_child->like, &source)) return false;
-    message_autofree Brood__ChildSpec *stored = spec_unpack(source.newest.spec);
+    struct spec *accepted = trial_accepted_spec(state, &source, NULL);
+    message_autofree Brood__ChildSpec *stored = spec_unpack(accepted);
+    spec_unref(accepted);
     if (!secrets_merge(spec, stored, state->at_ms, fault)) return false;
     *merged = message_copy(&command->base);
     message_free((*merged)->put_child->spec);

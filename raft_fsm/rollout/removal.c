@@ -2,6 +2,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
+#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/runs.h"
 
 /* While `count` is being added or removed, the name belongs to both a service and a child. */
@@ -29,24 +30,6 @@ static bool returns_stopped(const struct workload *workload)
     return workload->stopped || (schedule != NULL ? schedule->paused : spec_is_job(spec));
 }
 
-/* Undoing the removal must not give every instance a revision that its release has held back. */
-static void skip_held_revision(const struct state *state, struct change *removal)
-{
-    const struct change *held = state_change(state, removal->name);
-    if (held == NULL || held->before == NULL || spec_is_job(held->before) ||
-        g_strcmp0(held->before->service, removal->before->service) != 0)
-        return;
-    const Brood__Deployment *head = held->deployment->head;
-    if (head->kind != DEPLOYMENT_KIND(APPLY) || head->rolling_back ||
-        (head->state != DEPLOYMENT(PAUSED) && !trial_needs_promotion(held)))
-        return;
-    struct spec_return request = {held->name, held->target, held->before, held->revision_before,
-                                  .failed = 0};
-    spec_unref(removal->before);
-    removal->before = workload_return_spec(state, &request);
-    removal->revision_before = held->revision_before;
-}
-
 uint64_t workload_remove(struct state *state, const char *name)
 {
     struct workload workload;
@@ -54,8 +37,11 @@ uint64_t workload_remove(struct state *state, const char *name)
     if (state_workload(state, name, &workload) && is_undoable(state, &workload)) {
         struct deployment *draft = workload_draft(state, &workload, DEPLOYMENT_KIND(REMOVE), NULL);
         draft->head->message = g_strdup_printf("remove '%s'", name);
-        draft->changes[0].was_stopped = returns_stopped(&workload);
-        skip_held_revision(state, &draft->changes[0]);
+        struct change *change = &draft->changes[0];
+        change->was_stopped = returns_stopped(&workload);
+        /* Undoing the removal must not spread a revision that its release has held back. */
+        spec_unref(change->before);
+        change->before = trial_accepted_spec(state, &workload, &change->revision_before);
         number = deployment_begin(state, draft);
     }
     state->deployments->acting = number;

@@ -1,9 +1,11 @@
 /* trial.c — limits how far a revision spreads before it is known to work. The limits count what a
  * deployment has ever touched (struct exposure), because steps come and go with nodes and counts.
  */
+#include "raft_fsm/rollout/trial.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/runs.h"
 
 /* One loss may be a coincidence. */
 #define LOSSES_TO_HALT 2
@@ -195,6 +197,34 @@ bool trial_is_open(const struct state *state, const char *name)
     const struct change *change = state_change(state, name);
     return change != NULL && !deployment_is_rollback(change->deployment) &&
            (trial_needs_promotion(change) || has_lost_its_subjects(change));
+}
+
+static bool is_held_back(const struct state *state, const struct change *change,
+                         const struct spec *newest)
+{
+    if (change == NULL || change->before == NULL || spec_is_job(change->before) ||
+        g_strcmp0(change->before->service, newest->service) != 0)
+        return false;
+    const struct supervisor_record *supervisor =
+        state_supervisor(state, change->before->supervisor);
+    if (supervisor == NULL || supervisor->removing) return false;
+    const Brood__Deployment *head = change->deployment->head;
+    return head->kind == DEPLOYMENT_KIND(APPLY) && !head->rolling_back &&
+           (head->state == DEPLOYMENT(PAUSED) || trial_needs_promotion(change));
+}
+
+struct spec *trial_accepted_spec(const struct state *state, const struct workload *workload,
+                                 uint64_t *revision)
+{
+    const struct change *change = state_change(state, workload->name);
+    if (!is_held_back(state, change, workload->newest.spec)) {
+        if (revision != NULL) *revision = workload->newest.number;
+        return spec_ref(workload->newest.spec);
+    }
+    if (revision != NULL) *revision = change->revision_before;
+    struct spec_return request = {change->name, change->target, change->before,
+                                  change->revision_before, .failed = 0};
+    return workload_return_spec(state, &request);
 }
 
 void trial_inherit(const struct state *state, struct deployment *draft)

@@ -139,6 +139,22 @@ START_TEST(the_next_release_replaces_the_canary_of_an_unfinished_one)
 }
 END_TEST
 
+START_TEST(a_one_off_job_inherits_from_a_revision_only_after_its_promotion)
+{
+    deploy(web_with(1, "'count':2,'cwd':'/old','secrets':{'KEY':'old'}"));
+    DO(web_with(2, "'count':2,'cwd':'/new','secrets':{'KEY':'new'},'update':{'canary':1}"));
+    settle();
+    if (_i == 1) DO(deployment_request(current, REQUEST(PROMOTE)));
+    Brood__Command *run = put_child("job", "j");
+    MESSAGE_SET(run->put_child->spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
+    run->put_child->like = g_strdup("web");
+    DO(run);
+    expect_children(_i == 1 ? "job=jnew web-0=2new web-1=2new" : "job=jold web-0=2new web-1=1old");
+    message_autofree Brood__ChildSpec *job = spec_unpack(state_child(state, "job")->spec);
+    ck_assert_str_eq(job->cwd, _i == 1 ? "/new" : "/old");
+}
+END_TEST
+
 Suite *suite_trials(void)
 {
     Suite *suite = suite_create("trials");
@@ -154,6 +170,8 @@ Suite *suite_trials(void)
         tests, the_second_node_that_goes_down_under_a_new_revision_pauses_the_release, 0, 2);
     tcase_add_loop_test(tests, a_release_that_renames_all_instances_cannot_have_a_canary, 0, 6);
     tcase_add_loop_test(tests, the_next_release_replaces_the_canary_of_an_unfinished_one, 0, 3);
+    tcase_add_loop_test(tests, a_one_off_job_inherits_from_a_revision_only_after_its_promotion, 0,
+                        2);
     suite_add_tcase(suite, tests);
     return suite;
 }
