@@ -13,6 +13,7 @@ struct returning {
     const struct state *state;
     struct deployment *draft;
     GHashTable *positions; /* name → that of its change, plus 1 */
+    GHashTable *rescaled;  /* names that were scaled after an undone release had created them */
     const char *adopted;   /* one of its names that another owner has taken over; or NULL */
 };
 
@@ -20,6 +21,7 @@ static void returning_begin(struct returning *returning, const struct state *sta
                             const Brood__Pace *pace)
 {
     *returning = (struct returning){state, deployment_draft(state, DEPLOYMENT_KIND(ROLLBACK), pace),
+                                    g_hash_table_new(g_str_hash, g_str_equal),
                                     g_hash_table_new(g_str_hash, g_str_equal), NULL};
 }
 
@@ -102,7 +104,11 @@ static void undo_change(struct returning *returning, const struct change *undone
 
     return_to_policy(change, undone->update_before, undone->start_first_before);
     bool is_service = change->target != NULL && change->target->service != NULL;
-    if (!is_service || change->count == undone->count) change->count = undone->count_before;
+    bool was_scaled = is_service && change->count != undone->count;
+    if (was_scaled && undone->before == NULL && undone->target != NULL)
+        g_hash_table_add(returning->rescaled, change->name);
+    if (!was_scaled && !g_hash_table_contains(returning->rescaled, change->name))
+        change->count = undone->count_before;
     return_to(returning->state, change, undone->target, undone->before, undone->revision_before);
 }
 
@@ -140,6 +146,7 @@ static struct deployment *returning_end(struct returning *returning, struct faul
     const struct state *state = returning->state;
     struct deployment *draft = returning->draft;
     g_hash_table_unref(returning->positions);
+    g_hash_table_unref(returning->rescaled);
     const struct change *replaced = NULL;
     bool is_possible =
         returning->adopted == NULL ||
@@ -405,6 +412,9 @@ struct deployment *rollback_to_deployment(const struct state *state, const struc
         const struct change *own = &ended->changes[i];
         if (own->target == NULL || change_is_job(own)) continue;
         struct change *change = change_of(&returning, own->name, own);
+        /* It was removed in between, so the later releases do not know its count. */
+        if (change->target == NULL && !g_hash_table_contains(returning.rescaled, change->name))
+            change->count = own->count;
         change->unchanged = change->unchanged && spec_equal(change->target, own->target);
         if (!change->unchanged)
             return_to(state, change, NULL, own->target, generation_made(state, own));

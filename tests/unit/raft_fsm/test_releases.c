@@ -177,6 +177,21 @@ START_TEST(there_is_no_return_to_a_release_that_was_reversed)
 }
 END_TEST
 
+START_TEST(a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since)
+{
+    bool has_release_between = _i & 1, is_applied_again = _i & 2, is_scaled = _i & 4;
+    uint64_t first = current;
+    if (has_release_between) deploy(web_with(2, "'count':2"));
+    deploy(WEB("'remove'"));
+    deploy(is_applied_again ? web_with(3, "'count':4") : roll_back(NULL, first));
+    if (is_scaled) deploy(WEB("'scale','count':6"));
+    for (int i = 0; i < 2; i++) {
+        deploy(roll_back(NULL, first));
+        ck_assert_int_eq(state_service(state, "web")->count, is_scaled ? 6 : 3);
+    }
+}
+END_TEST
+
 Suite *suite_releases(void)
 {
     Suite *suite = suite_create("releases");
@@ -196,6 +211,8 @@ Suite *suite_releases(void)
     tcase_add_test(tests, a_failed_first_release_and_a_failed_fix_of_it_stay_in_place);
     tcase_add_loop_test(tests, a_withdrawn_release_begins_no_attempt_of_its_job, 0, 12);
     tcase_add_test(tests, there_is_no_return_to_a_release_that_was_reversed);
+    tcase_add_loop_test(
+        tests, a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since, 0, 8);
     suite_add_tcase(suite, tests);
     return suite;
 }
