@@ -11,10 +11,10 @@ TARGETS = re.findall(r"^tests_fuzz_(\w+)_SOURCES", (ROOT / "tests/fuzz/local.mk"
 
 
 @pytest.mark.extended
-@pytest.mark.background
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("target", TARGETS)
 def test_the_decoder_survives_random_input(options, target):
-    # The limit is on CPU time, because this runs at a low priority.
+    # The limit is on CPU time, so that it does not depend on the load.
     run(
         "prlimit",
         "--cpu=120",

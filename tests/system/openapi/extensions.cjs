@@ -1,4 +1,4 @@
-// Makes Redocly treat the values of x-schema-with as schemas: it checks them and follows their references.
+// Makes Redocly treat the values of these extensions as schemas: it checks them and follows their references.
 module.exports = () => ({
     id: "brood",
     typeExtension: {
@@ -6,7 +6,7 @@ module.exports = () => ({
             ...types,
             MediaType: {
                 ...types.MediaType,
-                properties: { ...types.MediaType.properties, "x-schema-with": "NamedSchemas" },
+                properties: { ...types.MediaType.properties, "x-schema-with": "NamedSchemas", "x-alternative-schema": "Schema" },
             },
         }),
     },
