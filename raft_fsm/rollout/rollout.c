@@ -548,12 +548,22 @@ static bool have_canaries_passed(const struct deployment *deployment)
     return true;
 }
 
+/* Whether no step can begin and the deployment cannot end yet. The pacer looks up every child, so
+ * running it for each report would make a large first release quadratic. */
+static bool has_nothing_to_pace(const struct deployment *deployment)
+{
+    const size_t *counts = deployment->by_state;
+    bool goes_on =
+        counts[STEP(WATCHING)] > 0 || (counts[STEP(STARTING)] > 0 && counts[STEP(DONE)] == 0);
+    return goes_on && deployment->blocked_by == 0 && deployment_only_watches(deployment);
+}
+
 /* Begins the steps that are allowed to begin, and handles the case that none is. */
 static void pace(struct state *state, struct deployment *deployment)
 {
     const size_t *counts = deployment->by_state;
     if (counts[STEP(WAITING)] > 0 && !keeps_token(state, deployment, NULL)) return;
-    if (!trial_review(state, deployment)) return;
+    if (!trial_review(state, deployment) || has_nothing_to_pace(deployment)) return;
     struct pacer pacer;
     pacer_open(&pacer, state, deployment);
     begin_steps(state, deployment, &pacer);

@@ -50,7 +50,7 @@ def test_a_thousand_nodes_keep_their_leases_during_mass_placement_and_failover(c
     wait_until(
         "all children run",
         lambda: sum(len(agent.running) for agent in fleet.agents) == CHILDREN,
-        40 + CHILDREN / 500,
+        (40 + CHILDREN / 500) * cluster.slow,
         0.2,
     )
     placed_s = time.monotonic() - begun
