@@ -787,17 +787,15 @@ def test_nothing_was_written_to_the_console(trial):
     provoked = (
         "/dash-sleeper/move - Failed to load",
         "/dash-broken - Failed to load",
-        "/dash-broken?stale&min_index=",
-        "/dash-cron?stale&min_index=",  # removed while its page is open
-        "/dash-single?stale&min_index=",  # likewise
-        "/services/dash-single",
-        "/dash-web-2?stale&min_index=",  # removed by the lower count
     )
+    # These were removed while their pages were open, so any request for them may come too late.
+    removed = re.compile(r"/dash-(broken|cron|single|web-2)\b.* status of 404")
     messages = [
         entry["message"]
         for entry in trial.browser.console()
         if entry["level"] in ("SEVERE", "WARNING")
         and not any(part in entry["message"] for part in provoked)
+        and not removed.search(entry["message"])
     ]
     expect(not messages, "; ".join(messages[:5]))
 

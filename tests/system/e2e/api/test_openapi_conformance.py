@@ -124,6 +124,7 @@ def refusals_that_all_share(api):
             "404" in operation.responses
             and operation.arguments
             and operation.id not in ("putChild", "putService", "beginRun", "pushBlob")
+            and operation.id != "getServerOutcome"  # an absent server may still join
         ):
             api(operation.id, 404, **{name: ABSENT[name] for name in operation.arguments})
         if "304" in operation.responses:
@@ -412,6 +413,7 @@ def servers(api):
     api("addServer", 200)
     api("addServer", 409, api.operations["addServer"].example | {"id": 1})
     exercise(api, "removeServer", 202)
+    api("getServerOutcome", 404, name="nobody")
     api("getServerOutcome", 200, name=4, wait="removed")
     api("addServer", 201, api.operations["addServer"].example | {"id": 5})
     api("removeServer", 200, name=5, wait="true")
