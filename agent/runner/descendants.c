@@ -2,8 +2,10 @@
 #include <signal.h>
 #include <stdlib.h>
 
-/* Each thread has children of its own. */
-static void add_children(GArray *pids, pid_t parent)
+#define PASSES_MAX 8 /* a program that keeps making orphans must not delay the caller for ever */
+
+/* Appends the children that are not in the set `seen`. Each thread has children of its own. */
+static void add_children(GArray *pids, GHashTable *seen, pid_t parent)
 {
     g_autofree char *path = g_strdup_printf("/proc/%d/task", parent);
     g_autoptr(GDir) threads = g_dir_open(path, 0, NULL);
@@ -14,23 +16,30 @@ static void add_children(GArray *pids, pid_t parent)
         if (!g_file_get_contents(file, &text, NULL, NULL)) continue;
         char *at = text;
         for (pid_t pid; (pid = (pid_t)strtol(at, &at, 10)) > 0;)
-            g_array_append_val(pids, pid);
+            if (g_hash_table_add(seen, GINT_TO_POINTER(pid))) g_array_append_val(pids, pid);
     }
 }
 
 unsigned descendants_count_children(pid_t pid)
 {
     g_autoptr(GArray) pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    add_children(pids, pid);
+    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    add_children(pids, seen, pid);
     return pids->len;
 }
 
 GArray *descendants_of(pid_t pid)
 {
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    add_children(pids, pid);
-    for (guint i = 0; i < pids->len; i++)
-        add_children(pids, g_array_index(pids, pid_t, i));
+    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    /* If a process exits during the walk, its children move up to the subreaper, whose list has
+     * already been read. So that list is read again until it shows nothing new. */
+    for (guint pass = 0, next = 0; pass < PASSES_MAX; pass++) {
+        add_children(pids, seen, pid);
+        if (next == pids->len) break;
+        for (; next < pids->len; next++)
+            add_children(pids, seen, g_array_index(pids, pid_t, next));
+    }
     return pids;
 }
 
