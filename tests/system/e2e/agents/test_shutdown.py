@@ -69,7 +69,8 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
     wait_until("the other is fenced", lambda: not process_alive(fenced["pid"]))
     wait_until("the fence kills", lambda: "lease expired: stopping the children" in log.read_text())
     # That is a tenth of the lease before its end.
-    assert_stays("the held child keeps running", lambda: len(starts()) <= 1, 0.3)
+    rest_of_lease = cluster.lease_ms / 10 / 1000
+    assert_stays("the held child keeps running", lambda: len(starts()) <= 1, rest_of_lease)
     crash()
     cluster.kill("agent-n1")
     crash()
