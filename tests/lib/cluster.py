@@ -32,6 +32,7 @@ LEASE_MS, SHORT_LEASE_MS = 7500, 4000
 # Longer than the product's default, so that a busy machine does not cause elections. A leader that
 # exits is still replaced at once.
 ELECTION_MS = 1000
+STEADY_LEADER = ("--election-ms", str(ELECTION_MS))  # as options of a server
 
 
 class Cluster:
@@ -367,9 +368,10 @@ class Cluster:
         """A list of (word, fence, pid, ns, node), in the order of writing."""
         try:
             with open(os.path.join(self.witness_dir, name), encoding="ascii") as file:
+                lines = file.read().split("\n")[:-1]  # without one that is still being written
                 return [
                     (word, int(fence), int(pid), int(ns), node)
-                    for word, fence, pid, ns, node in map(str.split, file)
+                    for word, fence, pid, ns, node in map(str.split, lines)
                 ]
         except FileNotFoundError:
             return []

@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from tests.lib.cluster import STEADY_LEADER
 from tests.lib.harness import expect, expect_equal, remark, table, wait_until
 from tests.lib.programs import fetch
 
@@ -85,7 +86,7 @@ def fill_disk(cluster, unit, left_bytes):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(lease_ms=10000, private_disks=True)
+@pytest.mark.cluster(lease_ms=10000, private_disks=True, server_flags=STEADY_LEADER)
 def test_releases_and_rollbacks_work_without_a_shared_file_system(cluster):
     pathlib.Path(cluster.workspace, "web.c").write_text(SERVER, encoding="ascii")
     pathlib.Path(cluster.workspace, "web.yaml").write_text(MANIFEST, encoding="ascii")

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from tests.lib.cluster import ELECTION_MS
+from tests.lib.cluster import STEADY_LEADER
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.writer import Load
 from tests.system.partitions.connections import break_connection, connections
@@ -49,9 +49,9 @@ def watch(cluster, before):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(sealed=True, server_flags=["--election-ms", str(ELECTION_MS)])
+@pytest.mark.cluster(sealed=True, server_flags=STEADY_LEADER)
 def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster):
-    leader, credentials = cluster.leader(), cluster.credentials
+    leader, credentials = cluster.wait_leader(), cluster.credentials
     cluster.front = leader
     before = (leader, cluster.get("/v1/cluster").json["term"])
     old_authority, old_secret = credentials.read("ca.pem"), credentials.read("peer-secret")
@@ -104,7 +104,7 @@ def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster
 
 @pytest.mark.cluster(sealed=True)
 def test_invalid_new_certificates_are_ignored_and_raise_an_alarm(cluster):
-    leader, credentials = cluster.leader(), cluster.credentials
+    leader, credentials = cluster.wait_leader(), cluster.credentials
     server = f"s{leader}"
     cluster.front = leader
     good = credentials.read("server.pem", credentials.place(server))
@@ -132,7 +132,7 @@ def test_invalid_new_certificates_are_ignored_and_raise_an_alarm(cluster):
             break_connection(pid, descriptor)
         wait_until(
             "all servers are heard again",
-            lambda: all(each["reachable"] for each in cluster.get("/v1/cluster").json["servers"]),
+            lambda: all(each["reachable"] for each in cluster.api("GET", "/v1/cluster")["servers"]),
             every=0.05,
         )
         cluster.wait_leader()

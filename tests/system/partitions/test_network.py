@@ -72,7 +72,7 @@ def test_a_node_is_fenced_after_a_one_way_partition_in_either_direction(cluster)
 def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_process(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
-    leader = cluster.leader()
+    leader = cluster.wait_leader()
     others = [server for server in (1, 2, 3) if server != leader]
     cluster.front = others[0]
     writer = Writer(cluster, "write", 50, others)
@@ -131,7 +131,7 @@ def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
     """Renewals, assignments and reports go through any server."""
     cluster.witnesses(6)
     before = pids(cluster)
-    leader = f"s{cluster.leader()}"
+    leader = f"s{cluster.wait_leader()}"
     cluster.wires.sever(
         [pair for node in ("n1", "n2") for pair in ((node, leader), (leader, node))]
     )
@@ -153,7 +153,7 @@ def test_a_one_way_partition_replaces_the_leader_and_restarts_no_child(cluster):
     before = pids(cluster)
     pauses = []
     for direction in ("out", "in"):
-        leader = cluster.leader()
+        leader = cluster.wait_leader()
         machine, others = f"s{leader}", [server for server in (1, 2, 3) if server != leader]
         cluster.front = others[0]
         writer = Writer(cluster, f"write-{direction}", 50, others)

@@ -41,7 +41,7 @@ def move_away(cluster, machine, sever, limit):
 def test_a_leader_that_is_halted_for_longer_than_a_lease_changes_nothing_when_it_wakes(cluster):
     cluster.witnesses(6)
     before = state_of(cluster)
-    leader = cluster.leader()
+    leader = cluster.wait_leader()
     cluster.front = leader % 3 + 1
     writer = Writer(cluster, "write", 30, [server for server in (1, 2, 3) if server != leader])
     cluster.kill(f"server-{leader}", signal.SIGSTOP)
@@ -116,7 +116,7 @@ def test_kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_na
         cluster.crash(f"warden-n{number}")
         cluster.crash(f"server-{number}")
         cluster.front = number % 3 + 1
-        time.sleep(0.3)
+        cluster.server(number).process.wait()
         cluster.boot(f"s{number}")
         cluster.wait_ready()
         cluster.wait_all_running(6, query="prefix=w-")
@@ -133,7 +133,7 @@ def test_kill_9_of_servers_agents_and_wardens_in_a_loop_loses_no_write_and_no_na
 @pytest.mark.timeout(90)
 def test_children_fail_over_in_time_when_their_node_and_the_leader_lose_power(cluster):
     cluster.witnesses(9)
-    leader = cluster.leader()
+    leader = cluster.wait_leader()
     cluster.front = leader % 3 + 1
     took = move_away(
         cluster, "n2", lambda: cluster.power_off("n2", f"s{leader}"), cluster.bound(leader=True)
@@ -156,7 +156,7 @@ def test_losing_a_follower_together_with_a_node_does_not_delay_failover(cluster)
     made. The timeout of a poll grows with the lease, so a long lease tells it from a stall."""
     cluster.witnesses(9)
     cluster.front = 2
-    if cluster.leader() == 1:  # it is the first that the agents ask
+    if cluster.wait_leader() == 1:  # it is the first that the agents ask
         cluster.kill("server-1", signal.SIGSTOP)
         cluster.wait_leader(1)
         cluster.kill("server-1", signal.SIGCONT)
@@ -253,7 +253,7 @@ def make_leader(cluster, server):
     """Halts the others for a moment until it leads."""
 
     def leads():
-        leader = cluster.leader()
+        leader = cluster.wait_leader()
         if leader == server:
             return True
         cluster.kill(f"server-{leader}", signal.SIGSTOP)

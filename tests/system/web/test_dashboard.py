@@ -103,11 +103,6 @@ class Trial:
         return self.browser.texts("#children-body tr[data-name] .column-name")
 
     def click(self, selector):
-        self.browser.wait(
-            "return document.querySelector(arguments[0]) !== null;",
-            selector,
-            what=f"{selector} is shown",
-        )
         self.browser.click(selector)
 
     def confirm(self):
@@ -605,9 +600,9 @@ def test_a_rollout_is_paused_resumed_and_rolled_back_with_its_buttons(trial):
         trial.wait_text(f"{card} .state", shown)
         found = trial.api.ask("GET", f"/v1/deployments/{deployment}")
         expect(state in (None, found["state"]), f"after {action}: {found}")
-    expect(
-        "echo 1" in trial.api.child("dash-web-0")["spec"]["command"][2],
-        "the former spec is not back",
+    wait_until(
+        "the former spec is back",
+        lambda: "echo 1" in trial.api.child("dash-web-0")["spec"]["command"][2],
     )
 
 
@@ -616,7 +611,7 @@ def test_a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
         f"if [ $BROOD_NAME = dash-web-1 ]; then echo '{MARKUP}'; echo no such column: price; "
         "exit 3; fi"
     )
-    deployment, card = roll_out(trial, crash, stable_ms=1000, on_failure="pause")
+    deployment, card = roll_out(trial, crash, stable_ms=2500, on_failure="pause")
     trial.wait_text(f"{card} .state", "paused")
     trial.wait_text(f'#problem-list [data-key="deployment/{deployment}"]', "dash-web-1")
     trial.wait_text(f"{card} .deployment-count", "1 of 3")

@@ -24,6 +24,9 @@ CHROMIUM_FLAGS = [
     "--disable-sync",
     "--disable-default-apps",
     "--disable-extensions",
+    # These save processor time: no hidden pages for the address bar, and no animations.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI",
+    "--force-prefers-reduced-motion",
     "--window-size=1440,900",
 ]
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
@@ -135,8 +138,9 @@ class Browser:
         return self._command("POST", "/execute/sync", {"script": script, "args": list(arguments)})
 
     def find(self, selector):
-        value = self._command("POST", "/element", {"using": "css selector", "value": selector})
-        return value[ELEMENT]
+        """Waits until the page has such an element, and returns its id."""
+        script = "return document.querySelector(arguments[0]);"
+        return self.wait(script, selector, what=f"{selector} is shown")[ELEMENT]
 
     def click(self, selector):
         """A page that is drawn anew between the look and the click is looked at again."""
@@ -181,7 +185,7 @@ class Browser:
                 return value
             if time.monotonic() > deadline:
                 raise WebDriverError(f"not within {seconds} s: {what or script}")
-            time.sleep(0.05)
+            time.sleep(0.1)
 
     def devtools(self, command, **parameters):
         return self._command("POST", "/goog/cdp/execute", {"cmd": command, "params": parameters})

@@ -12,6 +12,7 @@ from tests.lib.harness import DEADLINE_S, expect, expect_equal, process_alive, r
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1)
 def test_a_drained_node_loses_none_of_200_children(cluster):
     """Each is stopped before it is started elsewhere."""
     cluster.apply([cluster.witness_spec("w", "beat=250", "stop-ms=50", count=200)])
@@ -151,9 +152,7 @@ def test_an_unplaceable_child_is_pending_with_a_reason_until_a_node_fits(cluster
     expect_equal(cluster.child("late")["node"], "n2", "the only eligible node")
     spec = {"name": "nowhere", "command": ["/bin/true"], "placement": {"require": ["disk == tape"]}}
     manifest = json.dumps({"children": [spec], "update": {}})
-    done = cluster.run(
-        "apply", "-f", "-", "--wait", "--timeout", f"{cluster.slow:.0f}s", stdin=manifest
-    )
+    done = cluster.run("apply", "-f", "-", "--wait", "--timeout", "3s", stdin=manifest)
     expect_equal(done.returncode, 5, f"a rollout that times out without a node: {done.stderr}")
 
 

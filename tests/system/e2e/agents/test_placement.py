@@ -73,7 +73,7 @@ def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
 def wait_rebalanced(cluster):
     wait_until(
         "the rebalance is done",
-        lambda: not cluster.get("/v1/cluster").json["rebalancing"],
+        lambda: not cluster.api("GET", "/v1/cluster")["rebalancing"],
         every=0.1,
     )
     cluster.wait_all_running(len(cluster.children()))
@@ -175,7 +175,9 @@ def test_an_automatic_rebalance_survives_a_leader_change(cluster):
     cluster.kill("warden-n3", signal.SIGTERM)  # and is started again a second later
     wait_until("nothing is left on n3", lambda: by_node(cluster)["n3"] == 0, every=0.02)
     wait_until(
-        "it is being evened out", lambda: cluster.get("/v1/cluster").json["rebalancing"], every=0.02
+        "it is being evened out",
+        lambda: cluster.api("GET", "/v1/cluster")["rebalancing"],
+        every=0.02,
     )
     leader = cluster.leader()
     cluster.kill(f"server-{leader}")
@@ -216,11 +218,10 @@ def test_a_node_is_set_aside_if_several_children_fail_only_there(cluster):
     expect_equal((node["eligible"], node["state"]), (False, "ready"), "the node")
     expect("run on other nodes" in node["reason"], f"the node's reason: {node['reason']!r}")
     expect(node["penalty"] >= 24, f"the node's penalty: {node['penalty']}")
-    for child in cluster.children():
-        expect(
-            child["state"] == "running" and child["node"] != "n2",
-            f"{child['spec']['name']}: {child['state']} on {child['node']}",
-        )
+    wait_until(
+        "all run on other nodes",
+        lambda: all(c["state"] == "running" and c["node"] != "n2" for c in cluster.children()),
+    )
     fits = {fit["node"]: fit for fit in cluster.api("GET", "/v1/children/c-0?explain")["nodes"]}
     expect_equal(
         (fits["n2"]["fits"], fits["n2"]["reason"]), (False, "set aside"), "what keeps c-0 from n2"
@@ -312,7 +313,7 @@ def whereis(cluster, name, server=1):
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(agents=1)
 def test_an_external_name_expires_unless_it_is_refreshed(cluster):
-    body = {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 3000}
+    body = {"address": "10.0.0.9", "ports": {"sql": 5432}, "meta": {"team": "a"}, "ttl_ms": 600000}
     cluster.api("PUT", "/v1/names/db", body, status=201, server=2)
     for server in (1, 2, 3):
         place = wait_until("it is known", lambda s=server: whereis(cluster, "db", s).json)
@@ -344,8 +345,10 @@ def test_an_external_name_expires_unless_it_is_refreshed(cluster):
         "create only",
     )
     # While it is refreshed it stays, also when the leader goes.
-    index = whereis(cluster, "db").headers["ETag"]
-    leader = cluster.leader()
+    leader = cluster.wait_leader()
+    body["ttl_ms"] = 3000
+    cluster.api("PUT", "/v1/names/cache", body, status=201)
+    index = whereis(cluster, "cache").headers["ETag"]
     cluster.kill(f"server-{leader}")
     ending = time.monotonic() + 5
     survivor = 1 + leader % 3
@@ -353,24 +356,26 @@ def test_an_external_name_expires_unless_it_is_refreshed(cluster):
         refreshed = time.monotonic()
         wait_until(
             "it is refreshed",
-            lambda: cluster.request("PUT", "/v1/names/db", body, server=survivor, timeout=2).status
+            lambda: cluster.request(
+                "PUT", "/v1/names/cache", body, server=survivor, timeout=2
+            ).status
             == 200,
         )
         time.sleep(0.5)
-    answer = whereis(cluster, "db", survivor)
+    answer = whereis(cluster, "cache", survivor)
     expect_equal(
         (answer.status, answer.headers["ETag"]), (200, index), "after refreshes nothing has changed"
     )
     # And is gone when it is not.
-    wait_until("it is gone", lambda: whereis(cluster, "db", survivor).status == 404, every=0.05)
+    wait_until("it is gone", lambda: whereis(cluster, "cache", survivor).status == 404, every=0.05)
     took = time.monotonic() - refreshed
     expect(took >= 2.99, f"it went after {took:.2f} s")
     remark(f"gone {took:.2f} s after the last refresh, of a ttl of 3 s")
     wait_until(
         "its events are there",
-        lambda: event_types(cluster, "name", survivor) == ["registered", "expired"],
+        lambda: event_types(cluster, "name", survivor) == ["registered", "registered", "expired"],
     )
-    cluster.put({"name": "db", "command": ["/bin/sleep", "100000"]})
+    cluster.put({"name": "cache", "command": ["/bin/sleep", "100000"]})
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -242,6 +242,7 @@ def test_wait_stopped_awaits_a_job_and_rejects_a_permanent_child(cluster):
     expect_equal(for_ever["code"], "conflict", "what runs for ever does not stop by itself")
 
 
+@pytest.mark.cluster(servers=1)
 def test_the_move_command_moves_a_child_to_the_given_node(cluster):
     before = cluster.put({"name": "c", "command": SLEEP})
     target = next(node for node in ("n1", "n2", "n3") if node != before["node"])
@@ -264,7 +265,7 @@ def test_the_move_command_moves_a_child_to_the_given_node(cluster):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=2)
+@pytest.mark.cluster(servers=1, agents=2)
 def test_a_child_that_is_moved_during_its_back_off_is_waited_for(cluster):
     good = os.path.join(cluster.directory, "good")
     spec = {

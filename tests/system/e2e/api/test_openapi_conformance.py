@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.lib.cluster import ELECTION_MS, Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import ROOT, expect, expect_equal, remark, wait_until
 from tests.lib.programs import send_request
 from tests.system.e2e import malformed
@@ -453,7 +453,7 @@ def outages(api, cluster, own):
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(kind=Cluster, agents=1, server_flags=["--election-ms", str(ELECTION_MS)])
+@pytest.mark.cluster(kind=Cluster, agents=1, server_flags=STEADY_LEADER)
 def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(cluster):
     """Through a follower, so that each answer has also been forwarded."""
     # So that a transfer must pass over the dead server.

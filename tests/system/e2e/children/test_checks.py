@@ -104,7 +104,7 @@ def reasons(cluster, name):
     ]
 
 
-@pytest.mark.cluster(agents=2)
+@pytest.mark.cluster(servers=1, agents=2)
 def test_a_daemon_runs_once_it_says_ready_and_its_status_is_shown(cluster):
     cluster.put(daemon(cluster, "web", "notify=1", "wait=1", ready={"type": "notify"}), wait=None)
     loading = wait_until(
@@ -453,7 +453,8 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
         file.write(
             f"setsid sh -c 'echo $$ >>{helpers}; touch {helpers}.$0; exec sleep 600' $$ &\n"
             f"until test -e {helpers}.$$; do sleep 0.01; done\n"
-            f"echo 'the replica is 300 s behind'; test -e {cluster.directory}/well\n"
+            f"echo 'the replica is 300 s behind'; test -e {cluster.directory}/well || exit\n"
+            f": >{script}.passed.$BROOD_NAME\n"
         )
     os.chmod(script, 0o755)
     check = {
@@ -493,8 +494,9 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
     expect_equal(
         (ready["incarnation"], cluster.child("patient")["incarnation"]), (1, 1), "incarnations"
     )
-    count = len(started())
-    wait_until("both are checked again", lambda: len(started()) > count + 4, 60 * cluster.slow)
+    wait_until(
+        "a success ends the start period", lambda: os.path.exists(f"{script}.passed.patient")
+    )
     os.unlink(os.path.join(cluster.directory, "well"))
     for name in ("db", "patient"):
         wait_until(

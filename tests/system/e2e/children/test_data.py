@@ -65,7 +65,7 @@ def lose_and_restore(cluster, state, away):
     brood(cluster, "start", "db", "--no-wait")
     waits_for_data(cluster, "has been emptied")
     brood(cluster, "move", "db", db["node"], "--rebind")
-    expect_equal(starts(), 1, "its starts in the emptied directory")
+    expect_equal(wait_until("its start is noted", starts), 1, "its starts in the emptied directory")
 
 
 @pytest.mark.cluster(servers=1, agents=2)
@@ -173,7 +173,12 @@ def test_a_directory_is_not_taken_from_a_running_child(cluster):
 @pytest.mark.cluster(servers=1, agents=2)
 def test_an_event_says_that_a_child_has_left_files_behind(cluster):
     for name, script in (("writer", ': >"$BROOD_DATA_DIR/file"'), ("other", ":")):
-        cluster.put({"name": name, "command": ["/bin/sh", "-c", f"{script}; exec sleep 1000"]})
+        cluster.put(
+            {"name": name, "command": ["/bin/sh", "-c", f"{script}; echo up; exec sleep 1000"]}
+        )
+        wait_until(
+            "its script has run", lambda: cluster.get(f"/v1/children/{name}/logs").text == "up\n"
+        )
         node = cluster.child(name)["node"]
         brood(cluster, "move", name)
         events = brood(cluster, "events", "--name", name)

@@ -143,12 +143,14 @@ def test_the_run_command_repeats_a_job_unless_it_is_still_running(cluster):
     done = cluster.run(*job)
     expect_equal(done.returncode, 4, f"exit code while it still runs: {done.stdout}{done.stderr}")
     expect("is still in progress" in done.stderr, f"it does not say why: {done.stderr}")
+    wait_until("the long run is recorded", lambda: lines_of(runs) > 3)
     expect_equal(lines_of(runs), 4, "runs at the end")
     done = cluster.run(*job[:-1], f"echo run >>{runs}")
     expect_equal(done.returncode, 4, f"exit code of another command: {done.stdout}{done.stderr}")
     cluster.run("stop", "backup")
     done = cluster.run(*job[:-1], f"echo run >>{runs}")
     expect_equal(done.returncode, 0, f"exit code after a stop: {done.stdout}{done.stderr}")
+    cluster.wait_state("backup", "completed")
     expect_equal(lines_of(runs), 5, "runs with that of the other command")
 
 
@@ -200,7 +202,7 @@ def test_a_job_that_is_waited_for_passes_its_exit_code_on(cluster):
     )
     done = run("long", "sleep 100000", "--wait", "--timeout", "2s")
     expect_equal(done.returncode, 7, f"after its time: {done.stderr}")
-    expect_equal(cluster.child("long")["state"], "running", "a job that is not waited for any more")
+    cluster.wait_state("long", "running")  # although nobody waits for it any more
     begun = os.path.join(cluster.directory, "begun")
     waits = subprocess.Popen(
         [

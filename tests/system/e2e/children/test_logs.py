@@ -285,7 +285,7 @@ def test_the_output_of_an_epoch_is_found_on_the_node_that_ran_it(cluster):
         expect("epoch" in answer.json["detail"], f"the problem does not name the epoch: {answer}")
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=1, agents=1)
 def test_logs_have_timestamps_and_exclude_a_removed_child_of_the_same_name(cluster):
     def run(text):
         cluster.put({"name": "job", "command": ["/bin/sh", "-c", f"echo {text}; exec sleep 1000"]})
@@ -312,7 +312,7 @@ def test_logs_have_timestamps_and_exclude_a_removed_child_of_the_same_name(clust
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=1, restart=False)
+@pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_a_stalled_agent_or_disk_does_not_block_the_output_of_a_child(cluster):
     """The disk is a pipe that nobody reads. A line has ten thousand bytes; for each, another file
     grows by one."""

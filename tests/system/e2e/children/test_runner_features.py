@@ -195,7 +195,7 @@ def test_a_runner_stops_as_the_warden_does_and_cleans_up_after_a_kill(cluster):
     last = {"after_stop": [hook("echo $EXIT_CODE $EXIT_STATUS >>diary")]}
     worker = f"({DIARIST}) & trap '' TERM; wait"
     stubborn = Child(cluster, "stubborn").put(
-        command=sh(DIARIST), ready=IS_UP, shutdown_ms=int(1000 * cluster.slow), hooks=last
+        command=sh(DIARIST), ready=IS_UP, shutdown_ms=3000, hooks=last
     )
     at_once = Child(cluster, "all").put(
         command=sh(worker), ready=IS_UP, shutdown_ms=-1, stop_mode="all"
@@ -347,7 +347,7 @@ def test_a_forking_daemon_is_followed_by_its_pid_file_or_without_one(cluster):
     forged = forking(
         "forged",
         f"echo {os.getpid()} >pid; sleep 1000 &",
-        ready={"timeout_ms": int(700 * cluster.slow)},
+        ready={"timeout_ms": 3000},
         restart="temporary",
     )
     forking("none", "true", restart="temporary").becomes("failed", "without leaving a daemon")

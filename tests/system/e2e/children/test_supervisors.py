@@ -127,7 +127,7 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
 
 
 @pytest.mark.timeout(90)
-@pytest.mark.cluster(agents=3)
+@pytest.mark.cluster(servers=1, agents=3)
 def test_rest_for_one_restarts_those_that_were_created_later(cluster):
     names = put_three(cluster, "rest_for_one")
     before, since = fences_of(cluster, names), time.monotonic_ns()

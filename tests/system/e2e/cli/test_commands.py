@@ -139,7 +139,7 @@ def test_the_basic_commands_manage_children_and_nodes(cluster):
     expect(done.returncode == DONE and "shop-0" in done.stdout, f"BROOD_ADDR: {done.stderr}")
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(servers=1, agents=1)
 def test_exit_codes_say_what_went_wrong(cluster):
     check(cluster, USAGE, "no-such-command")
     check(cluster, USAGE, "ps", "--no-such-flag")

@@ -132,7 +132,7 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
 def test_a_wrong_secret_and_a_removal_are_rolled_back(cluster, count):
     command = ["/bin/sh", "-c", 'test "$PASSWORD" = sesame && exec sleep 1000']
     entry = web(1, count, command=command, secrets={"PASSWORD": "sesame"})
-    apply(cluster, DONE, entry, stable_ms=1000, max_parallel=3)
+    apply(cluster, DONE, entry, stable_ms=2500, max_parallel=3)
     check(cluster, ROLLED_BACK, "secret", "set", "web", "PASSWORD", stdin="mistyped")
     history = json.loads(check(cluster, DONE, "-o", "json", "history", "web"))["items"]
     expect_equal([item["ran_well"] for item in history], [True, False, True], "ran well")

@@ -11,7 +11,7 @@ import signal
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import call, expect, expect_equal, processes_of, remark, wait_until
 
 
@@ -27,6 +27,7 @@ class SealedCluster(Cluster):
     def new_server(self, number):
         server = super().new_server(number)
         server.flags = [
+            *STEADY_LEADER,
             "--secrets-key-file",
             self.key("servers"),
             "--lease-ms",

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from tests.lib.closed import ClosedCluster
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import ROOT, call, expect, expect_equal, wait_until
 from tests.lib.programs import NOWHERE, Agent
 from tests.system.e2e.security.test_authorization import holder, refused
@@ -32,7 +32,7 @@ class KeyedCluster(Cluster):
 
     def give_keys(self, server, *names):
         """Takes effect at its next start."""
-        server.flags = ["--lease-ms", str(self.lease_ms)]
+        server.flags = [*STEADY_LEADER, "--lease-ms", str(self.lease_ms)]
         if names:
             path = self.key(server.name)
             path.write_text("".join(self.key(name).read_text("ascii") for name in names), "ascii")

@@ -402,6 +402,7 @@ def test_killing_any_process_under_load_loses_no_write_or_child(cluster):
         cluster.kill(unit)
         time.sleep(order.uniform(0.5, 2.0))
     wait_until("all units are back", lambda: all(cluster.pid(unit) for unit in cluster.units()))
+    cluster.wait_ready()
     for writer in writers:
         writer.wait_for_writes()
         writer.finish()
@@ -549,7 +550,7 @@ def test_concurrent_creates_of_a_name_start_one_process(cluster):
         "the processes of each name",
     )
     assert_stays(
-        "the processes", lambda: witnesses(cluster), cluster.lease_ms / 1000 + 1, equal_to=counted
+        "the processes", lambda: witnesses(cluster), cluster.lease_ms / 1000 + 1, counted, every=1
     )
     for name in names:
         expect_equal(len(cluster.starts(name)), 1, f"starts of {name}")

@@ -12,7 +12,7 @@ import urllib.request
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import (
     DEADLINE_S,
     assert_stays,
@@ -327,6 +327,8 @@ class OnSmallDisks(Grown):
     def __init__(self, cluster, place, megabytes, count=3):
         super().__init__(cluster, place, count)
         self.disks = {server: SmallDisk(server.directory, megabytes) for server in self.servers}
+        for server in self.servers:
+            server.flags += STEADY_LEADER
 
     def __exit__(self, *arguments):
         super().__exit__(*arguments)

@@ -27,7 +27,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
     with contextlib.ExitStack() as stack:
         stack.callback(cluster.stop, signal.SIGKILL)
         cluster.start(60)
-        leader = cluster.server(cluster.leader())
+        leader = cluster.server(cluster.wait_leader())
         follower = cluster.server(1 + leader.number % 3)
 
         delays = []
@@ -61,7 +61,7 @@ def test_commits_are_announced_and_a_dead_leader_is_replaced_before_any_timer_fi
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=Cluster, server_flags=SLOW_TIMERS, agents=0)
 def test_consistent_reads_wait_for_a_majority_without_keeping_their_server_awake(cluster):
-    leader = cluster.server(cluster.leader())
+    leader = cluster.server(cluster.wait_leader())
     followers = [server for server in cluster.running() if server is not leader]
     request = f"GET /v1/children?consistent HTTP/1.1\r\nHost: {leader.http}\r\n\r\n".encode()
     with contextlib.ExitStack() as stack:

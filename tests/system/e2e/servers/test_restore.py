@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import (
     call,
     expect,
@@ -86,7 +86,7 @@ class Lost:
         )
         self.hosts = os.path.join(cluster.directory, "hosts")
         for server in self.first.servers:
-            server.flags = ["--lease-ms", str(int(LEASE_MS * cluster.slow))]
+            server.flags = [*STEADY_LEADER, "--lease-ms", str(int(LEASE_MS * cluster.slow))]
 
     def __enter__(self):
         for server in self.first.servers:

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.system.e2e.servers.test_bootstrap import FirstServers, wait_one_cluster
 from tests.system.e2e.servers.test_disk_failures import SmallDisk
@@ -168,6 +168,7 @@ def test_the_leader_saves_and_rotates_periodic_snapshots(cluster):
     with FirstServers(cluster, "copied") as servers:
         for server in servers:
             server.flags = ["--snapshot-dir", folder, "--snapshot-every", "1s", "--keep", "3"]
+            server.flags += STEADY_LEADER
             server.start()
         wait_one_cluster(servers, 20 * cluster.slow)
         for turn in range(2):
@@ -185,11 +186,11 @@ def test_the_leader_saves_and_rotates_periodic_snapshots(cluster):
             )
             if turn == 0:
                 teller.end()
-        expect_equal(
-            {os.stat(os.path.join(folder, name)).st_mode & 0o777 for name in copies_in(folder)},
-            {0o600},
-            "who may read them",
+        modes = wait_until(
+            "no copy is rotated away while they are listed",
+            lambda: {os.stat(f"{folder}/{name}").st_mode & 0o777 for name in copies_in(folder)},
         )
+        expect_equal(modes, {0o600}, "who may read them")
 
 
 @pytest.mark.timeout(120)
