@@ -85,6 +85,10 @@ static void write_secret(const struct end *end, const char *text)
 {
     ck_assert(g_file_set_contents_full(end->options.secret_file, text, -1,
                                        G_FILE_SET_CONTENTS_CONSISTENT, 0600, NULL));
+    /* A handshake waits only briefly for the file, and then uses the previous secret. */
+    uint64_t ticket = tls_watch_reload(end->opened.credentials);
+    while (!tls_watch_has_reloaded(end->opened.credentials, ticket))
+        g_usleep(1000);
 }
 
 /* The steps of docs/guides/certificates.md. At each moment one server is a step ahead of the other.

@@ -22,6 +22,8 @@ def average(values):
 
 def frozen_peer(torture, minutes):
     servers, tally = torture.servers, torture.writers.tally
+    for server in servers:  # the leader must not step down if its other follower stalls
+        server.flags += ["--election-ms", "2500"]
     torture.begin()
     warm = WARM_WRITES if minutes >= 1 else 4000
 
