@@ -426,6 +426,7 @@ paths:
       summary: "Remove a supervisor’s children, then the supervisor"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
+        - {"name": "force", "in": "query", "description": "Delete it even if it has deployed workloads. This cannot be undone", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}

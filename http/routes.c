@@ -115,7 +115,7 @@ const struct route routes[] = {
           .interest = supervisor_interest),
     ROUTE(PUT, SUPERVISOR, DEPLOY, SUPERVISOR, .where = ON_LEADER, .handle = supervisors_put),
     ROUTE(DELETE, SUPERVISOR, DEPLOY, SUPERVISOR, .where = ON_LEADER, .handle = supervisors_delete,
-          WAITS(SUPERVISOR_REMOVED)),
+          .goal = GOAL_SUPERVISOR_REMOVED, .parameters = {WAIT, "force"}),
     ROUTE(POST, SUPERVISOR "/children", DEPLOY, EACH, .where = ON_LEADER, .handle = children_create,
           WAITS_STABLE(RUNNING)),
 

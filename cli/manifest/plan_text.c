@@ -14,7 +14,8 @@ unsigned plan_count(const cJSON *report, const char *action)
 char *plan_replicas_text(const cJSON *step)
 {
     double before = json_number(step, "previous_count"), after = json_number(step, "count");
-    if (!json_true(step, "service")) return g_strdup("");
+    if (!json_true(step, "service"))
+        return before > 0 ? g_strdup_printf("%.0f -> 1", before) : g_strdup("");
     if (before == after || json_is(step, "action", "create")) return g_strdup_printf("%.0f", after);
     return g_strdup_printf("%.0f -> %.0f", before, after);
 }

@@ -94,10 +94,19 @@ static bool visit_supervisor(const struct supervisor_record *supervisor, void *d
     return true;
 }
 
+/* A job that was started directly and deletes itself is not part of the configuration. */
+static bool is_one_off(const struct workload *workload)
+{
+    const struct spec *spec = workload->newest.spec;
+    if (workload->deployed || spec->scheduled || !spec_is_job(spec)) return false;
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    return message->has_retain_ms;
+}
+
 static bool visit_name(const struct export *export, const char *name)
 {
     struct workload workload;
-    if (!state_workload(export->state, name, &workload)) return true;
+    if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return true;
     struct spec *spec = trial_accepted_spec(export->state, &workload, NULL);
     GArray *entries = g_hash_table_lookup(export->entries, spec->supervisor);
     if (entries != NULL &&

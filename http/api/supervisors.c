@@ -132,10 +132,12 @@ void supervisors_delete(struct request *request)
 {
     Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
     Brood__Condition condition;
+    bool force = false;
 
-    if (!request_check_empty(request) ||
+    if (!request_flag(request, "force", &force) || !request_check_empty(request) ||
         !request_condition(request, &condition, &command.condition))
         return;
+    command.has_force = command.force = force;
     command.name = (char *)request->arguments[0];
     request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command),
                   wait_for_removal);

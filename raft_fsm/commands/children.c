@@ -36,12 +36,20 @@ static bool check_no_run(const struct child_record *old, const Brood__ChildSpec 
                      run->number, old->name);
 }
 
-static bool check_same_spec(const struct child_record *old, const Brood__ChildSpec *message,
-                            struct fault *fault)
+/* Only a release follows the update policy, so it alone changes a deployed workload. */
+static bool check_spec_change(const struct child_record *old, const Brood__PutChild *command,
+                              struct fault *fault)
 {
-    struct spec *spec = spec_new(message);
+    bool needs_release = old->deployed && !command->adopt;
+    if (!needs_release && !command->keeps_spec) return true;
+    struct spec *spec = spec_new(command->spec);
     bool is_same = spec_equal(old->spec, spec);
     spec_unref(spec);
+    if (!is_same && needs_release)
+        return fault_set(fault, FAULT_EXISTS, "/name",
+                         "'%s' is a deployed workload: change it with 'brood apply' or PUT "
+                         "/v1/services/%s, or set adopt to bypass its update policy",
+                         old->name, old->name);
     return is_same ||
            fault_set(
                fault, FAULT_EXISTS, "/name",
@@ -103,7 +111,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         ((creates || room.joining > 0) && !check_supervisor_room(state, &room, fault)) ||
         (!command->adopt &&
          !check_owner(state, spec->name, spec->owner, spec->supervisor, "", fault)) ||
-        (!creates && command->keeps_spec && !check_same_spec(old, spec, fault)) ||
+        (!creates && !check_spec_change(old, command, fault)) ||
         !check_cluster_room(state, old == NULL, "", fault))
         return false;
     result->created = creates;
@@ -164,6 +172,8 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
     result->child = child_ref(child);
     return check_condition(command->condition, child->modify_index, &result->fault) &&
+           (command->kind != BROOD__CHILD_REQUEST__KIND__REMOVE ||
+            check_removal_room(state, command->name, &result->fault)) &&
            child_request_check(state, child, command, &result->fault);
 }
 

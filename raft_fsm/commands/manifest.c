@@ -128,6 +128,14 @@ static void add_change(Brood__PlanStep *step, const char *field)
     step->changes[step->n_changes++] = g_strdup(field);
 }
 
+/* Adding or removing `count` updates the workload, and replaces all of its instances. */
+static void describe_replacement(Brood__PlanStep *step)
+{
+    add_change(step, "count");
+    string_set(&step->action, "update");
+    step->restarts = step->previous_count > 0;
+}
+
 static void describe_policy(const struct checking *checking, struct workload old,
                             Brood__PlanStep *step)
 {
@@ -168,6 +176,7 @@ static Brood__PlanStep *service_step(struct checking *checking, const struct spe
     MESSAGE_SET(step, previous_count, present->len);
     MESSAGE_SET(step, revision, 1);
     checking->new_services += old == NULL;
+    if (old == NULL && present->len > 0) describe_replacement(step);
     if (old == NULL) return step;
     add_leaving(checking, old->spec, present->len - replicas->kept);
     describe_update(checking, old, spec, step);
@@ -208,7 +217,7 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
     if (old != NULL && !old->removing) describe_policy(checking, child_workload(old), step);
     if (replaced != NULL) {
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
-        add_change(step, "count");
+        describe_replacement(step);
     }
     if (step->n_changes > 0 && strcmp(step->action, "none") == 0)
         string_set(&step->action, "update");

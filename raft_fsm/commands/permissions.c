@@ -472,6 +472,15 @@ static bool may_purge(struct trial *trial, const char *name)
     return true;
 }
 
+/* Checked first, because any other refusal would describe the removed spec. */
+static bool may_undo_removal(struct trial *trial, const char *name)
+{
+    if (state_workload(trial->state, name, &(struct workload){0})) return true;
+    g_autoptr(GPtrArray) changes = workload_stored_changes(trial->state, name);
+    return changes->len == 0 ||
+           access_change(trial->state, trial->token, DEPLOY, changes->pdata[0], trial->fault);
+}
+
 static bool may_request(struct trial *trial, const Brood__Command *command)
 {
     const Brood__ServiceRequest *request = command->service_request;
@@ -492,7 +501,8 @@ static bool may_request(struct trial *trial, const Brood__Command *command)
     }
     case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
         const struct deployment *active = service_request_reverses(state, request);
-        if (!may_write(trial, request->name, NULL)) return false;
+        if (!may_write(trial, request->name, NULL) || !may_undo_removal(trial, request->name))
+            return false;
         if (active != NULL) return may_carry_out(trial, active, !deployment_is_rollback(active));
         return may_begin_rollback(trial, rollback_of_workload(state, request, &(struct fault){0}));
     }

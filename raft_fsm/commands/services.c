@@ -335,7 +335,7 @@ static bool check(const struct state *state, const Brood__ServiceRequest *comman
         !check_pace(command->pace, fault) || !author_check(command->by, fault))
         return false;
     switch (command->kind) {
-    case REQUEST(REMOVE): return true;
+    case REQUEST(REMOVE): return command->purge || check_removal_room(state, command->name, fault);
     case REQUEST(SCALE): return plan_scale(state, &workload, command, intent, fault);
     case REQUEST(RESTART): return plan_restart(state, &workload, command, intent, fault);
     case REQUEST(SECRETS): return plan_secrets(state, &workload, command, intent, fault);

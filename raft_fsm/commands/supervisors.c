@@ -36,6 +36,25 @@ void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *comma
     result->supervisor = supervisor_ref(state_supervisor(state, command->spec->name));
 }
 
+struct deployed_search {
+    const char *supervisor;
+    bool found;
+};
+
+static bool find_service(const struct service_record *service, void *data)
+{
+    struct deployed_search *search = data;
+    search->found |= strcmp(service->spec->supervisor, search->supervisor) == 0;
+    return !search->found;
+}
+
+static bool find_deployed_child(const struct child_record *child, void *data)
+{
+    struct deployed_search *search = data;
+    search->found |= child->deployed && !child->removing;
+    return !search->found;
+}
+
 bool check_delete_supervisor(const struct state *state, const Brood__DeleteSupervisor *command,
                              struct apply_result *result)
 {
@@ -51,6 +70,14 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
         return fault_set(&result->fault, FAULT_CONFLICT, "",
                          "the supervisor 'default' cannot be removed");
     }
+    struct deployed_search search = {.supervisor = command->name};
+    state_each_service(state, NULL, find_service, &search);
+    state_each_supervised(state, command->name, find_deployed_child, &search);
+    if (search.found && !command->force)
+        return fault_set(&result->fault, FAULT_CONFLICT, "",
+                         "the supervisor '%s' has deployed workloads, and deleting it cannot be "
+                         "undone: remove them first, or set force",
+                         command->name);
     result->changed = !slot->record->removing;
     return true;
 }

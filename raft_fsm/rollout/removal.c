@@ -1,4 +1,5 @@
 #include "raft_fsm/rollout/removal.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
@@ -28,6 +29,17 @@ static bool returns_stopped(const struct workload *workload)
     const Brood__ScheduleRecord *schedule =
         workload->child != NULL ? workload->child->rare->schedule : NULL;
     return workload->stopped || (schedule != NULL ? schedule->paused : spec_is_job(spec));
+}
+
+bool check_removal_room(const struct state *state, const char *name, struct fault *fault)
+{
+    struct workload workload;
+    return g_tree_nnodes(state->deployments->removals) < LIMIT_DEPLOYMENTS ||
+           !state_workload(state, name, &workload) || !is_undoable(state, &workload) ||
+           fault_set(fault, FAULT_LIMIT, "",
+                     "the cluster has reached the limit of %d removals that can be undone; 'brood "
+                     "rm --purge' removes a workload permanently",
+                     LIMIT_DEPLOYMENTS);
 }
 
 uint64_t workload_remove(struct state *state, const char *name)

@@ -2,8 +2,11 @@
 #ifndef BROOD_RAFT_FSM_ROLLOUT_REMOVAL_H
 #define BROOD_RAFT_FSM_ROLLOUT_REMOVAL_H
 
+#include "lib/model/fault.h"
 #include "raft_fsm/store/deployments.h"
 
+/* Refuses a removal whose undo record would exceed the limit. Records are never dropped early. */
+bool check_removal_room(const struct state *state, const char *name, struct fault *fault);
 /* Removes the workload and all of its instances at once; it must exist. If it was deployed, returns
  * the number of a new deployment whose rollback restores it. Otherwise returns 0. `name` must not
  * point into the state. */

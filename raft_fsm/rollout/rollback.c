@@ -167,17 +167,38 @@ static gboolean is_same_supervisor(const void *a, const void *b)
     return strcmp(left->name, right->name) == 0;
 }
 
-/* Until the draft begins, `supervisors_before` holds the settings to return to. */
-static void undo_deployment(struct returning *returning, const struct deployment *undone)
+static bool filter_matches(const struct release_filter *filter, const char *owner,
+                           const char *supervisor)
 {
+    return (filter->owner == NULL || g_strcmp0(filter->owner, owner) == 0) &&
+           (filter->supervisor == NULL || g_strcmp0(filter->supervisor, supervisor) == 0);
+}
+
+static bool selects_change(const struct release_filter *filter, const struct change *change)
+{
+    const struct spec *spec = change->target != NULL ? change->target : change->before;
+    const Brood__Deployment *head = change->deployment->head;
+    return spec != NULL ? filter_matches(filter, spec->owner, spec->supervisor)
+                        : filter_matches(filter, head->owner, head->supervisor);
+}
+
+/* Until the draft begins, `supervisors_before` holds the settings to return to. */
+static void undo_deployment(struct returning *returning, const struct deployment *undone,
+                            const struct release_filter *filter)
+{
+    bool is_whole = filter_matches(filter, undone->head->owner, undone->head->supervisor);
     for (size_t i = 0; i < undone->change_count; i++)
-        undo_change(returning, &undone->changes[i]);
+        if (is_whole || selects_change(filter, &undone->changes[i]))
+            undo_change(returning, &undone->changes[i]);
     GPtrArray *settings = returning->draft->supervisors_before;
     for (guint i = 0, known; i < undone->supervisors_before->len; i++) {
-        const ProtobufCMessage *spec = undone->supervisors_before->pdata[i];
+        const Brood__SupervisorSpec *spec = undone->supervisors_before->pdata[i];
+        if (!is_whole && !(filter_matches(filter, filter->owner, spec->name) &&
+                           deployment_concerns(undone, filter->owner, spec->name)))
+            continue;
         if (g_ptr_array_find_with_equal_func(settings, spec, is_same_supervisor, &known))
             g_ptr_array_remove_index(settings, known);
-        g_ptr_array_add(settings, message_copy(spec));
+        g_ptr_array_add(settings, message_copy(&spec->base));
     }
 }
 
@@ -273,7 +294,7 @@ struct deployment *rollback_of_deployment(const struct state *state, const struc
     struct returning returning;
     returning_begin_like(&returning, state, ended, pace, "of");
     returning.draft->head->rollback_of = g_strdup(ended->head->id);
-    undo_deployment(&returning, ended);
+    undo_deployment(&returning, ended, &(struct release_filter){0});
     return returning_end(&returning, fault);
 }
 
@@ -322,13 +343,6 @@ GPtrArray *releases_after(const struct state *state, const struct release_filter
     struct selection selection = {state, filter, after, g_ptr_array_new()};
     state_each_deployment(state, UINT64_MAX, select_release, &selection);
     return selection.found;
-}
-
-static bool filter_matches(const struct release_filter *filter, const char *owner,
-                           const char *supervisor)
-{
-    return (filter->owner == NULL || g_strcmp0(filter->owner, owner) == 0) &&
-           (filter->supervisor == NULL || g_strcmp0(filter->supervisor, supervisor) == 0);
 }
 
 /* A release of several manifests may list the selected entries, but change only others. */
@@ -407,10 +421,10 @@ struct deployment *rollback_to_deployment(const struct state *state, const struc
     /* Newest first, so the result is the state before the oldest of them. */
     g_autoptr(GPtrArray) later = releases_after(state, filter, ended->head->create_index);
     for (guint i = 0; i < later->len; i++)
-        undo_deployment(&returning, later->pdata[i]);
+        undo_deployment(&returning, later->pdata[i], filter);
     for (size_t i = 0; i < ended->change_count; i++) {
         const struct change *own = &ended->changes[i];
-        if (own->target == NULL || change_is_job(own)) continue;
+        if (own->target == NULL || change_is_job(own) || !selects_change(filter, own)) continue;
         struct change *change = change_of(&returning, own->name, own);
         /* It was removed in between, so the later releases do not know its count. */
         if (change->target == NULL && !g_hash_table_contains(returning.rescaled, change->name))

@@ -429,10 +429,12 @@ static size_t ended_bytes(const struct deployment *deployment)
 static void add_to_indexes(struct state *state, struct deployment *deployment)
 {
     struct deployments *store = state->deployments;
-    if (!deployment_is_active(deployment)) {
+    if (!deployment_keeps_blobs(deployment)) {
         g_tree_insert(store->ended, deployment, deployment);
         store->ended_bytes += ended_bytes(deployment);
-        if (!deployment_keeps_blobs(deployment)) return;
+        return;
+    }
+    if (!deployment_is_active(deployment)) { /* a removal is not trimmed until it has expired */
         g_tree_insert(store->removals, deployment, deployment);
         blobs_count_deployment(state->blobs, deployment, 1);
         return;
@@ -451,8 +453,7 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
 {
     struct deployments *store = state->deployments;
     if (!deployment_is_active(deployment)) {
-        g_tree_remove(store->ended, deployment);
-        store->ended_bytes -= ended_bytes(deployment);
+        if (g_tree_remove(store->ended, deployment)) store->ended_bytes -= ended_bytes(deployment);
         if (g_tree_remove(store->removals, deployment))
             blobs_count_deployment(state->blobs, deployment, -1);
         return;

@@ -148,7 +148,7 @@ def leader_figures(bench):
                 name = f"k{(i * 7919) % there:05}"
                 connection.request(
                     "PUT",
-                    f"/v1/children/{name}",
+                    f"/v1/children/{name}?adopt",
                     json.dumps(
                         {
                             "name": name,
@@ -218,7 +218,7 @@ def measure_stall(bench, count):
                 number += 1
                 connection.request(
                     "PUT",
-                    f"/v1/children/{name}",
+                    f"/v1/children/{name}?adopt",
                     json.dumps(
                         {
                             "name": name,

@@ -68,7 +68,7 @@ def measure_one_change(cluster):
         cluster,
         "put_1_of_1000",
         "PUT",
-        "/v1/children/k00000",
+        "/v1/children/k00000?adopt",
         [json.dumps(spec(0, i)).encode() for i in range(WRITES)],
     )
 

@@ -354,6 +354,7 @@ static unsigned requested_release(const struct state *state, const Brood__Comman
         return (unsigned)g_ascii_strtoull(command->apply_manifest->release->message, NULL, 10);
     if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
         const Brood__ServiceRequest *request = command->service_request;
+        if (!request->has_revision) return 0;
         g_autofree char *key = revision_key(state_service(state, request->name), request->revision);
         return GPOINTER_TO_UINT(g_hash_table_lookup(checks.releases, key));
     }
@@ -374,6 +375,8 @@ static void check_policy(const struct state *state, const struct change *change,
     } else if (command->kind_case == BROOD__COMMAND__KIND_SERVICE_REQUEST) {
         const Brood__ServiceRequest *request = command->service_request;
         const struct service_record *service = state_service(state, request->name);
+        /* A removal stops everything at once, and its undo has nothing to stop. */
+        if (change->target == NULL || change->before == NULL) return;
         limit = request->pace != NULL ? request->pace->max_parallel
 
                                       : limit_of_service(service);

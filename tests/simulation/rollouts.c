@@ -160,6 +160,8 @@ static Brood__Command *draw_service_request(const struct state *state)
     const char *name = rollouts.has_per_node && draw(3) == 0 ? SERVICE_PER_NODE : SERVICE_COUNTED;
     const struct service_record *service = state_service(state, name);
     Brood__Pace *pace = draw_pace();
+    if (service == NULL) return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
+    if (draw(16) == 0) return service_command(name, SERVICE_REQUEST(REMOVE), 0, pace);
     switch (draw(6)) {
     case 0:
     case 1:
@@ -169,7 +171,7 @@ static Brood__Command *draw_service_request(const struct state *state)
     case 4: return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);
     default:
         return service_command(name, SERVICE_REQUEST(ROLLBACK),
-                               1 + (service != NULL ? draw((unsigned)service->revision) : 0), pace);
+                               1 + draw((unsigned)service->revision), pace);
     }
 }
 

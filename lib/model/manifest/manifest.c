@@ -159,6 +159,20 @@ static bool read_flag(const cJSON *object, const char *key, bool *flag, struct f
     return true;
 }
 
+/* The owner that every entry names, or NULL. Borrowed. */
+static const char *common_owner(const cJSON *children)
+{
+    const char *owner = NULL;
+    const cJSON *child = NULL;
+    cJSON_ArrayForEach(child, children)
+    {
+        const char *own = cJSON_GetStringValue(member(child, "owner"));
+        if (own == NULL || (owner != NULL && strcmp(own, owner) != 0)) return NULL;
+        owner = own;
+    }
+    return owner;
+}
+
 static bool read_flags(struct reading *reading, const cJSON *object)
 {
     struct fault *fault = reading->fault;
@@ -169,9 +183,11 @@ static bool read_flags(struct reading *reading, const cJSON *object)
         return false;
     MESSAGE_SET(reading->part, prune, prune);
     if (prune && reading->part->supervisor == NULL && reading->part->owner == NULL) {
-        return fault_set(
-            fault, FAULT_INVALID, "/prune",
-            "'prune' requires 'supervisor' or 'owner', to select the children that it may delete");
+        reading->part->owner = g_strdup(common_owner(member(object, "children")));
+        return reading->part->owner != NULL ||
+               fault_set(fault, FAULT_INVALID, "/prune",
+                         "'prune' requires 'supervisor' or 'owner', to select the children that it "
+                         "may delete");
     }
     return true;
 }

@@ -141,6 +141,7 @@ Brood__Command *delete_supervisor(const char *name)
     command->delete_supervisor = g_new(Brood__DeleteSupervisor, 1);
     brood__delete_supervisor__init(command->delete_supervisor);
     command->delete_supervisor->name = g_strdup(name);
+    MESSAGE_SET(command->delete_supervisor, force, true);
     return command;
 }
 

@@ -98,3 +98,9 @@ void tear_down(void)
 {
     state_free(state);
 }
+
+Brood__Command *adopting(Brood__Command *put)
+{
+    put->put_child->has_adopt = put->put_child->adopt = true;
+    return put;
+}

@@ -19,6 +19,8 @@ void tear_down(void);
 /* Applies and frees the command. */
 enum fault_code ask(Brood__Command *command);
 #define DO(command) ck_assert_int_eq(ask(command), FAULT_NONE)
+/* Lets a put_child command change a deployed workload. Returns the command. */
+Brood__Command *adopting(Brood__Command *put);
 /* The manifest in which "web" has three replicas of the program `number`. */
 Brood__Command *release(int number, const char *update);
 

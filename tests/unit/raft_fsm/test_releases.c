@@ -192,6 +192,41 @@ START_TEST(a_return_across_a_removal_restores_the_count_unless_it_was_scaled_sin
 }
 END_TEST
 
+START_TEST(later_deployments_do_not_displace_a_removal)
+{
+    uint64_t first = current;
+    deploy(WEB("'remove'"));
+    for (int i = 0; state_deployment(state, first) != NULL || i < 1100; i++)
+        ck_assert_int_eq(apply_code(state, apply_manifest("{'message':'%d','children':[]}", i)),
+                         FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, WEB("'rollback'")), FAULT_NONE);
+}
+END_TEST
+
+START_TEST(a_return_leaves_the_entries_of_other_owners_alone)
+{
+    uint64_t first = 0;
+    for (int i = 1; i <= 2; i++) {
+        deploy(
+            apply_manifest("{'manifests':[{'owner':'x','children':[{'name':'a','command':['%d']}]},"
+                           "{'owner':'y','children':[{'name':'b','command':['%d']}]}]}",
+                           i, i));
+        if (i == 1) first = current;
+    }
+    deploy(roll_back("x", first));
+    expect_children("a=1 b=2 web-0=1 web-1=1 web-2=1");
+}
+END_TEST
+
+START_TEST(the_common_owner_of_the_entries_selects_what_is_pruned)
+{
+    for (int name = 'a'; name <= 'b'; name++)
+        deploy(apply_manifest(
+            "{'prune':true,'children':[{'name':'%c','owner':'x','command':['1']}]}", name));
+    expect_children("b=1 web-0=1 web-1=1 web-2=1");
+}
+END_TEST
+
 Suite *suite_releases(void)
 {
     Suite *suite = suite_create("releases");
@@ -213,6 +248,9 @@ Suite *suite_releases(void)
     tcase_add_test(tests, there_is_no_return_to_a_release_that_was_reversed);
     tcase_add_loop_test(
         tests, a_return_across_a_removal_restores_the_count_unless_it_was_scaled_since, 0, 8);
+    tcase_add_test(tests, later_deployments_do_not_displace_a_removal);
+    tcase_add_test(tests, a_return_leaves_the_entries_of_other_owners_alone);
+    tcase_add_test(tests, the_common_owner_of_the_entries_selects_what_is_pruned);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -168,7 +168,7 @@ START_TEST(an_equal_manifest_joins_a_rollout_and_a_child_write_supersedes_it)
     DO(put_child("b", "1"));
     DO(apply_manifest(
         "{'update':{},'children':[{'name':'a','command':['2']},{'name':'b','command':['2']}]}"));
-    DO(put_child("b", "9"));
+    DO(adopting(put_child("b", "9")));
     EXPECT("aborted: 2/starting 9/skipped");
     ck_assert_int_eq(ask(deployment_request(current, REQUEST(RESUME))), FAULT_CONFLICT);
     ck_assert_int_eq(ask(deployment_request(current, REQUEST(ROLLBACK))), FAULT_CONFLICT);

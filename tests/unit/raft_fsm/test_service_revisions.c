@@ -90,7 +90,7 @@ START_TEST(a_put_of_a_new_secret_does_not_mark_a_failed_release_as_good)
     message_free(put->put_child->spec);
     put->put_child->spec = message_of(&brood__child_spec__descriptor,
                                       "{'name':'db','command':['2'],'secrets':{'KEY':'new'}}");
-    DO(put);
+    DO(adopting(put));
     ck_assert(g_str_has_prefix(picture(), "aborted"));
     DO(apply_manifest("{'update':{},'children':[{'name':'db','command':['3']}]}"));
     bring_up("db"), crash("db"), settle();
@@ -386,6 +386,18 @@ START_TEST(a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget)
 }
 END_TEST
 
+START_TEST(a_refused_undo_does_not_name_the_supervisor)
+{
+    deploy(WEB("'remove'"));
+    if (_i == 1) DO(delete_supervisor("shop"));
+    g_autofree char *id = token_with("{'right':'deploy','scope':'supervisor:other'}");
+    struct apply_result result = apply(state, by_token(id, WEB("'rollback'")));
+    ck_assert_int_eq(result.fault.code, FAULT_FORBIDDEN);
+    ck_assert_ptr_null(strstr(result.fault.detail, "shop"));
+    apply_result_clear(&result);
+}
+END_TEST
+
 Suite *suite_service_revisions(void)
 {
     Suite *suite = suite_create("service_revisions");
@@ -423,6 +435,7 @@ Suite *suite_service_revisions(void)
     tcase_add_loop_test(tests, a_secret_that_joins_a_release_is_taken_back_only_if_that_fails, 0,
                         2);
     tcase_add_test(tests, a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget);
+    tcase_add_loop_test(tests, a_refused_undo_does_not_name_the_supervisor, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }

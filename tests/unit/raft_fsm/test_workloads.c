@@ -181,12 +181,34 @@ END_TEST
 START_TEST(a_failed_release_returns_to_a_direct_write_only_if_that_has_run_well)
 {
     deploy(apply_manifest("{'children':[{'name':'web','command':['1']}]}"));
-    DO(put_child("web", "2"));
+    DO(adopting(put_child("web", "2")));
     bring_up("web");
     if (_i == 1) advance_clock(MUCH_LATER_MS);
     DO(apply_manifest("{'children':[{'name':'web','command':['3']}]}"));
     bring_up("web"), crash("web"), settle();
     expect_children(_i == 1 ? "web=2" : "web=1");
+}
+END_TEST
+
+START_TEST(a_deployed_workload_is_not_replaced_or_deleted_by_accident)
+{
+    deploy(entry(_i, 1, "", ""));
+    Brood__Command *put = put_child("web", "2"), *delete = delete_supervisor("shop");
+    put->put_child->spec->supervisor = g_strdup("shop");
+    REFUSED(put, EXISTS);
+    delete->delete_supervisor->force = false;
+    REFUSED(delete, CONFLICT);
+}
+END_TEST
+
+START_TEST(adding_or_removing_the_count_is_planned_as_an_update)
+{
+    deploy(entry(_i, 1, "", ""));
+    struct apply_result result = apply(state, entry(!_i, 1, "", ""));
+    const Brood__PlanStep *step = result.plan->pdata[0];
+    ck_assert_str_eq(step->action, "update");
+    ck_assert(step->restarts);
+    apply_result_clear(&result);
 }
 END_TEST
 
@@ -209,6 +231,8 @@ Suite *suite_workloads(void)
     tcase_add_loop_test(tests, a_new_secret_does_not_run_a_job_again, 0, 2);
     tcase_add_loop_test(tests, a_failed_release_returns_to_a_direct_write_only_if_that_has_run_well,
                         0, 2);
+    tcase_add_loop_test(tests, a_deployed_workload_is_not_replaced_or_deleted_by_accident, 0, 2);
+    tcase_add_loop_test(tests, adding_or_removing_the_count_is_planned_as_an_update, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }

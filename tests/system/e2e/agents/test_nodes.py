@@ -252,7 +252,7 @@ def test_an_apply_is_all_or_nothing(cluster):
         ),
     )
     expect_equal((counts["specs"], counts["active"]), (1, 1), "counts of the supervisor")
-    cluster.api("DELETE", "/v1/supervisors/small", status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/supervisors/small?force", status=(200, 202, 204))
     wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/small").status == 404)
     expect_equal(
         [child["spec"]["name"] for child in cluster.children()], ["there"], "children in the end"

@@ -207,7 +207,7 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
         )
         expect_equal(problem["code"], "limit", "past max_children")
         cluster.wait_all_running(2, query="supervisor=shop")
-        cluster.api("DELETE", "/v1/supervisors/shop", status=202, server=server)
+        cluster.api("DELETE", "/v1/supervisors/shop?force", status=202, server=server)
         wait_until(
             "it is gone with its children",
             lambda s=server: cluster.get("/v1/supervisors/shop", server=s).status == 404

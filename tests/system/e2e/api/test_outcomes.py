@@ -12,7 +12,8 @@ SLEEP = {"command": ["/bin/sleep", "100000"]}
 
 
 def waited(cluster, method, path, body=None, status=200, outcome="succeeded"):
-    response = cluster.api(method, f"/v1/{path}?wait", body, status=status, timeout=60)
+    path += "&wait" if "?" in path else "?wait"
+    response = cluster.api(method, f"/v1/{path}", body, status=status, timeout=60)
     expect_equal(response["outcome"], outcome, f"the outcome of {method} {path}")
     return response
 
@@ -44,7 +45,7 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
         waited(cluster, "POST", "apply", manifest("3"), 409, "not_tried")
     expect_equal(waited(cluster, "POST", "services/web/start")["state"], "ready", "after start")
     waited(cluster, "POST", "nodes/n2/drain", None, 409, "blocked")
-    waited(cluster, "DELETE", "supervisors/shop")
+    waited(cluster, "DELETE", "supervisors/shop?force")
     expect_equal(cluster.children(), [], "after the removal")
 
 

@@ -412,7 +412,10 @@ def test_a_wait_fails_if_another_client_replaces_the_child(cluster):
                 cluster.wait_state(name, "starting")
                 if how == "removed":
                     check(cluster, DONE, "rm", name)
-                cluster.put({"name": name, "command": ["/bin/sleep", "200000"]})
+                path = f"/v1/children/{name}?adopt&wait=running&stable_ms=0"
+                cluster.api(
+                    "PUT", path, {"command": ["/bin/sleep", "200000"]}, (200, 201), timeout=60
+                )
                 expect(
                     waiter.result() in refusals, f"{name}: the wait ended with {waiter.result()}"
                 )

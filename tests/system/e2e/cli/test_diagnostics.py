@@ -195,7 +195,7 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
 
     whole = cluster.run("export").stdout
     settings = cluster.api("GET", "/v1/supervisors/shop")
-    cluster.api("DELETE", "/v1/supervisors/shop", status=(202, 204))
+    cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
     wait_until("the supervisor is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     apply(whole, ".yaml")
     made = cluster.api("GET", "/v1/supervisors/shop")

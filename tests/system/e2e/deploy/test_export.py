@@ -26,7 +26,7 @@ def test_applying_an_export_revives_nothing(cluster, client):
     ]
     manifest = {"supervisor": "shop", "max_children": 20, "update": {"stable_ms": 0}}
     cluster.api("POST", "/v1/apply?wait=running", manifest | {"children": entries})
-    cluster.put(entry("done", "true", restart="temporary", retain_ms=3600000), "completed")
+    cluster.put(entry("done", "true", restart="temporary"), "completed")
     cluster.put(entry("quit", "true", restart="transient", ports={"a": 0}), "completed")
     cluster.put(entry("failed", "false", restart="temporary"), "completed", status=409)
     for name in ("web-1", "off", "single"):
@@ -43,7 +43,7 @@ def test_applying_an_export_revives_nothing(cluster, client):
 
     apply()
     expect_equal(ran.read_text(), "", "what ran in the same cluster")
-    cluster.api("DELETE", "/v1/supervisors/shop", status=(202, 204))
+    cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
     wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
     apply()
     apply()
@@ -58,6 +58,7 @@ def test_applying_an_export_revives_nothing(cluster, client):
     expect(cluster.child("nightly")["schedule"]["paused"], "the schedule was resumed")
     policy = cluster.api("GET", "/v1/services/single")["update"]
     expect_equal(policy["on_failure"], "pause", "the policy of a workload without count")
+    check(cluster, DONE, "run", "--like", "web", "--", "/bin/true")
     expect_equal(cluster.api("GET", "/v1/export"), exported, "the second export")
 
     check(cluster, DONE, "start", "off")

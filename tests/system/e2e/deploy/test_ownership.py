@@ -23,7 +23,7 @@ def test_every_write_of_a_spec_respects_its_owner(cluster):
             expect(holder in problem["detail"], f"{method} {path}: {problem}")
         says(cluster, CONFLICT, holder, "run", name, "--replace", "--", "/bin/true")
     expect_equal([child["spec"]["command"] for child in cluster.children()], [SLEEP] * 2, "specs")
-    cluster.api("PUT", "/v1/children/db", {"command": ["/bin/cat"], "owner": "git:shop"})
+    cluster.api("PUT", "/v1/children/db", {"command": ["/bin/cat"], "owner": "git:shop"}, 409)
     check(cluster, DONE, "run", "db", "--adopt", "--no-wait", "--", *SLEEP)
     expect_equal(cluster.child("db")["spec"]["owner"], None, "the owner after --adopt")
 

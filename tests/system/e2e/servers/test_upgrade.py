@@ -252,7 +252,7 @@ def test_a_spec_is_not_assigned_to_an_agent_that_is_too_old_for_it(cluster):
         "the plan",
     )
     expect_equal(cluster.child("plain")["state"], "running", "a rollout checks before it stops")
-    cluster.put(spec("plain", artifacts=newer["artifacts"]), wait=None)
+    cluster.api("PUT", "/v1/children/plain?adopt", spec("plain", artifacts=newer["artifacts"]))
     expect_equal(
         cluster.child("plain")["state"], "stopping", "a child whose node would never fetch"
     )
