@@ -241,7 +241,7 @@ def names_and_groups(api):
 def deployments(api):
     for name in ("pauseDeployment", "resumeDeployment", "abortDeployment"):
         exercise(api, name, 200)
-    api("putChild", 200, NOWHERE | {"description": "changed since"}, name="unplaced")
+    api("putChild", 200, NOWHERE | {"description": "changed since"}, name="unplaced", adopt=True)
     api("rollbackDeployment", 409)
     plan = api("applyManifest", 200, dry_run=True).json
     done = exercise(
@@ -346,7 +346,7 @@ def removals(api):
     pid = api("putChild", 201, stubborn, name="stubborn", **RUNNING).json["pid"]
     for name in ("stopChild", "deleteChild"):
         api(name, 504, name="stubborn", wait="stopped", timeout_ms=1)
-    exercise(api, "deleteSupervisor", 202)
+    exercise(api, "deleteSupervisor", 202, force=True)
     for name in ("startChild", "stopChild", "restartChild", "dismissFailure", "joinGroup"):
         api(name, 409, name="stubborn")
     api("putSupervisor", 409)
