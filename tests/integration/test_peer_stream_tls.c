@@ -111,7 +111,7 @@ END_TEST
 
 START_TEST(a_malformed_message_never_reaches_libraft)
 {
-    static const uint8_t wrong[16] = {1, 0, 0, 0, 0, 0, 0, 0, 8}; /* 0.15 crashes on its header */
+    static const uint8_t wrong[16] = {99, 0, 0, 0, 0, 0, 0, 0, 8}; /* an unknown message type */
     uv_write_t write;
     certify(&one, "server-1.brood", "one");
     certify(&two, "server-2.brood", "two");
