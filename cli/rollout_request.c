@@ -73,7 +73,8 @@ static enum goal goal_of(const char *action)
 
 /* `deployments` is an array of them as they were after the request. Unless it `waits`, only prints
  * that state. */
-static int follow(struct api *api, const cJSON *deployments, enum goal goal, bool waits)
+static int follow(struct api *api, const cJSON *deployments, enum goal goal, bool waits,
+                  const char *service)
 {
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
     g_autoptr(GString) ids = g_string_new(NULL);
@@ -93,6 +94,7 @@ static int follow(struct api *api, const cJSON *deployments, enum goal goal, boo
     for (begun = deployments->child; begun != NULL && worst != EXIT_NO_SERVER;
          begun = begun->next) {
         struct wait wait = {.goal = goal,
+                            .name = service,
                             .deployment = json_string_or_empty(begun, "id"),
                             .deadline_ms = deadline_ms};
         g_autoptr(cJSON) report = cJSON_CreateObject();
@@ -110,7 +112,7 @@ int rollout_watch(struct api *api, char **ids)
         cJSON_AddStringToObject(deployment, "id", *ids);
         cJSON_AddItemToArray(deployments, deployment);
     }
-    return follow(api, deployments, GOAL_DEPLOYED, true);
+    return follow(api, deployments, GOAL_DEPLOYED, true, NULL);
 }
 
 int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *body, bool waits)
@@ -126,12 +128,12 @@ int rollout_steer(struct api *api, char **ids, const char *action, const cJSON *
         if (output_is_for_people() && strcmp(id, *ids) != 0) printf("%s rolls back %s\n", id, *ids);
         cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
     }
-    return follow(api, deployments, goal_of(action), waits);
+    return follow(api, deployments, goal_of(action), waits, NULL);
 }
 
 /* ---------------------------------------------------------------- services */
 
-static int follow_id(struct api *api, const char *id, enum goal goal)
+static int follow_id(struct api *api, const char *id, enum goal goal, const char *service)
 {
     g_autoptr(cJSON) deployments = cJSON_CreateArray();
     g_auto(api_response) response = {.json = cJSON_CreateObject()};
@@ -139,7 +141,7 @@ static int follow_id(struct api *api, const char *id, enum goal goal)
     cJSON_AddStringToObject(response.json, "id", id);
     if (wait_options.no_wait) wait_refresh(api, path, &response);
     cJSON_AddItemToArray(deployments, g_steal_pointer(&response.json));
-    return follow(api, deployments, goal, !wait_options.no_wait);
+    return follow(api, deployments, goal, !wait_options.no_wait, service);
 }
 
 int rollout_roll_back_release(struct api *api, const cJSON *body)
@@ -152,7 +154,7 @@ int rollout_roll_back_release(struct api *api, const cJSON *body)
     const char *undone = json_string(response.json, "rollback_of"), *to = json_string(body, "to");
     if (output_is_for_people() && undone != NULL) printf("%s rolls back %s\n", id, undone);
     if (output_is_for_people() && to != NULL) printf("%s restores the release of %s\n", id, to);
-    return follow_id(api, id, GOAL_ROLLED_BACK);
+    return follow_id(api, id, GOAL_ROLLED_BACK, NULL);
 }
 
 int rollout_change(struct api *api, struct resource *resource, const char *method,
@@ -171,7 +173,7 @@ int rollout_change(struct api *api, struct resource *resource, const char *metho
                         .since = response.index,
                         .deadline_ms = wait_deadline(wait_options.timeout_ms)};
     int exit_code = EXIT_DONE;
-    if (id != NULL) exit_code = follow_id(api, id, wait.goal);
+    if (id != NULL) exit_code = follow_id(api, id, wait.goal, wait.name);
     else if (output_is_for_people()) printf("%s: unchanged\n", resource->name);
     else if (global_options.output == OUTPUT_JSON) show_json(response.json);
     if (!exit_code_is_reached(exit_code) || wait_options.no_wait) return exit_code;

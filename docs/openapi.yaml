@@ -1317,7 +1317,7 @@ paths:
       operationId: getServiceLogs
       tags: ["services"]
       summary: "Read the merged output of a service"
-      description: "Like the output of a child, but for all replicas, with `NAME | ` before each line. The lines are ordered by the clocks of their nodes. With `follow`, they are sent as they arrive, later replicas are included, and the response ends when the service is removed. A line reports each replica whose node cannot be reached; without `follow`, the final chunk is then missing."
+      description: "Like the output of a child, but for all replicas, with `NAME | ` before each line. The lines are ordered by the clocks of their nodes. With `follow`, they are sent as they arrive, later replicas are included, and the response ends when the service is removed. A line reports each replica whose node cannot be reached; without `follow`, the final chunk is then missing. More than 256 replicas are refused with `limit`, and a response is cut off if the service grows beyond that."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -4071,11 +4071,12 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "action", "waits_for"]
+            required: ["name", "action", "waits_for", "reason"]
             properties:
               name: {"type": "string"}
               action: {"type": "string", "enum": ["move", "stop", "finish", "remove", "blocked"], "description": "move: the child starts on another node; stop: it is stopped, and does not start elsewhere; finish: the job is left to finish; remove: it is not needed elsewhere; blocked: it keeps running, and the node does not become empty."}
               waits_for: {"type": "string", "nullable": true, "description": "With `blocked`: the peer whose absence uses up the availability budget; null if no other node fits."}
+              reason: {"type": "string", "nullable": true, "description": "Why the child would not move, for people; null with `move`."}
         blocked: {"type": "boolean", "description": "The node would not become empty."}
     DrainRequest:
       type: "object"
@@ -4507,10 +4508,11 @@ components:
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
         node: {"$ref": "#/components/schemas/Node"}
         name: {"$ref": "#/components/schemas/Name"}
-        deployment: {"$ref": "#/components/schemas/Deployment"}
+        result: {"$ref": "#/components/schemas/Deployment"}
         service: {"$ref": "#/components/schemas/Service"}
         oldest_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
+        deployment: {"type": "string", "description": "The id of `result`."}
     ProcessSpec:
       type: "object"
       description: "Attributes of the child's processes."

@@ -108,6 +108,7 @@ bool wait_check(struct request *request)
 struct awaited {
     const char *member; /* its name in a problem document */
     char *json;         /* NULL: it no longer exists */
+    const char *id;     /* only of a deployment */
 };
 
 /* With the read lock held, so that the response shows the state that was judged. */
@@ -118,8 +119,8 @@ static struct awaited render_awaited(struct request *request, const struct state
     size_t size;
     if (expected->goal == GOAL_DRAINED) {
         const struct node_record *node = state_node(state, expected->name);
-        return (struct awaited){"node",
-                                node != NULL ? render_node(state, node, NULL, -1, &size) : NULL};
+        return (struct awaited){
+            "node", .json = node != NULL ? render_node(state, node, NULL, -1, &size) : NULL};
     }
     if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
         return (struct awaited){
@@ -132,15 +133,15 @@ static struct awaited render_awaited(struct request *request, const struct state
         (workload.service != NULL || g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
         message_autofree Brood__Service *service = workload_describe(state, &workload);
         request->etag = service->modify_index;
-        return (struct awaited){"service", json_encode_text(&service->base, &size)};
+        return (struct awaited){"service", .json = json_encode_text(&service->base, &size)};
     }
     const struct child_record *child = state_child(state, expected->name);
     if (child == NULL) return (struct awaited){0};
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
     bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);
     request->etag = child->modify_index;
-    return (struct awaited){"child",
-                            (is_name ? render_name_text : render_child_text)(child, node, &size)};
+    return (struct awaited){
+        "child", .json = (is_name ? render_name_text : render_child_text)(child, node, &size)};
 }
 
 /* `curl --retry` repeats a 504, which must not begin another deployment or run. */
@@ -172,7 +173,9 @@ static void respond_failure(struct request *request, const Brood__Verdict *verdi
     if (g_strcmp0(awaited.member, "child") == 0) problem.child = value;
     else if (g_strcmp0(awaited.member, "service") == 0) problem.service = value;
     else if (g_strcmp0(awaited.member, "node") == 0) problem.node = value;
-    else problem.deployment = value;
+    else problem.result = value;
+    g_autofree char *id = awaited.id != NULL ? g_strdup_printf("\"%s\"", awaited.id) : NULL;
+    problem.deployment = id != NULL ? JSON_VALUE(id, strlen(id)) : NULL;
     response_problem_document(request, problem);
 }
 
@@ -204,7 +207,7 @@ static void respond_with_deployment(struct request *request, Brood__Deployment *
     }
     g_autofree char *json = json_encode_text(&deployment->base, NULL);
     if (is_reached) respond_success(request, wait, wait->body, json);
-    else respond_failure(request, wait->verdict, (struct awaited){"deployment", json});
+    else respond_failure(request, wait->verdict, (struct awaited){"result", json, deployment->id});
 }
 
 /* Releases the read lock. */

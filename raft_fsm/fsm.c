@@ -58,6 +58,7 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
     const struct child_record *child =
         record->name != NULL ? state_child(state, record->name) : NULL;
     result->child = child != NULL ? child_ref(child) : NULL;
+    result->revision = record->first_revision; /* a wait must see all that the request caused */
     result->created = record->created;
     result->deployment = record->deployment;
     result->changed = true;
@@ -102,7 +103,7 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
     record->created = result->created;
     record->deployment = result->deployment;
     record->digest = digest;
-    record->revision = state->revision;
+    record->first_revision = record->revision = state->revision;
     record->at_ms = state->steady_ms;
     state_remember_key(state, record);
 }

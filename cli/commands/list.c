@@ -50,8 +50,15 @@ static void cell_since(struct table *table, const cJSON *child)
     table_add(table, text);
 }
 
+static void cell_child_state(struct table *table, const cJSON *child)
+{
+    if (json_true(json_member(child, "schedule"), "paused"))
+        table_add_format(table, "%s,paused", json_string_or_empty(child, "state"));
+    else cell_state(table, json_member(child, "state"));
+}
+
 static const struct column child_columns[] = {
-    {"NAME", "spec.name", cell_text},      {"STATE", "state", cell_state},
+    {"NAME", "spec.name", cell_text},      {"STATE", NULL, cell_child_state},
     {"NODE", "node", cell_text},           {"PID", "pid", cell_positive},
     {"RESTARTS", "restarts", cell_number}, {"SINCE", NULL, cell_since},
     {"REASON", "reason", cell_text},       {0},
@@ -59,7 +66,7 @@ static const struct column child_columns[] = {
 
 static const struct column wide_columns[] = {
     {"NAME", "spec.name", cell_text},
-    {"STATE", "state", cell_state},
+    {"STATE", NULL, cell_child_state},
     {"NODE", "node", cell_text},
     {"PID", "pid", cell_positive},
     {"RESTARTS", "restarts", cell_number},

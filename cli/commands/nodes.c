@@ -85,6 +85,7 @@ static const struct column drain_columns[] = {
     {"NAME", "name", cell_text},
     {"ACTION", "action", cell_text},
     {"WAITS FOR", "waits_for", cell_text},
+    {"REASON", "reason", cell_text},
     {0},
 };
 
@@ -117,10 +118,11 @@ static void print_node(const char *name, const struct api_response *response)
 /* `response` holds the response to the drain request. With --no-wait, prints only the notes. */
 static int await_drain(struct api *api, const char *name, struct api_response *response)
 {
-    struct wait wait = {.goal = GOAL_DRAINED,
-                        .name = name,
-                        .since = (uint64_t)json_number(response->json, "modify_index"),
-                        .deadline_ms = wait_deadline(options.no_wait ? 0 : options.timeout_ms)};
+    struct wait wait = {
+        .goal = GOAL_DRAINED,
+        .name = name,
+        .since = MIN(response->index, (uint64_t)json_number(response->json, "modify_index")),
+        .deadline_ms = wait_deadline(options.no_wait ? 0 : options.timeout_ms)};
     g_auto(api_response) failure = {0};
     api_learn_servers(api);
     message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &failure);

@@ -169,7 +169,8 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     bool is_job = to_its_end || json_is(spec, "restart", "temporary");
     if (!begin(api, spec, is_job && !has_schedule(spec), &response)) return api_fail(&response);
     if (waits) {
-        exit_code = to_its_end ? job_await(api, name, &response, options.timeout_ms, options.attach)
+        exit_code = to_its_end ? job_await(api, name, &response, options.timeout_ms, options.attach,
+                                           options.like != NULL)
                                : await_start(api, name, &response);
         if (exit_code != EXIT_DONE || options.attach) return exit_code;
         g_autofree char *path = api_path("/v1/children/", name, "");

@@ -38,7 +38,8 @@ static int run_trigger(const struct invocation *call)
     const char *name = call->arguments[0];
     uint64_t run = (uint64_t)json_number(json_member(response.json, "run"), "number");
     if (options.wait || options.attach) {
-        int exit_code = job_await(call->api, name, &response, options.timeout_ms, options.attach);
+        int exit_code =
+            job_await(call->api, name, &response, options.timeout_ms, options.attach, false);
         if (exit_code != EXIT_DONE || options.attach) return exit_code;
         g_autofree char *path = api_path("/v1/children/", name, "");
         wait_refresh(call->api, path, &response);

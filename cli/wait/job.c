@@ -74,7 +74,7 @@ static void show_output(struct api *api, const struct wait *wait, uint64_t epoch
 /* ---------------------------------------------------------------- its end */
 
 int job_await(struct api *api, const char *name, const struct api_response *written,
-              int64_t timeout_ms, bool shows_output)
+              int64_t timeout_ms, bool shows_output, bool is_one_off)
 {
     struct wait wait = {.goal = GOAL_COMPLETED,
                         .name = name,
@@ -87,5 +87,11 @@ int job_await(struct api *api, const char *name, const struct api_response *writ
     message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &response);
     if (verdict == NULL) return api_fail(&response);
     int exit_code = wait_report(verdict);
+    if (is_one_off && verdict->outcome == OUTCOME(UNPLACED)) {
+        g_autofree char *path = api_path("/v1/children/", name, "/stop");
+        if (!api_send(api, &(struct api_request){.method = "POST", .path = path}, &response))
+            return api_fail(&response);
+        fprintf(stderr, "%s: the run was cancelled\n", name);
+    }
     return verdict->exit_status != 0 ? verdict->exit_status : exit_code;
 }

@@ -16,9 +16,10 @@ option_parser job_parse_wait;
 /* Waits for the run that a write has begun, and with `shows_output` prints its output on stdout as
  * it comes. `written` is the response to that write. `timeout_ms` is -1 for no limit. Returns
  * the exit status of the run's process, or if that is 0 or unknown, the exit code of the outcome.
- * Any failure has been reported on stderr. */
+ * Any failure has been reported on stderr. With `is_one_off`, a job that fits on no node is
+ * stopped, so that it does not run after its failure was reported. */
 int job_await(struct api *api, const char *name, const struct api_response *written,
-              int64_t timeout_ms, bool shows_output);
+              int64_t timeout_ms, bool shows_output, bool is_one_off);
 
 /* Reads one run of a child into `response`. False, with the error there, if it is not kept. */
 bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_response *response);

@@ -307,10 +307,12 @@ int rollout_await(struct api *api, struct wait wait, cJSON *report)
     if (has_bar()) fputs("\r\033[K", stdout);
     if (response.exit_code != EXIT_DONE) return fail_to_read(wait.deployment, &response);
     const cJSON *deployment = json_put(report, "result", g_steal_pointer(&response.json));
+    const char *service = g_steal_pointer(&wait.name);
     message_autofree Brood__Verdict *verdict = wait_verdict(api, &wait, &response);
     if (verdict == NULL) return fail_to_read(wait.deployment, &response);
     g_autoptr(cJSON) json = json_encode(&verdict->base);
     for (size_t i = 0; i < G_N_ELEMENTS(members); i++)
         json_put(report, members[i], cJSON_DetachItemFromObject(json, members[i]));
+    if (service != NULL && outcome_is_reached(verdict->outcome)) return wait_report(verdict);
     return conclude(api, wait.deployment, deployment, verdict);
 }

@@ -19,7 +19,8 @@ void rollout_catch_interrupts(const char *ids);
 
 /* Waits for `wait.deployment`, and shows its progress if the output is for people. Returns the exit
  * code, explained on stderr unless it is 0. Adds the members `outcome`, `detail`, `notes` and
- * `result` (the deployment) to the object `report`, as far as they are known. */
+ * `result` (the deployment) to the object `report`, as far as they are known. With `wait.name`,
+ * success is not announced, because the caller has yet to wait for that service. */
 int rollout_await(struct api *api, struct wait wait, cJSON *report);
 
 #endif

@@ -6,6 +6,7 @@
 #include "http/api/services.h"
 #include "http/http_thread.h"
 #include "http/response.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/store/workload.h"
 
 #include <string.h>
@@ -184,7 +185,8 @@ static bool collect_child(const struct child_record *child, void *children)
     return true;
 }
 
-/* Drops the inputs that are exhausted or out of scope, and adds the workload's new children. */
+/* Drops the inputs that are exhausted or out of scope, and adds the workload's new children. Too
+ * many of them break the stream. */
 static void update_inputs(struct log_stream *log, const struct state *state, const char *name)
 {
     g_autoptr(GHashTable) known = g_hash_table_new(NULL, NULL);
@@ -204,6 +206,8 @@ static void update_inputs(struct log_stream *log, const struct state *state, con
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
+        log->broken |= log->inputs->len == LIMIT_MERGED_LOGS;
+        if (log->broken) break;
         struct log_source *source = add_input(log, child);
         if (log->from == NULL) continue;
         struct log_position from = resume_position(log, child->name);
@@ -403,6 +407,9 @@ void logs_get_merged(struct request *request)
         state_workload(state, name, &(struct workload){0}) && request->caller.denial == NULL;
     if (known) update_inputs(log, state, name);
     request_read_unlock(request);
-    if (known) review_now(request);
+    if (log->broken)
+        response_problem(request, FAULT_LIMIT, "", "cannot merge more than %d replicas",
+                         LIMIT_MERGED_LOGS);
+    else if (known) review_now(request);
     else services_respond_not_found(request, name);
 }

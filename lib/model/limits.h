@@ -70,6 +70,7 @@
 #define LIMIT_CHILDREN 200000    /* on the whole cluster: memory of a server */
 #define LIMIT_NODE_CHILDREN 4000 /* the warden's table */
 #define LIMIT_PROPOSALS 4096     /* waiting in a server's queue; more get 503 */
+#define LIMIT_MERGED_LOGS 256 /* replicas in one response; each needs a connection to its agent */
 #define LIMIT_IDEMPOTENCY_KEYS 10000
 #define LIMIT_IDEMPOTENCY_KEY_BYTES 128
 #define LIMIT_IDEMPOTENCY_MS 3600000

@@ -343,6 +343,17 @@ static Brood__DrainStep__Action plan_action(const struct state *state,
                                                                                 : DRAIN(STOP);
 }
 
+static const char *step_reason(const struct child_record *child, const Brood__DrainStep *step)
+{
+    if (step->action == DRAIN(MOVE)) return NULL;
+    if (step->waits_for != NULL) return "the availability budget is used up";
+    if (child->rare->pinned_node != NULL) return "its service has one replica on each node";
+    if (child_is_left_to_finish(child)) return "a running job cannot move";
+    if (!child_wants_to_run(child)) return "it is not meant to run again";
+    if (child_binding(child) != NULL && !child_binding(child)->rebind) return "bound to its data";
+    return child->spec->follows != NULL ? "it follows another child" : "no other node fits";
+}
+
 /* A follower that could move shares the fate of its target. `steps` maps names to their steps. */
 static Brood__DrainStep__Action inherit_action(const struct state *state,
                                                const struct child_record *child, GHashTable *steps)
@@ -397,5 +408,7 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
     for (guint i = 0; i < children->len; i++)
         if (plan->steps[i]->action == DRAIN(MOVE))
             plan->steps[i]->action = inherit_action(state, children->pdata[i], steps);
+    for (guint i = 0; i < children->len; i++)
+        plan->steps[i]->reason = g_strdup(step_reason(children->pdata[i], plan->steps[i]));
     return plan;
 }

@@ -13,6 +13,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -165,6 +166,19 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 
 /* ---------------------------------------------------------------- requests */
 
+/* As in a rollout, a running child is stopped only if it can be placed again. */
+static bool check_restart(const struct state *state, const struct child_record *child,
+                          struct fault *fault)
+{
+    if (child->state != BROOD__CHILD_STATE__RUNNING || child->want_down) return true;
+    g_auto(fit_scope) fit = fit_open(state, child, child);
+    struct node_load own = state_node_load(state, state_node(state, child->node));
+    if (fit_allows(&fit, own.node) || fit_find(&fit, NULL, NULL) != NULL) return true;
+    g_autofree char *why = fit_describe(&fit, &own);
+    return fault_set(fault, FAULT_CONFLICT, "", "cannot restart '%s': no node fits (%s: %s)",
+                     child->name, child->node, why);
+}
+
 bool check_child_request(const struct state *state, const Brood__ChildRequest *command,
                          struct apply_result *result)
 {
@@ -174,7 +188,9 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     return check_condition(command->condition, child->modify_index, &result->fault) &&
            (command->kind != BROOD__CHILD_REQUEST__KIND__REMOVE ||
             check_removal_room(state, command->name, &result->fault)) &&
-           child_request_check(state, child, command, &result->fault);
+           child_request_check(state, child, command, &result->fault) &&
+           (command->kind != BROOD__CHILD_REQUEST__KIND__RESTART ||
+            check_restart(state, child, &result->fault));
 }
 
 void apply_child_request(struct state *state, const Brood__ChildRequest *command,

@@ -76,6 +76,7 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
         if (record->deployment != 0) MESSAGE_SET(copy, deployment, record->deployment);
         MESSAGE_SET(copy, created, record->created);
         MESSAGE_SET(copy, revision, record->revision);
+        MESSAGE_SET(copy, first_revision, record->first_revision);
         g_ptr_array_add(snapshot->idempotency, copy);
     }
 }

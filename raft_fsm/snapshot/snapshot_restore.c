@@ -265,6 +265,7 @@ static const char *restore_idempotency(struct state *state,
     record->name = g_strdup(message->name);
     record->revision = message->revision;
     record->at_ms = message->at_ms;
+    record->first_revision = message->first_revision;
     record->digest = message->digest;
     record->deployment = message->deployment;
     record->created = message->created;

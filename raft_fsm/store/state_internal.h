@@ -105,6 +105,7 @@ struct idempotency {
     GList link; /* in state->idempotency_order */
     char *key;
     uint64_t revision, at_ms; /* when it was last used */
+    uint64_t first_revision;  /* when the request was applied */
     uint64_t digest;
     uint64_t deployment;
     char *name;

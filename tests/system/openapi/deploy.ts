@@ -43,7 +43,7 @@ for (const version of ["1", "2"]) {
 
 const broken = await release("3", "echo no database; exit 3");
 assert(broken.status === 409 && broken.data.deployment, JSON.stringify(broken));
-const deployment = await ok(brood.getDeployment(broken.data.deployment.id));
+const deployment = await ok(brood.getDeployment(broken.data.deployment));
 assert.equal(deployment.state, "rolled_back");
 assert.match(deployment.failing[0].log_tail ?? "", /no database/);
 assert.deepEqual(await runningVersions(), ["2", "2"]);

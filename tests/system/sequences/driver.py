@@ -133,7 +133,7 @@ class Driver:
             "apply?wait" if wait else "apply",
             {"manifests": manifests, "owner": owner, "prune": True, "allow_empty": allow_empty},
         )
-        if deployment := label and (reply.body.get("result") or reply.body.get("deployment")):
+        if deployment := label and reply.body.get("result"):
             self.deployments.setdefault(label, deployment["id"])
         return reply
 

@@ -250,7 +250,7 @@ START_TEST(a_job_s_output_is_shown_whole)
     int before = dup(STDOUT_FILENO);
     fflush(stdout);
     dup2(fileno(file), STDOUT_FILENO);
-    int exit_code = job_await(api, "late", &response, -1, true);
+    int exit_code = job_await(api, "late", &response, -1, true, false);
     dup2(before, STDOUT_FILENO);
     close(before);
     rewind(file);

@@ -74,6 +74,7 @@ def test_a_drain_keeps_a_service_available_and_says_what_it_waits_for(cluster):
     cluster.wait_all_running(3)
     plan = cluster.run("drain", "n1", "--dry-run")
     expect_equal((plan.returncode, plan.stdout.count("blocked")), (13, 3), f"the dry run: {plan}")
+    expect_equal(plan.stdout.count("no other node fits"), 3, f"the reasons: {plan}")
     drain(0, "n1", "--dry-run", "--force")
     expect_equal(cluster.node("n1")["state"], "ready", "the node after the dry runs")
     said = drain(13, "n1")

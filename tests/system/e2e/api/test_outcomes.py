@@ -32,7 +32,7 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
     waited(cluster, "POST", "services/web/reload")
     expect_equal(cluster.child("web-1")["reload"]["state"], "done", "the reload")
     canary = waited(cluster, "POST", "apply", manifest("2", 1), 409, "awaits_promotion")
-    waited(cluster, "POST", f"deployments/{canary['deployment']['id']}/promote")
+    waited(cluster, "POST", f"deployments/{canary['deployment']}/promote")
     expect_equal(versions(), ["2"] * 2, "after the promotion")
     waited(cluster, "POST", "services/web/rollback")
     waited(cluster, "POST", "services/web/scale", {"count": 3})
@@ -70,6 +70,48 @@ def test_a_run_is_waited_for_and_an_invalid_wait_writes_nothing(cluster):
     expect_equal(created["waiting_for"], "schedule", "what it waits for")
     triggered = waited(cluster, "POST", "children/nightly/trigger")
     expect_equal(triggered["run"]["state"], "succeeded", "the triggered run")
+    cluster.api("POST", "/v1/children/nightly/pause")
+    rows = [line.split()[:2] for line in cluster.run("ps").stdout.splitlines()]
+    expect(["nightly", "completed,paused"] in rows, rows)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_resent_request_reports_the_kill_that_the_original_caused(cluster):
+    stubborn = {"stop_signal": "SIGCONT", "shutdown_ms": 100}
+    waited(cluster, "POST", "apply", manifest("1", **stubborn))
+
+    def send_twice(path, body=None):
+        for attempt in range(2):
+            response = cluster.api(
+                "POST", f"/v1/{path}?wait", body, headers={"Idempotency-Key": path}, timeout=60
+            )
+            expect_equal(response["outcome"], "killed", f"attempt {attempt} of {path}")
+
+    send_twice("apply", manifest("2", **stubborn))
+    send_twice(f"nodes/{cluster.child('web-0')['node']}/drain")
+    cluster.wait_all_running(2)
+    send_twice("services/web/stop")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_restart_or_one_off_job_without_a_node_has_no_later_effect(cluster):
+    pid = waited(cluster, "PUT", "children/db", SLEEP, 201)["pid"]
+    job = ("run", "task", "--like", "db", "--", "/bin/true")
+    cluster.api("POST", "/v1/nodes/n1/cordon")
+    expect_equal(cluster.run("restart", "db").returncode, 4, "the exit code of restart")
+    expect_equal(cluster.run(*job).returncode, 5, "the exit code of run")
+    cluster.api("POST", "/v1/nodes/n1/uncordon")
+    expect_equal(cluster.child("task")["state"], "stopped", "the job")
+    expect_equal(cluster.child("db")["pid"], pid, "the process")
+    expect_equal(cluster.run(*job).returncode, 0, "the exit code of another run")
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_the_output_of_too_many_replicas_is_not_merged(cluster):
+    cluster.api("POST", "/v1/apply", manifest("1", count=256))
+    expect_equal(cluster.get("/v1/services/web/logs").status, 200, "at the limit")
+    cluster.api("POST", "/v1/apply", manifest("1", name="big", count=257))
+    expect_equal(cluster.get("/v1/services/big/logs").json["code"], "limit", "above it")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -239,7 +239,7 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         ],
     }
     os.chmod(cluster.directory, 0o711)
-    paused = cluster.api("POST", "/v1/apply?wait=running", manifest, status=409)["deployment"]
+    paused = cluster.api("POST", "/v1/apply?wait=running", manifest, status=409)["result"]
     expect(
         paused["state"] == "paused" and "HTTP status 404" in paused["failing"][0]["reason"],
         f"a rollout: {paused}",

@@ -25,7 +25,7 @@ BROKEN_STABLE_MS = 2000  # such a replica must get to its end within this time
 def web(cluster, release, bad="none", count=3, **fields):
     return {
         "name": "web",
-        "count": count,
+        **({} if count is None else {"count": count}),
         "groups": ["web"],
         "command": ["/bin/sh", "-c", SCRIPT, cluster.witness, cluster.witness_dir],
         "env": {"RELEASE": release, "BAD": bad, "CURE": os.path.join(cluster.directory, "cure")},
@@ -119,7 +119,7 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
     cluster.api("POST", f"/v1/apply?if_plan={trial['plan_id']}", second, status=412)
 
     third = manifest(cluster, web(cluster, "3", bad="web-1"), stable_ms=BROKEN_STABLE_MS)
-    broken = cluster.api("POST", "/v1/apply?wait=running", third, status=409)["deployment"]
+    broken = cluster.api("POST", "/v1/apply?wait=running", third, status=409)["result"]
     failing = broken["failing"][0]
     expect_equal(
         (broken["state"], failing["name"], releases(cluster)),
@@ -176,8 +176,9 @@ def test_a_rollout_replaces_replicas_in_turn_and_rolls_back_a_broken_release(clu
     )
 
 
-@pytest.mark.cluster(servers=1, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
-def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(cluster):
+@pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.parametrize(("count", "name"), [(None, "web"), (1, "web-0")])
+def test_a_rollout_obeys_start_first_and_dependencies(cluster, count, name):
     def release(number, test):
         jobs = {"restart": "temporary", "env": {"RELEASE": number}}
         return begin(
@@ -185,7 +186,7 @@ def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(clu
             manifest(
                 cluster,
                 {"name": "smoke", "command": [test], "after": {"web": "ready"}, **jobs},
-                web(cluster, number, count=1, start_first=True, after={"migrate": "completed"}),
+                web(cluster, number, count=count, start_first=True, after={"migrate": "completed"}),
                 {"name": "migrate", "command": ["/bin/true"], **jobs},
             ),
         )
@@ -197,7 +198,7 @@ def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(clu
     )
     expect_equal(
         [event["name"] for event in cluster.events(int(second[2:])) if event["type"] == "assigned"],
-        ["migrate", "web-0.next", "web-0", "smoke", "web-0.next", "web-0"],
+        ["migrate", f"{name}.next", name, "smoke", f"{name}.next", name],
         "starts",
     )
     expect_equal((fewest_ready(cluster, second), releases(cluster)), (1, ["1"]), "the only replica")
@@ -212,7 +213,7 @@ def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(clu
         stdin=json.dumps(
             manifest(
                 cluster,
-                web(cluster, "2", bad="web-0.next", count=1),
+                web(cluster, "2", bad=f"{name}.next", count=count),
                 start_first=True,
                 stable_ms=60000,
             )
@@ -224,17 +225,21 @@ def test_a_rollout_obeys_start_first_and_dependencies_and_survives_node_loss(clu
         f"a surge replica that fails: {done}",
     )
 
-    never = web(cluster, "3", count=1, ready={"type": "notify", "timeout_ms": 600000})
+    never = web(cluster, "3", count=count, ready={"type": "notify", "timeout_ms": 600000})
     late = outcome(
         cluster,
         begin(cluster, manifest(cluster, never, deadline_ms=500, on_failure="pause")),
         "paused",
     )
     expect("deadline" in late["reason"], late)
-    newer = begin(cluster, manifest(cluster, web(cluster, "4")))
+    newer = begin(cluster, manifest(cluster, web(cluster, "4", count=count)))
     expect_equal(outcome(cluster, late["id"], "aborted")["superseded_by"], newer, "the older one")
     expect_equal(outcome(cluster, newer, "succeeded")["supersedes"], late["id"], "the newer one")
 
+
+@pytest.mark.cluster(servers=1, agents=3, restart=False, lease_ms=SHORT_LEASE_MS)
+def test_a_rollout_survives_node_loss(cluster):
+    outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "4"))), "succeeded")
     frozen = cluster.kill(f"agent-{cluster.child('web-1')['node']}", signal.SIGSTOP)
     outcome(cluster, begin(cluster, manifest(cluster, web(cluster, "5"))), "succeeded")
     os.kill(frozen, signal.SIGCONT)

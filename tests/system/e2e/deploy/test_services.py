@@ -239,6 +239,17 @@ def test_a_rollback_returns_to_a_revision_or_a_release_whatever_happened_since(c
     expect_equal(running(), ([1] * size, 1), "after returning to the first release")
 
 
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("count", [None, 1], ids="count={}".format)
+def test_a_canary_that_is_the_only_instance_needs_no_promotion(cluster, count):
+    apply(cluster, DONE, web(1, count))
+    apply(cluster, DONE, web(2, count), canary=1)
+    expect_equal(releases(cluster), [2], "the canary")
+    check(cluster, CONFLICT, "promote", "web")
+    check(cluster, DONE, "rollback", "web")
+    expect_equal(releases(cluster), [1], "after the rollback")
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
@@ -267,9 +278,11 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
 
     # The policy still has a canary, but only an apply pauses for it.
     check(cluster, DONE, "deployments", "abort", canary(5))
+    said = says(cluster, ROLLOUT_FAILED, "mixed revisions", "scale", "web", "2")
+    expect("succeeded" not in said, said)
     finish = re.search(r"to finish the update: brood (.*)", cluster.run("status").stdout)[1]
     check(cluster, DONE, *finish.split())
-    expect_equal(releases(cluster), [5] * 3, "after following the advice")
+    expect_equal(releases(cluster), [5] * 2, "after following the advice")
     check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
 
 
