@@ -4,9 +4,10 @@
 #include "agent/agent_internal.h"
 #include "lib/base/clock.h"
 
-#define ANNOUNCE_MS 1000 /* how long the stops wait for a server at most */
-#define REPORT_MS 3000   /* for the last report to reach a server */
-#define FLUSH_MS 50      /* for the last message to reach the warden */
+#define ANNOUNCE_MS 1000       /* how long the stops wait for a server at most */
+#define REPORT_MS 3000         /* for the last report to reach a server */
+#define REPORT_STATES_MS 10000 /* the same, if states would be lost: enough for an election */
+#define FLUSH_MS 50            /* for the last message to reach the warden */
 
 static void finish(struct agent *agent)
 {
@@ -25,6 +26,13 @@ void agent_on_left(bool reported, void *data)
     finish(agent);
 }
 
+static void find_state(const struct supervisor_child_view *view, void *found)
+{
+    if (view->status != NULL && view->status->handoff != NULL &&
+        view->status->handoff->state != NULL)
+        *(bool *)found = true;
+}
+
 void agent_leave_check(struct agent *agent)
 {
     if (!agent->stops_all || agent->finished || agent->reporting_leave ||
@@ -33,7 +41,10 @@ void agent_leave_check(struct agent *agent)
     agent->reporting_leave = true;
     g_message("all children have stopped; releasing the lease");
     deadline_set(&agent->leave_limit, UINT64_MAX);
-    session_leave(agent->session, REPORT_MS);
+    bool has_states = false;
+    supervisor_each(agent->supervisor, find_state, &has_states);
+    bool waits = has_states && warden_link_delay_leave(agent->link, REPORT_STATES_MS, NULL);
+    session_leave(agent->session, waits ? REPORT_STATES_MS : REPORT_MS);
 }
 
 void agent_leave(struct agent *agent)

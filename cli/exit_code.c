@@ -44,6 +44,7 @@ const char *exit_code_meaning(enum exit_code code)
         [EXIT_KILLED] = "Success, but a child did not stop in time and was killed",
         [EXIT_AWAITS_PROMOTION] = "The canaries have passed, and the rollout awaits promotion",
         [EXIT_BLOCKED] = "The drain is blocked, and children still run on the node",
+        [EXIT_STATE_LOST] = "Success, but a hand-off failed and a child's state was lost",
     };
     return meanings[code];
 }
@@ -64,6 +65,7 @@ enum exit_code exit_code_of_outcome(Brood__Verdict__Outcome outcome)
     case OUTCOME(KILLED): return EXIT_KILLED;
     case OUTCOME(AWAITS_PROMOTION): return EXIT_AWAITS_PROMOTION;
     case OUTCOME(BLOCKED): return EXIT_BLOCKED;
+    case OUTCOME(STATE_LOST): return EXIT_STATE_LOST;
     case OUTCOME(FAILED):
     case OUTCOME(JOB_INTERRUPTED):
     default: return EXIT_FAILED;
@@ -72,7 +74,7 @@ enum exit_code exit_code_of_outcome(Brood__Verdict__Outcome outcome)
 
 bool exit_code_is_reached(int code)
 {
-    return code == EXIT_DONE || code == EXIT_KILLED;
+    return code == EXIT_DONE || code == EXIT_KILLED || code == EXIT_STATE_LOST;
 }
 
 static int severity(int code)
@@ -80,10 +82,11 @@ static int severity(int code)
     switch (code) {
     case EXIT_DONE: return 0;
     case EXIT_KILLED: return 1;
-    case EXIT_AWAITS_PROMOTION: return 2;
-    case EXIT_ROLLED_BACK: return 3;
-    case EXIT_ROLLOUT_FAILED: return 5;
-    default: return 4;
+    case EXIT_STATE_LOST: return 2;
+    case EXIT_AWAITS_PROMOTION: return 3;
+    case EXIT_ROLLED_BACK: return 4;
+    case EXIT_ROLLOUT_FAILED: return 6;
+    default: return 5;
     }
 }
 

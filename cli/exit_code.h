@@ -20,6 +20,7 @@ enum exit_code {
     EXIT_KILLED = 11, /* done, but a child did not end in time and was killed */
     EXIT_AWAITS_PROMOTION = 12,
     EXIT_BLOCKED = 13,
+    EXIT_STATE_LOST = 14,
     EXIT_CODES
 };
 
@@ -27,7 +28,7 @@ enum exit_code {
 const char *exit_code_meaning(enum exit_code code);
 
 enum exit_code exit_code_of_outcome(Brood__Verdict__Outcome outcome);
-/* Whether the requested state was reached: EXIT_DONE or EXIT_KILLED. */
+/* Whether the requested state was reached: EXIT_DONE, EXIT_KILLED or EXIT_STATE_LOST. */
 bool exit_code_is_reached(int code);
 /* The exit code of a command with two results. Of two equally bad ones, it is the first. */
 int exit_code_worse(int first, int second);

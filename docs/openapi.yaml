@@ -747,6 +747,12 @@ paths:
         - {"$ref": "#/components/parameters/wait_for_process"}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/stable_ms"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ChildRestartRequest"}
+            example: {"discard_state": true}
       responses:
         "200":
           description: "The child"
@@ -3332,12 +3338,12 @@ components:
     wait:
       name: wait
       in: query
-      description: "Respond once the outcome is known (docs/reference/outcomes.md). The value is `true` or empty, or names the goal. Unless `outcome` is `succeeded` or `killed`, the response is a problem document"
+      description: "Respond once the outcome is known (docs/reference/outcomes.md). The value is `true` or empty, or names the goal. Unless `outcome` is `succeeded`, `killed` or `state_lost`, the response is a problem document"
       schema: {"type": "string", "example": "true"}
     wait_for_process:
       name: wait
       in: query
-      description: "Respond once the outcome is known (docs/reference/outcomes.md). `true`, or no value, selects the usual goal of the request. Unless `outcome` is `succeeded` or `killed`, the response is a problem document"
+      description: "Respond once the outcome is known (docs/reference/outcomes.md). `true`, or no value, selects the usual goal of the request. Unless `outcome` is `succeeded`, `killed` or `state_lost`, the response is a problem document"
       schema: {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped"]}
     timeout_ms:
       name: timeout_ms
@@ -3548,8 +3554,8 @@ components:
         fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next revision. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
-        handoff: {"type": "integer", "format": "int64", "nullable": true, "description": "When this number changes, the agent requests the process's state."}
-        handoff_within_ms: {"type": "integer", "format": "int64", "nullable": true}
+        handoff: {"type": "integer", "format": "int64", "nullable": true, "description": "When this number changes, the agent requests the process's state. With DOWN it equals the epoch, and the stop follows."}
+        handoff_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true}
         handoff_state:
           type: "object"
           properties:
@@ -3557,7 +3563,7 @@ components:
             text: {"type": "string"}
             conflict: {"type": "boolean", "nullable": true}
           nullable: true
-          description: "The state to pass to the process once it is ready."
+          description: "The state to pass to the process before any call."
         marks:
           type: "array"
           items:
@@ -3657,7 +3663,7 @@ components:
         groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
         handoff: {"type": "string", "enum": ["asked", "exported", null], "nullable": true, "description": "Progress of a hand-off: the process's state has been requested, or the state is exported and waiting for the next process."}
-        handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, or did not get its state."}
+        handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, lost its state in its last planned stop, or has not read its state."}
         waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
@@ -3693,6 +3699,11 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Child"}}
         next_cursor: {"type": "string", "nullable": true}
+    ChildRestartRequest:
+      type: "object"
+      additionalProperties: false
+      properties:
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
     ChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
@@ -3714,7 +3725,7 @@ components:
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label to a port number, or to 0 for any free port. The child gets each number in `BROOD_PORT_<LABEL>`. A label has up to 32 characters from `a-z`, `0-9`, `_` and `-`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD`. Each line is one JSON object."}
-        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "How long a child with a channel has to hand off its state before it moves. 0 disables the hand-off."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "How long a child with a channel has to hand off its state in a planned stop. Calls in progress first get the same time to finish. 0 disables hand-offs."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into the directory `BROOD_ARTIFACTS` before it starts the child."}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job. A job is started again only if it fails, and at most `retries` times."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Exit codes that count as success in addition to 0."}
@@ -3777,10 +3788,10 @@ components:
         fetch_trouble: {"type": "string"}
         handoff:
           type: "object"
-          description: "A child's response to the request for its state, before it is moved."
+          description: "A child's response to the request for its state, before a planned stop."
           properties:
             index: {"type": "integer", "format": "int64"}
-            kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing"], "x-default": "nothing"}
+            kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing", "unused"], "x-default": "nothing"}
             state: {"type": "string"}
             reason: {"type": "string"}
         handoff_delivered: {"type": "integer", "format": "int64"}
@@ -3790,7 +3801,7 @@ components:
           description: "Of an overlapping older epoch: its response to the notice that it has been replaced."
           properties:
             index: {"type": "integer", "format": "int64"}
-            kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing"], "x-default": "nothing"}
+            kind: {"type": "string", "enum": ["restart", "resume", "ignore", "nothing", "unused"], "x-default": "nothing"}
             state: {"type": "string"}
             reason: {"type": "string"}
         last_failure: {"type": "string", "nullable": true, "description": "While the child is starting again: how its previous process ended."}
@@ -3996,7 +4007,7 @@ components:
         reason: {"type": "string", "maxLength": 1024}
     Deployment:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "state_lost", "discard_state"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -4056,6 +4067,8 @@ components:
         outcome: {"allOf": [{"$ref": "#/components/schemas/Outcome"}], "description": "`pending` while it is running, or paused on request."}
         status_text: {"type": "string", "description": "Its state for people, such as \"rolling back\"."}
         killed: {"type": "string", "nullable": true, "description": "The first of its children that did not stop in time and was killed."}
+        state_lost: {"type": "string", "nullable": true, "description": "The first of its children whose hand-off failed."}
+        discard_state: {"type": "boolean", "description": "Its children are stopped without a hand-off."}
     DeploymentList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4091,7 +4104,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, handoff_discarded, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -4413,8 +4426,8 @@ components:
         history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
     Outcome:
       type: "string"
-      description: "`succeeded` and `killed` mean that the requested state was reached. `pending` is not final."
-      enum: ["pending", "succeeded", "killed", "failed", "job_interrupted", "not_found", "conflict", "superseded", "not_tried", "unplaced", "rollout_failed", "timed_out", "rolled_back", "awaits_promotion", "blocked"]
+      description: "`succeeded`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
+      enum: ["pending", "succeeded", "killed", "failed", "job_interrupted", "not_found", "conflict", "superseded", "not_tried", "unplaced", "rollout_failed", "timed_out", "rolled_back", "awaits_promotion", "blocked", "state_lost"]
     Pace:
       type: "object"
       description: "Overrides these fields of the update policy for one deployment."
@@ -4428,6 +4441,7 @@ components:
       properties:
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
     Placement:
       type: "object"
       additionalProperties: false
@@ -4571,6 +4585,7 @@ components:
         to: {"type": "string", "description": "The release to return to. Default: only the latest release is undone.", "example": "d-17"}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
     ReloadSpec:
       type: "object"
       description: "How the child is reloaded."
@@ -4634,6 +4649,7 @@ components:
         revision: {"type": "integer", "format": "int64", "minimum": 1, "description": "The revision to return to. Default: the previous one that ran well."}
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the deployment's `by`."}
+        discard_state: {"type": "boolean", "description": "Start the new processes without the state of the old ones (docs/guides/handoff.md)."}
     Route:
       type: "object"
       description: "An item of GET /v1/routes."

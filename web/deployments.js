@@ -174,6 +174,7 @@ function titleOf(one, state) {
   return [
     element('strong', {}, one.supervisor ? `${one.supervisor} ${one.id}` : one.id), state,
     one.killed && element('span', {class: 'tag'}, `${one.killed} was killed`),
+    one.state_lost && element('span', {class: 'tag'}, `${one.state_lost} lost its state`),
     one.kind !== 'apply' && element('span', {class: 'tag'}, one.kind),
     message && element('span', {}, message),
     one.git_sha && element('span', {class: 'label', title: one.git_sha}, one.git_sha.slice(0, 8)),

@@ -111,6 +111,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         utc_format(facts->due_at_ms, due_at);
         add(variables, PREFIX "DUE_AT=%s", due_at);
     }
+    if (facts->gets_state) add(variables, PREFIX "HANDOFF=1");
     if (facts->artifacts != NULL) add(variables, PREFIX "ARTIFACTS=%s", facts->artifacts);
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
     for (size_t i = 0; i < facts->port_count; i++)

@@ -13,6 +13,7 @@ struct environment_facts {
     const char *artifacts; /* their directory; NULL: no artifacts */
     uint64_t revision, epoch;
     uint32_t incarnation;
+    bool gets_state;                /* its channel begins with end_handoff */
     uint64_t due_at_ms;             /* since 1970; 0: no schedule has started it */
     Brood__PortEntry *const *ports; /* the allocated ports; none is 0 */
     size_t port_count;

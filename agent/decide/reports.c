@@ -96,6 +96,11 @@ bool reports_ready(const struct reports *reports)
     return reports->under_way->len == 0 && reports->queue.length > 0;
 }
 
+bool reports_remain(const struct reports *reports)
+{
+    return reports->queue.length > 0;
+}
+
 bool reports_idle(const struct reports *reports)
 {
     return reports->under_way->len == 0 && reports->queue.length == 0;

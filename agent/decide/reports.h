@@ -17,6 +17,8 @@ void reports_free(struct reports *reports);
 void reports_put(struct reports *reports, const Brood__ChildStatus *status);
 /* Whether statuses are queued and no batch is in flight. */
 bool reports_ready(const struct reports *reports);
+/* Whether statuses are queued behind the batch in flight. */
+bool reports_remain(const struct reports *reports);
 /* Whether nothing is queued and no batch is in flight. */
 bool reports_idle(const struct reports *reports);
 

@@ -20,6 +20,8 @@ struct channels {
     GSequence *due;          /* struct channel_call, by due_ms */
     struct deadline timer;
     uint64_t last_id;
+    bool (*gate_is_open)(const char *name, void *data);
+    void *gate_data;
     size_t waiting_bytes;
     unsigned handles; /* open ones: the timer's, and one for each connection */
     bool closing;
@@ -328,6 +330,10 @@ static struct connection *find(struct channels *channels, const struct channel_o
     if (connection == NULL || (order->epoch != 0 && order->epoch != connection->epoch)) return NULL;
     *refusal = CHANNEL_TOO_LARGE;
     if (order->key != NULL && order->value.size > LIMIT_MESSAGE_BYTES) return NULL;
+    if (order->control) return connection;
+    *refusal = CHANNEL_CLOSED;
+    if (channels->gate_is_open != NULL && !channels->gate_is_open(order->name, channels->gate_data))
+        return NULL;
     *refusal = CHANNEL_BUSY;
     if (connection->calls.length >= CHANNEL_CALLS_MAX ||
         connection->waiting_bytes + order->value.size > CHANNEL_QUEUE_BYTES ||
@@ -376,6 +382,26 @@ struct channel_call *channel_call(struct channels *channels, const struct channe
                                   enum channel_outcome *refusal)
 {
     return begin(channels, order, true, NULL, refusal);
+}
+
+void channels_set_gate(struct channels *channels, bool (*is_open)(const char *name, void *data),
+                       void *data)
+{
+    channels->gate_is_open = is_open;
+    channels->gate_data = data;
+}
+
+bool channel_has_calls(struct channels *channels, const char *name)
+{
+    const struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    return connection != NULL && connection->calls.length > 0;
+}
+
+void channel_expire_calls(struct channels *channels, const char *name)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    while (connection != NULL && connection->calls.length > 0)
+        call_finish(g_queue_peek_head(&connection->calls), CHANNEL_TIMEOUT, NULL);
 }
 
 /* ---------------------------------------------------------------- opening and closing */

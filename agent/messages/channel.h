@@ -24,6 +24,11 @@ struct channels *channels_open(uv_loop_t *loop);
 /* Ends all pending calls with CHANNEL_ENDED. Freed in a later loop iteration. Accepts NULL. */
 void channels_close(struct channels *channels);
 
+/* Sets the function that tells whether a child's gate is open. At a closed gate, calls and messages
+ * are refused with CHANNEL_CLOSED. Without a function, all gates are open. */
+void channels_set_gate(struct channels *channels, bool (*is_open)(const char *name, void *data),
+                       void *data);
+
 /* Takes ownership of `fd`, a live process's channel (-1: does nothing), and closes an earlier
  * channel of that name. `adopted`: the process was started before this agent. */
 void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
@@ -37,6 +42,7 @@ enum channel_outcome {
     CHANNEL_TIMEOUT,   /* it does not read, or does not respond */
     CHANNEL_ENDED,     /* its process has ended, or closed the channel, before that */
     CHANNEL_NONE,      /* there is no open channel of that name and epoch */
+    CHANNEL_CLOSED,    /* not delivered: the process does not take calls at present */
     CHANNEL_BUSY,      /* too much is queued for the child */
     CHANNEL_TOO_LARGE, /* the value is larger than LIMIT_MESSAGE_BYTES */
 };
@@ -53,6 +59,7 @@ struct channel_order {
     const char *key;        /* of the value: "body", "state"; NULL: it has none */
     struct json_text value; /* one line of good JSON; copied */
     uint64_t timeout_ms;
+    bool control;      /* brood's own line: it passes a closed gate and a full queue */
     channel_done done; /* exactly once, after the function has returned, unless cancelled. NULL
                         * (for channel_send only): nobody wants to know */
     void *data;
@@ -72,6 +79,10 @@ struct channel_call *channel_request(struct channels *channels, const struct cha
                                      const char *const *responses, enum channel_outcome *refusal);
 struct channel_call *channel_call(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal);
+/* Whether a call or message to the child is in progress. */
+bool channel_has_calls(struct channels *channels, const char *name);
+/* Ends those with CHANNEL_TIMEOUT. Later replies are ignored. */
+void channel_expire_calls(struct channels *channels, const char *name);
 /* Has that process read all that was written to it? */
 enum channel_unread {
     CHANNEL_UNREAD_NONE,

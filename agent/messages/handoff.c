@@ -1,10 +1,11 @@
 #include "agent/messages/handoff.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include "lib/model/json/json.h"
 #include <inttypes.h>
 #include <string.h>
 
-#define READ_STEP_MS 20        /* how often to poll whether the state has been read */
+#define POLL_MAX_MS 20 /* between polls for the end of the calls, or for the read of the state */
 #define READ_STEP_LATE_MS 1000 /* the same, after the timeout */
 #define DELIVER_WITHIN_MS 5000 /* if the spec has no handoff_timeout_ms */
 
@@ -29,7 +30,11 @@ struct handoff_request {
     struct channel_call *call;  /* NULL: refused, or written */
     enum channel_outcome begun; /* the reason for a refusal */
     uint64_t due_ms;            /* when to call advance */
-    uint64_t limit_ms;          /* by when the state should be read; 0: an error was reported */
+    uint64_t limit_ms; /* for the calls to end, or the state to be read; 0: an error was reported */
+    uint64_t began_ms;
+    bool awaits_calls; /* begin_handoff has not been sent yet */
+    bool may_cancel;   /* the stop is cancelled if the hand-off fails */
+    Brood__PlannedStop__Cause cause;
     uint64_t within_ms;
 };
 
@@ -52,6 +57,7 @@ static struct handoff_request *handoff_request_new(struct handoffs *handoffs,
                                         .incarnation = effect->incarnation,
                                         .index = index,
                                         .delivers = delivers,
+                                        .began_ms = clock_boot_ms(),
                                         .due_ms = UINT64_MAX};
     g_ptr_array_add(handoffs->requests, request);
     return request;
@@ -63,6 +69,12 @@ static void wake_again(struct handoffs *handoffs)
     for (guint i = 0; i < handoffs->requests->len; i++)
         due_ms = MIN(due_ms, ((struct handoff_request *)handoffs->requests->pdata[i])->due_ms);
     deadline_set(&handoffs->timer, due_ms);
+}
+
+/* Callers wait at the closed gate meanwhile, so the first polls are close together. */
+static void poll_again(struct handoff_request *request, uint64_t now_ms)
+{
+    request->due_ms = now_ms + MIN(1 + (now_ms - request->began_ms) / 8, POLL_MAX_MS);
 }
 
 /* A refusal is handled by the timer: no event may be fed while effects are being carried out. */
@@ -79,13 +91,15 @@ static char *describe_outcome(const struct handoff_request *request, enum channe
 {
     const char *does = request->delivers ? "read the state" : "respond";
     switch (outcome) {
-    case CHANNEL_DONE: break;
+    case CHANNEL_DONE:
+    case CHANNEL_BUSY: break;
     case CHANNEL_TIMEOUT: return g_strdup_printf("the child did not %s in time", does);
+    case CHANNEL_CLOSED:
     case CHANNEL_ENDED:
         return g_strdup_printf("the child exited or closed its channel before it could %s", does);
     case CHANNEL_NONE: return g_strdup("the child's channel is not open");
-    case CHANNEL_BUSY: return g_strdup("too many messages are queued for the child");
-    case CHANNEL_TOO_LARGE: return g_strdup("the state is too large");
+    case CHANNEL_TOO_LARGE:
+        return g_strdup_printf("the state exceeds the limit of %u bytes", LIMIT_HANDOFF_BYTES);
     }
     return g_strdup("invalid response from the child");
 }
@@ -129,6 +143,8 @@ static void parse_response(struct handoff_request *request, const struct channel
     } else if (strcmp(line->type, "ignore") == 0) {
         feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__IGNORE, NULL, NULL);
     } else if (line->state.size > 0) {
+        /* A call that is answered after this point may be missing from the state. */
+        channel_expire_calls(request->handoffs->channels, request->name);
         g_autofree char *state = g_strndup(line->state.text, line->state.size);
         feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__RESUME, state, NULL);
     } else {
@@ -147,35 +163,64 @@ static void on_response(enum channel_outcome outcome, const struct channel_line 
     wake_again(request->handoffs);
 }
 
-static void send_request(struct handoffs *handoffs, const struct supervisor_effect *effect,
-                         const char *type, uint64_t index, int64_t within_ms)
+static void send_request(struct handoff_request *request)
 {
-    struct handoff_request *request = handoff_request_new(handoffs, effect, false, index);
+    g_autofree char *cause = g_strdup_printf(
+        "\"%s\"", json_enum_name(&brood__planned_stop__cause__descriptor, (int)request->cause));
     enum channel_outcome refusal;
-    struct channel_order order = {.name = effect->name,
-                                  .epoch = effect->epoch,
-                                  .type = type,
-                                  .timeout_ms = (uint64_t)MAX(1, within_ms),
+    struct channel_order order = {.name = request->name,
+                                  .epoch = request->epoch,
+                                  .type = request->conflicts ? "resolve_conflict" : "begin_handoff",
+                                  .key = request->conflicts ? NULL : "reason",
+                                  .value = {cause, strlen(cause)},
+                                  .timeout_ms = MAX(1, request->within_ms),
+                                  .control = true,
                                   .done = on_response,
                                   .data = request};
-    request->conflicts = index == 0;
-    g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, type, effect->name, effect->epoch,
-              order.timeout_ms);
-    struct channel_call *call = channel_request(handoffs->channels, &order, responses, &refusal);
+    request->awaits_calls = false;
+    g_message("%s name=%s epoch=%" PRIu64 " within_ms=%" PRIu64, order.type, order.name,
+              order.epoch, order.timeout_ms);
+    struct channel_call *call =
+        channel_request(request->handoffs->channels, &order, responses, &refusal);
     begun(request, call, refusal);
+}
+
+/* If the stop cannot be cancelled, a call that does not finish must not cost the whole state. */
+static void await_calls(struct handoff_request *request, uint64_t now_ms)
+{
+    struct channels *channels = request->handoffs->channels;
+    bool has_calls = channel_has_calls(channels, request->name);
+    if (channel_unread(channels, request->name, request->epoch, request->incarnation) ==
+        CHANNEL_UNREAD_GONE)
+        feed_no_response(request, CHANNEL_ENDED);
+    else if (has_calls && now_ms < request->limit_ms) poll_again(request, now_ms);
+    else if (has_calls && request->may_cancel)
+        feed_response(request, BROOD__HANDOFF_RESPONSE__KIND__NOTHING, NULL,
+                      (char *)"the calls in progress did not finish in time");
+    else send_request(request);
 }
 
 void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
     const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
-    send_request(handoffs, effect, "begin_handoff", assignment->handoff,
-                 assignment->handoff_within_ms);
+    struct handoff_request *request =
+        handoff_request_new(handoffs, effect, false, assignment->handoff);
+    request->awaits_calls = true;
+    request->may_cancel = assignment->want == BROOD__ASSIGNMENT__WANT__UP;
+    request->cause = assignment->handoff_cause;
+    request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
+    request->limit_ms = request->began_ms + effect->delay_ms;
+    request->due_ms = request->began_ms;
+    wake_again(handoffs);
 }
 
 void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect)
 {
     const Brood__Assignment *assignment = supervisor_assignment(handoffs->supervisor, effect->name);
-    send_request(handoffs, effect, "resolve_conflict", 0, assignment->spec->handoff_timeout_ms);
+    struct handoff_request *request = handoff_request_new(handoffs, effect, false, 0);
+    request->conflicts = true;
+    request->within_ms = (uint64_t)assignment->spec->handoff_timeout_ms;
+    send_request(request);
 }
 
 /* ---------------------------------------------------------------- delivery */
@@ -193,30 +238,6 @@ static void feed_delivered(struct handoff_request *request, const char *error_te
                             request->handoffs->data);
 }
 
-static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data);
-
-static void send_state(struct handoff_request *request)
-{
-    const Brood__Assignment *assignment =
-        supervisor_assignment(request->handoffs->supervisor, request->name);
-    const Brood__HandoffState *waiting = assignment != NULL ? assignment->handoff_state : NULL;
-    if (waiting == NULL || waiting->text == NULL || waiting->index != request->index) {
-        request->over = true;
-        return;
-    }
-    enum channel_outcome refusal;
-    struct channel_order order = {.name = request->name,
-                                  .epoch = request->epoch,
-                                  .type = waiting->conflict ? "resolve_conflict" : "end_handoff",
-                                  .key = "state",
-                                  .value = {waiting->text, strlen(waiting->text)},
-                                  .timeout_ms = request->within_ms,
-                                  .done = on_written,
-                                  .data = request};
-    struct channel_call *call = channel_send(request->handoffs->channels, &order, &refusal);
-    begun(request, call, refusal);
-}
-
 /* Reports the error once. Delivery continues, so a slow reader still gets its state. */
 static void report_error(struct handoff_request *request, enum channel_outcome outcome)
 {
@@ -226,21 +247,13 @@ static void report_error(struct handoff_request *request, enum channel_outcome o
     feed_delivered(request, error_text);
 }
 
-static void not_written(struct handoff_request *request, enum channel_outcome outcome)
-{
-    report_error(request, outcome);
-    request->over = outcome != CHANNEL_TIMEOUT && outcome != CHANNEL_BUSY;
-    request->begun = CHANNEL_BUSY; /* to be sent again */
-    request->due_ms = clock_boot_ms() + (request->over ? 0 : READ_STEP_LATE_MS);
-}
-
 static void on_written(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
     struct handoff_request *request = data;
     (void)line;
     request->call = NULL;
     request->due_ms = clock_boot_ms();
-    if (outcome != CHANNEL_DONE) not_written(request, outcome);
+    request->begun = outcome;
     wake_again(request->handoffs);
 }
 
@@ -250,32 +263,20 @@ static void poll_read(struct handoff_request *request, uint64_t now_ms)
 {
     enum channel_unread unread = channel_unread(request->handoffs->channels, request->name,
                                                 request->epoch, request->incarnation);
+    const Brood__ChildStatus *status =
+        supervisor_status(request->handoffs->supervisor, request->name);
+    if (status != NULL && status->state == BROOD__CHILD_STATE__STARTING)
+        request->limit_ms = now_ms + request->within_ms; /* the time counts from its readiness */
     if (unread == CHANNEL_UNREAD_NONE) {
         request->over = true;
         feed_delivered(request, NULL);
     } else if (unread == CHANNEL_UNREAD_GONE) {
         request->over = true; /* its next process is given the state */
     } else if (now_ms < request->limit_ms) {
-        request->due_ms = now_ms + READ_STEP_MS;
+        poll_again(request, now_ms);
     } else {
         report_error(request, CHANNEL_TIMEOUT);
         request->due_ms = now_ms + READ_STEP_LATE_MS;
-    }
-}
-
-/* Reports a failed send, then retries while the process lives. */
-static void retry_send(struct handoff_request *request)
-{
-    bool again = request->limit_ms == 0;
-    if (channel_unread(request->handoffs->channels, request->name, request->epoch,
-                       request->incarnation) == CHANNEL_UNREAD_GONE &&
-        again) {
-        request->over = true;
-    } else if (again) {
-        send_state(request);
-        if (request->call == NULL) request->due_ms = clock_boot_ms() + READ_STEP_LATE_MS;
-    } else {
-        not_written(request, request->begun);
     }
 }
 
@@ -287,7 +288,19 @@ void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_e
     int64_t within_ms = assignment->spec->handoff_timeout_ms;
     request->within_ms = within_ms > 0 ? (uint64_t)within_ms : DELIVER_WITHIN_MS;
     request->limit_ms = clock_boot_ms() + request->within_ms;
-    send_state(request);
+    const Brood__HandoffState *waiting = assignment->handoff_state;
+    enum channel_outcome refusal;
+    struct channel_order order = {.name = request->name,
+                                  .epoch = request->epoch,
+                                  .type = waiting->conflict ? "resolve_conflict" : "end_handoff",
+                                  .key = "state",
+                                  .value = {waiting->text, strlen(waiting->text)},
+                                  .timeout_ms = UINT32_MAX, /* while the process lives */
+                                  .control = true,
+                                  .done = on_written,
+                                  .data = request};
+    struct channel_call *call = channel_send(handoffs->channels, &order, &refusal);
+    begun(request, call, refusal);
 }
 
 /* ---------------------------------------------------------------- the timer */
@@ -297,9 +310,16 @@ static void advance(struct handoff_request *request, uint64_t now_ms)
     request->due_ms = UINT64_MAX;
     if (request->over || request->call != NULL) return;
     bool refused = request->begun != CHANNEL_DONE;
-    if (request->delivers && refused) retry_send(request);
-    else if (request->delivers) poll_read(request, now_ms);
-    else if (refused) feed_no_response(request, request->begun);
+    if (request->awaits_calls) {
+        await_calls(request, now_ms);
+    } else if (!request->delivers) {
+        feed_no_response(request, request->begun);
+    } else if (refused) {
+        request->over = true;
+        report_error(request, request->begun);
+    } else {
+        poll_read(request, now_ms);
+    }
 }
 
 static void on_timer(void *data)
@@ -316,6 +336,11 @@ static void on_timer(void *data)
     wake_again(handoffs);
 }
 
+static bool gate_is_open(const char *name, void *supervisor)
+{
+    return supervisor_admits_calls(supervisor, name);
+}
+
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
                                const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
@@ -326,6 +351,7 @@ struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
         .channels = channels, .supervisor = supervisor, .feed = feed, .data = data};
     handoffs->requests = g_ptr_array_new_with_free_func(handoff_request_free);
     deadline_open(&handoffs->timer, loop, on_timer, handoffs);
+    channels_set_gate(channels, gate_is_open, (void *)supervisor);
     return handoffs;
 }
 

@@ -8,8 +8,9 @@
 #include <uv.h>
 
 struct handoffs;
-/* Borrows `channels` and `supervisor`, from which it reads the assignments. `feed` receives the
- * results. It is called from the loop, never from one of these functions. */
+/* Borrows `channels` and `supervisor`, from which it reads the assignments, and which decides from
+ * now on whether the channels' gates are open. `feed` receives the results. It is called from the
+ * loop, never from one of these functions. */
 struct handoffs *handoffs_open(uv_loop_t *loop, struct channels *channels,
                                const struct supervisor *supervisor,
                                void (*feed)(const struct supervisor_event *event, void *data),
@@ -21,7 +22,7 @@ void handoffs_close(struct handoffs *handoffs);
 void handoffs_request_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
 /* Carries out EFFECT_CONFLICT_REQUEST. */
 void handoffs_resolve_conflict(struct handoffs *handoffs, const struct supervisor_effect *effect);
-/* Carries out EFFECT_HANDOFF_DELIVER. Retries for as long as the process lives. */
+/* Carries out EFFECT_HANDOFF_DELIVER. Waits for as long as the process lives. */
 void handoffs_deliver_state(struct handoffs *handoffs, const struct supervisor_effect *effect);
 
 #endif

@@ -100,6 +100,9 @@ static void conclude(struct recipient *recipient, enum channel_outcome outcome,
              "the child exited or closed its channel before the request completed: it "
              "may or may not have acted on the message");
         break;
+    case CHANNEL_CLOSED:
+        fail(recipient, "not_running", FAULT_UNAVAILABLE, "the child is starting or stopping");
+        break;
     case CHANNEL_NONE:
         if (request->hooks.runs(recipient->name, recipient->epoch, request->hooks.data)) {
             fail(recipient, "error", FAULT_CONFLICT, "the child has closed its channel");

@@ -311,7 +311,7 @@ static void on_reported(struct request_slot *slot, struct call_response *respons
     reports_failed(session->reports);
     if (response->status == 409) {
         if (session->leave_acknowledged == LEAVE_FINAL)
-            session_finish_leave(session); /* the first batch has ended the session */
+            session_finish_leave(session); /* the final report has ended the session */
         else session_lost(session, "a server refused the agent's status report");
         return;
     }
@@ -334,9 +334,11 @@ static void session_send_reports(void *data)
     report.sequence = ++session->report_sequence;
     report.children =
         (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports, &report.n_children);
-    report.has_shutting_down = report.shutting_down = session->leave == LEAVE_ANNOUNCED;
-    report.has_leaving = report.leaving = session->leave == LEAVE_FINAL;
-    session->leave_sent = session->leave;
+    /* The final report ends the session, so it must follow all statuses: they may carry states. */
+    bool is_early = session->leave == LEAVE_FINAL && reports_remain(session->reports);
+    session->leave_sent = is_early ? LEAVE_ANNOUNCED : session->leave;
+    report.has_shutting_down = report.shutting_down = session->leave != LEAVE_NONE;
+    report.has_leaving = report.leaving = session->leave_sent == LEAVE_FINAL;
     request_slot_send(slot, "POST", "/reports", &report.base, REPORT_TIMEOUT_MS);
 }
 

@@ -2,6 +2,7 @@
 #include "agent/decide/check_policy.h"
 #include "agent/decide/environment.h"
 #include "agent/decide/restart_policy.h"
+#include "agent/decide/supervisor/supervisor.h"
 #include "agent/start/account.h"
 #include "agent/start/port_owner.h"
 #include "lib/base/message.h"
@@ -389,6 +390,8 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .revision = assignment->revision,
         .epoch = assignment->epoch,
         .incarnation = status->incarnation,
+        .gets_state =
+            assignment_has_state(assignment, status) && !assignment->handoff_state->conflict,
         .due_at_ms = assignment->due_at,
         .ports = status->ports,
         .port_count = status->n_ports,

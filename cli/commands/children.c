@@ -10,7 +10,7 @@
 
 static struct {
     char *node;
-    bool rebind, purge;
+    bool rebind, purge, discard_state;
 } options;
 
 static const struct cli_option move_options[] = {
@@ -196,7 +196,8 @@ static int restart_children(struct api *api, GPtrArray *names)
                                          .suffix = "/restart",
                                          .accepted = "restart requested",
                                          .goal = GOAL_RUNNING};
-    return send_and_await(api, (char **)names->pdata, (int)names->len, &action, NULL);
+    return send_and_await(api, (char **)names->pdata, (int)names->len, &action,
+                          options.discard_state ? "{\"discard_state\":true}" : NULL);
 }
 
 static int run_restart(const struct invocation *call)
@@ -204,6 +205,7 @@ static int run_restart(const struct invocation *call)
     g_autoptr(GPtrArray) children = g_ptr_array_new();
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
+    if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
     for (int i = 0; i < call->count && exit_code_is_reached(exit_code); i++) {
         resource_autoclear struct resource resource = {.name = call->arguments[i]};
         int own = resource_resolve(call->api, &resource);
@@ -220,6 +222,12 @@ static int run_restart(const struct invocation *call)
     return exit_code_worse(exit_code, restart_children(call->api, children));
 }
 
+static const struct cli_option restart_options[] = {
+    {"discard-state", 0, OPTION_FLAG(&options.discard_state),
+     "Start the new processes without the state of the old ones"},
+    {0},
+};
+
 const struct command restart_command = {
     .name = "restart",
     .summary = "Restart services or children",
@@ -228,7 +236,7 @@ const struct command restart_command = {
                    "policies, one after the other, and stops at the first failure. Other children\n"
                    "and individual replicas are restarted last, all at the same time.",
     .arguments = {1, UNLIMITED},
-    .options = {pace_options, action_options},
+    .options = {restart_options, pace_options, action_options},
     .run = run_restart,
 };
 

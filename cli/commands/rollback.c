@@ -5,6 +5,7 @@
 
 static struct {
     char *owner, *supervisor, *to;
+    bool discard_state;
 } options;
 
 static const struct cli_option rollback_options[] = {
@@ -14,6 +15,8 @@ static const struct cli_option rollback_options[] = {
      "Roll back the latest release of this owner"},
     {"supervisor", 0, OPTION_TEXT(&options.supervisor, "NAME"),
      "Roll back the latest release of this supervisor"},
+    {"discard-state", 0, OPTION_FLAG(&options.discard_state),
+     "Start the new processes without the state of the old ones"},
     {0},
 };
 
@@ -49,6 +52,7 @@ static int run_rollback(const struct invocation *call)
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
     if (exit_code != EXIT_DONE) return exit_code;
+    if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
     if (call->count == 0) return roll_back_release(call->api, body);
     if (!is_deployment_id(call->arguments[0]))
         return roll_back_name(call->api, call->arguments[0], body);

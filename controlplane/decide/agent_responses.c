@@ -59,10 +59,10 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     add_artifacts(assignment, child);
     if (child->rare->data != NULL && strcmp(child->rare->data->node, child->node) == 0)
         DATA_MARKS_COPY(assignment, child->rare->data);
-    assignment->has_handoff = assignment->has_handoff_within_ms = child->rare->handoff_index != 0;
+    assignment->has_handoff = assignment->has_handoff_cause = child->rare->handoff_index != 0;
     assignment->handoff = child->rare->handoff_index;
-    assignment->handoff_within_ms = child->rare->handoff_within_ms;
-    if (child->handoff_state != NULL && !child->want_down) {
+    assignment->handoff_cause = child->rare->handoff_cause;
+    if (child->handoff_state != NULL && (!child->want_down || assignment->has_handoff)) {
         Brood__HandoffState *waiting = assignment->handoff_state =
             message_new(&brood__handoff_state__descriptor);
         MESSAGE_SET(waiting, index, child->rare->handoff_state_index);

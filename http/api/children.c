@@ -334,17 +334,16 @@ static void action_done(struct request *request, struct apply_result *result)
     respond_written(request, MHD_HTTP_OK, result);
 }
 
-/* `move` and `signal` may be NULL. */
+/* `body` supplies the command's fields of the same names. It and `signal` may be NULL. */
 static void act(struct request *request, Brood__ChildRequest__Kind kind,
-                const Brood__MoveRequest *move, char *signal)
+                const ProtobufCMessage *body, char *signal)
 {
     Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
     Brood__Condition condition;
     if (!request_condition(request, &condition, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     command.kind = kind;
-    if (move != NULL) command.node = move->node;
-    if (move != NULL && move->rebind) MESSAGE_SET(&command, rebind, true);
+    if (body != NULL) message_borrow_fields(&command.base, body);
     command.signal = signal;
     request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
                   kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? wait_for_removal : action_done);
@@ -367,14 +366,16 @@ void children_stop(struct request *request)
 
 void children_restart(struct request *request)
 {
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RESTART, NULL, NULL);
+    message_autofree Brood__ChildRestartRequest *body =
+        request_decode(request, &brood__child_restart_request__descriptor);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__RESTART, &body->base, NULL);
 }
 
 void children_move(struct request *request)
 {
     message_autofree Brood__MoveRequest *body =
         request_decode(request, &brood__move_request__descriptor);
-    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, body, NULL);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, &body->base, NULL);
 }
 
 void children_reload(struct request *request)

@@ -257,6 +257,7 @@ static void submit(struct request *request, Brood__DeploymentRequest__Kind kind,
     command.kind = kind;
     command.pace = body != NULL ? body->pace : NULL;
     command.by = body != NULL ? body->by : NULL;
+    if (body != NULL && body->discard_state) MESSAGE_SET(&command, discard_state, true);
     request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &command),
                   request_done);
 }

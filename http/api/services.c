@@ -213,7 +213,10 @@ void services_restart(struct request *request)
     message_autofree Brood__RestartRequest *body =
         request_decode(request, &brood__restart_request__descriptor);
     if (body != NULL)
-        submit(request, SERVICE_REQUEST(RESTART, .pace = body->pace, .by = body->by),
+        submit(request,
+               SERVICE_REQUEST(RESTART, .has_discard_state = body->discard_state,
+                               .discard_state = body->discard_state, .pace = body->pace,
+                               .by = body->by),
                deployment_made);
 }
 
@@ -246,7 +249,8 @@ void services_rollback(struct request *request)
         return;
     }
     submit(request,
-           SERVICE_REQUEST(ROLLBACK, .has_revision = body->has_revision, .revision = body->revision,
-                           .pace = body->pace, .by = body->by),
+           SERVICE_REQUEST(ROLLBACK, .has_discard_state = body->discard_state,
+                           .discard_state = body->discard_state, .has_revision = body->has_revision,
+                           .revision = body->revision, .pace = body->pace, .by = body->by),
            deployment_made);
 }

@@ -42,5 +42,6 @@ bool goal_is_of_server(enum goal goal)
 
 bool outcome_is_reached(Brood__Verdict__Outcome outcome)
 {
-    return outcome == OUTCOME(SUCCEEDED) || outcome == OUTCOME(KILLED);
+    return outcome == OUTCOME(SUCCEEDED) || outcome == OUTCOME(KILLED) ||
+           outcome == OUTCOME(STATE_LOST);
 }

@@ -268,10 +268,9 @@ static struct child_record *without_node(struct state *state, const struct child
         *ends = child_note_ends(next, child, status);
         child_copy_status(next, status);
         run_note_status(next, status);
-        handoff_apply_end(state, next, status);
     }
+    handoff_apply_end(state, next, status);
     data_apply_end(next, status);
-    handoff_give_up(state, next, "its node was lost before the child responded to the hand-off");
     if (why == RELEASE_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_set_prefetch(next, NULL);
@@ -452,7 +451,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     handoff_apply_status(state, next, status);
     prefetch_apply_status(state, next, status);
     data_apply_status(next, status);
-    bool moves = next->want_down && !child->want_down;
+    bool moves = next->want_down != child->want_down || next->state != child->state;
     const char *type = next->unkillable && !child->unkillable ? "unkillable" : "state";
     child_store(state, next, unchanged && !moves ? NULL : type);
     if (limit == RESTARTS_STOP_ALL)
@@ -483,7 +482,6 @@ void child_assign(struct state *state, const struct child_record *child,
     next->rare->restart_at_ms = 0;
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
-    string_set(&next->rare->handoff_error, NULL);
     child_end_overlap(next, item->node); /* its agent kills the older process first */
     child_transition(next, ON_PLACED);
     child_settle(state, next);

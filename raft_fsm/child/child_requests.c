@@ -8,6 +8,7 @@
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/state_internal.h"
@@ -162,8 +163,7 @@ static const char *apply_stop(struct state *state, const struct child_record *ol
     if (old->desired == BROOD__DESIRED__DESIRED_STOPPED) return NULL;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     if (old->node != NULL) {
-        shared_string_set(&next->reason, REASON_STOPPED);
-        child_want_down(state, next, -1);
+        child_plan_stop(state, next, STOP_FOR(STOP), REASON_STOPPED);
     } else if (old->state != BROOD__CHILD_STATE__COMPLETED &&
                old->state != BROOD__CHILD_STATE__FAILED) {
         child_set_idle(next, ON_CANCELLED);
@@ -178,8 +178,7 @@ static const char *apply_restart(struct state *state, const struct child_record 
     if (old->node == NULL) return apply_start(state, old, next);
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     child_reset_restarts(state, next);
-    shared_string_set(&next->reason, "restart requested");
-    if (!old->want_down) child_want_down(state, next, -1);
+    child_plan_stop(state, next, STOP_FOR(RESTART), "restart requested");
     return "restart";
 }
 
@@ -242,6 +241,10 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         event = old->rare->failed_run != 0 ? "dismiss" : NULL;
         break;
     default: break;
+    }
+    if (command->discard_state) {
+        handoff_discard(state, next);
+        event = "restart";
     }
     if (event == NULL) {
         child_unref(next);

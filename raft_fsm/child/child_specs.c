@@ -185,13 +185,12 @@ static void update_assigned(struct state *state, struct child_record *next,
     if (next->want_down || next->prefetch != NULL) return;
     /* A runner that waits for the data does not learn that the child is no longer bound. */
     if (restarts || (child_awaits_data(next) && !next->spec->bound)) {
-        shared_string_set(&next->reason, REASON_UPDATED);
-        child_want_down(state, next, -1);
+        child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
         return;
     }
     next->assigned_generation = next->generation; /* the agent adopts the new policies */
     if (step->reloads) next->rare->reload_index = state->revision;
-    if (step->moves) child_move_away(state, next, step->reason, -1, true);
+    if (step->moves) child_plan_stop(state, next, STOP_FOR(PLACEMENT), step->reason);
 }
 
 void child_update(struct state *state, const struct child_record *old,
@@ -214,9 +213,9 @@ void child_update(struct state *state, const struct child_record *old,
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);
-    if (!spec->channel) handoff_drop_state(state, next, "its spec no longer has a channel");
     if (next->node == NULL) update_idle(state, next, &step, is_new_work, changes_life);
     else update_assigned(state, next, &step, restarts);
+    if (!spec->channel) handoff_discard(state, next);
     runs_follow_spec(state, old, next, is_new_work);
     schedule_follow_spec(state, next, stored, message);
     data_follow_spec(state, next);

@@ -41,7 +41,7 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, reason);
         return;
     }
-    if (next->want_down) {
+    if (next->want_down || next->rare->handoff_index != 0) {
         /* Keep the reason for the stop, unless the node's silence has overwritten it. */
         if (next->state == BROOD__CHILD_STATE__UNKNOWN)
             shared_string_set(&next->reason, "stop requested while its node was silent");
@@ -78,7 +78,12 @@ void child_settle(const struct state *state, struct child_record *next)
 
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms)
 {
-    handoff_give_up(state, next, "it was stopped before it responded to the hand-off request");
+    /* A child that declines a pending request must be asked again, now that it has no choice. An
+     * agent that shuts down numbers its own request in the same way. */
+    if (next->rare->handoff_index != 0 && !next->want_down) {
+        next->rare->handoff_index = next->epoch;
+        next->rare->handoff_cause = STOP_FOR(STOP);
+    }
     child_set_prefetch(next, NULL);
     child_end_move_wait(next);
     next->want_down = true;
@@ -126,6 +131,7 @@ void child_remove(struct state *state, const struct child_record *child)
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     shared_string_set(&next->reason, "it is being removed");
     child_want_down(state, next, -1);
+    handoff_discard(state, next);
     child_store(state, next, "removing");
 }
 
@@ -150,7 +156,11 @@ void node_settle_children(struct state *state, const char *node, bool newly_lost
         const struct child_record *child = g_ptr_array_index(children, i);
         struct child_record *next = child_copy(child);
         child_settle(state, next);
-        if (next->state == child->state && !newly_lost) child_unref(next);
+        bool hands_off = state_node(state, node)->leaving && !child->want_down &&
+                         child_assigned_spec(child)->hands_off;
+        if (hands_off)
+            child_plan_stop(state, next, STOP_FOR(SHUTDOWN), "its node is shutting down");
+        if (next->state == child->state && !newly_lost && !hands_off) child_unref(next);
         else child_store(state, next, "state");
     }
 }

@@ -22,7 +22,7 @@ void child_make_pending(struct state *state, struct child_record *next);
 void child_set_idle(struct child_record *next, enum child_event event);
 /* Stops the child, and removes its record as soon as its processes are gone. */
 void child_remove(struct state *state, const struct child_record *child);
-/* Requests that the agent stop the assignment. */
+/* Requests that the agent stop the assignment. Begins no hand-off: see child_plan_stop. */
 void child_want_down(struct state *state, struct child_record *next, int64_t stop_within_ms);
 /* Derives an assigned child's state and reason from its node, its assignment and the last
  * report. */

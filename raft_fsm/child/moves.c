@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/budget.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
@@ -102,8 +103,12 @@ static void begin_move(struct state *state, struct child_record *next, const cha
     g_autofree char *usual =
         follows ? g_strdup_printf(REFUSAL_FOLLOWS " '%s' to another node", next->spec->follows)
                 : g_strdup(node->draining ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
-    child_move_away(state, next, reason != NULL ? reason : usual, drain_left_ms(state, node),
-                    node->draining || follows);
+    if (node->draining && spec_is_job(child_assigned_spec(next)) && next->rare->move_to == NULL)
+        run_interrupt(next);
+    Brood__PlannedStop__Cause cause = node->draining ? STOP_FOR(DRAIN)
+                                      : follows      ? STOP_FOR(PLACEMENT)
+                                                     : STOP_FOR(MOVE);
+    child_plan_stop(state, next, cause, reason != NULL ? reason : usual);
 }
 
 static void move_or_wait(struct state *state, struct child_record *next, struct clearance clearance)
@@ -123,7 +128,10 @@ void child_request_move(struct state *state, const struct child_record *old,
                         struct child_record *next)
 {
     struct budget budget;
-    if (old->rare->handoff_index != 0) return; /* it is already moving */
+    if (old->rare->handoff_index != 0) { /* it is already stopping, perhaps because it is idle */
+        next->rare->handoff_cause = STOP_FOR(MOVE);
+        return;
+    }
     budget_open(&budget, state, NULL, NULL);
     move_or_wait(state, next, ask_to_move(&budget, old));
     budget_close(&budget);
@@ -301,7 +309,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
         if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
         struct child_record *moved = child_copy(child);
         if (moved->want_down) child_want_down(state, moved, deadline_ms);
-        else child_move_away(state, moved, MOVE_REASON_DRAIN, deadline_ms, true);
+        else child_plan_stop(state, moved, STOP_FOR(DRAIN), MOVE_REASON_DRAIN);
         child_store(state, moved, "drain");
     }
     drain_children(state, command->name, command->force);

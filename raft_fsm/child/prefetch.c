@@ -3,6 +3,7 @@
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
@@ -56,8 +57,7 @@ void prefetch_apply_status(struct state *state, struct child_record *next,
 {
     if (!prefetch_has_changes(next, status)) return;
     if (status->fetch_trouble == NULL && !waits_for_rollout(state, next)) {
-        shared_string_set(&next->reason, REASON_UPDATED);
-        child_want_down(state, next, -1);
+        child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
         return;
     }
     string_set(&next->prefetch->error, status->fetch_trouble);

@@ -2,150 +2,137 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
-#include "raft_fsm/child/run_progress.h"
-#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-/* At most half of a drain's deadline is for the response; the rest is for the stop. */
-#define SHARE_OF_DEADLINE 2
+#define RESPONSE(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
 
-static bool can_hand_off(const struct child_record *child, int64_t deadline_ms)
-{
-    return child->spec->channel && child->spec->handoff_timeout_ms > 0 && deadline_ms != 0 &&
-           child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
-           child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY && child->pid != 0 &&
-           child->reported_state == BROOD__CHILD_STATE__RUNNING;
-}
-
-static void end_request(struct child_record *next)
+static void end_request(const struct state *state, struct child_record *next)
 {
     next->rare->handoff_index = 0;
-    next->rare->handoff_leaves = false;
-    next->rare->handoff_within_ms = 0;
-    next->rare->handoff_stop_ms = -1;
+    next->rare->handoff_cause = STOP_FOR(MOVE);
+    next->wanted_index = state->revision;
 }
 
-void handoff_give_up(struct state *state, struct child_record *next, const char *why)
+void handoff_discard(struct state *state, struct child_record *next)
 {
-    if (next->rare->handoff_index == 0) return;
-    end_request(next);
-    state_note_child(state, next, "handoff_failed", why);
-}
-
-void handoff_drop_state(struct state *state, struct child_record *next, const char *why)
-{
+    if (next->want_down && next->rare->handoff_index != 0) end_request(state, next);
     if (next->handoff_state == NULL) return;
     child_set_handoff_state(next, NULL, 0);
     string_set(&next->rare->handoff_error, NULL);
-    state_note_child(state, next, "handoff_failed", why);
+    state_note_child(state, next, "handoff_discarded", NULL);
 }
 
-void child_move_away(struct state *state, struct child_record *next, const char *reason,
-                     int64_t deadline_ms, bool leaves)
+/* Whether a deployment that discards states has yet to replace the child's process. */
+static bool is_state_unwanted(const struct state *state, const struct child_record *child)
 {
-    g_assert(next->node != NULL);
-    if (spec_is_job(child_assigned_spec(next)) && next->rare->move_to == NULL &&
-        state_node(state, next->node)->draining)
-        run_interrupt(next);
-    if (next->rare->handoff_index != 0 && deadline_ms < 0) {
-        next->rare->handoff_leaves |= leaves;
-        return;
-    }
-    if (next->rare->handoff_index != 0 || !can_hand_off(next, deadline_ms)) {
-        shared_string_set(&next->reason, reason);
-        child_want_down(state, next, deadline_ms);
-        return;
-    }
-    if (next->rare->move_waits) {
-        child_end_move_wait(next);
+    const struct step *step = state_step(state, child->name);
+    return step != NULL && step->change->deployment->head->discard_state &&
+           (step->state == STEP(WAITING) ||
+            (step->state == STEP(STARTING) && child->epoch < step->since_index));
+}
+
+/* The state is requested even if the child is not known to be ready: its agent may already have
+ * delivered calls to it. */
+void child_plan_stop(struct state *state, struct child_record *next,
+                     Brood__PlannedStop__Cause cause, const char *reason)
+{
+    shared_string_set(&next->reason, reason);
+    if (next->want_down) {
         child_settle(state, next);
+        return;
     }
-    int64_t share_ms = deadline_ms / SHARE_OF_DEADLINE;
-    next->rare->handoff_index = next->wanted_index = state->revision;
-    next->rare->handoff_leaves = leaves;
-    next->rare->handoff_within_ms = deadline_ms < 0
-                                        ? next->spec->handoff_timeout_ms
-                                        : MAX(1, MIN(next->spec->handoff_timeout_ms, share_ms));
-    next->rare->handoff_stop_ms = deadline_ms < 0 ? -1 : deadline_ms - share_ms;
-    string_set(&next->rare->handoff_error, NULL);
-    state_note_child(state, next, "handoff_begun", reason);
+    const struct spec *running = child_assigned_spec(state_child(state, next->name));
+    bool discards = is_state_unwanted(state, next);
+    if (discards || !running->hands_off || !next->spec->hands_off) {
+        child_want_down(state, next, -1);
+        if (discards) handoff_discard(state, next);
+        return;
+    }
+    if (next->rare->handoff_index == 0) {
+        next->rare->handoff_index = next->wanted_index = state->revision;
+        string_set(&next->rare->handoff_error, NULL);
+        state_note_child(state, next, "handoff_begun", reason);
+    }
+    if (cause != STOP_FOR(MOVE) && cause != STOP_FOR(IDLE)) child_want_down(state, next, -1);
+    next->rare->handoff_cause = cause;
+    child_end_move_wait(next);
+    child_settle(state, next);
 }
 
-static void stop_after_handoff(struct state *state, struct child_record *next)
+/* The process is gone, or about to be stopped, and has not exported its state. Nothing is lost if
+ * it never took over the state of its predecessor. */
+static void lose_state(struct state *state, struct child_record *next, const char *why)
 {
-    int64_t stop_ms = next->rare->handoff_stop_ms;
-    bool drains = next->rare->handoff_leaves && state_node(state, next->node)->draining;
-    shared_string_set(&next->reason, drains ? MOVE_REASON_DRAIN : MOVE_REASON_MOVE);
-    end_request(next);
-    child_want_down(state, next, stop_ms);
+    end_request(state, next);
+    if (next->handoff_state != NULL && !next->rare->handoff_conflict) return;
+    g_autofree char *text = g_strconcat("its state was lost: ", why, NULL);
+    string_set(&next->rare->handoff_error, text);
+    next->rare->state_lost_index = state->revision;
+    state_note_child(state, next, "handoff_failed", text);
+    const struct step *step = state_step(state, next->name);
+    if (step != NULL && step->state != STEP(WAITING) &&
+        step->change->deployment->head->state_lost == NULL)
+        deployment_edit(state, step->change->deployment)->head->state_lost = g_strdup(next->name);
 }
 
-static void stay(struct state *state, struct child_record *next)
+static void cancel_stop(struct state *state, struct child_record *next, const char *event,
+                        const char *why)
 {
-    end_request(next);
-    next->wanted_index = state->revision;
-    string_set(&next->rare->move_to, NULL);
-    string_set(&next->rare->avoid_node, NULL);
-    if (next->rare->data != NULL) next->rare->data->rebind = false;
-    string_set(&next->rare->handoff_error, "the child declined a request to move");
-    state_note_child(state, next, "handoff_ignored", next->rare->handoff_error);
+    if (next->rare->handoff_cause == STOP_FOR(MOVE)) next->rare->stayed_index = state->revision;
+    end_request(state, next);
+    child_cancel_move(state, next);
+    string_set(&next->rare->handoff_error, why);
+    state_note_child(state, next, event, why);
+}
+
+/* Why the response does not allow a stop without loss, or NULL. */
+static const char *find_failure(const Brood__HandoffResponse *response)
+{
+    size_t size = response->state != NULL ? strlen(response->state) : 0;
+    if (response->kind == RESPONSE(RESUME) && (size == 0 || size > LIMIT_HANDOFF_BYTES))
+        return "the state is empty or too large";
+    if (response->kind == RESPONSE(IGNORE)) return "the child declined the hand-off";
+    if (response->kind != RESPONSE(NOTHING)) return NULL;
+    return response->reason != NULL ? response->reason : "the child did not respond";
 }
 
 static void apply_response(struct state *state, struct child_record *next,
                            const Brood__HandoffResponse *response)
 {
-    Brood__HandoffResponse__Kind kind = response->kind;
-    const char *type = "handoff_failed", *reason = response->reason;
-    size_t size = response->state != NULL ? strlen(response->state) : 0;
-    if (kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME &&
-        (size == 0 || size > LIMIT_HANDOFF_BYTES)) {
-        reason = "the state that it handed over is empty or too large";
-        kind = BROOD__HANDOFF_RESPONSE__KIND__NOTHING;
-    }
-    if (kind == BROOD__HANDOFF_RESPONSE__KIND__IGNORE && !next->rare->handoff_leaves) {
-        stay(state, next);
+    const char *failure = find_failure(response);
+    if (failure != NULL) {
+        bool declined = response->kind == RESPONSE(IGNORE);
+        if (next->want_down) lose_state(state, next, failure);
+        else cancel_stop(state, next, declined ? "handoff_ignored" : "handoff_failed", failure);
         return;
     }
-    switch (kind) {
-    case BROOD__HANDOFF_RESPONSE__KIND__RESUME:
-        type = "handoff_exported";
-        reason = NULL;
+    end_request(state, next);
+    if (!next->want_down) child_want_down(state, next, -1);
+    if (response->kind == RESPONSE(RESUME)) {
         child_set_handoff_state(next, response->state, state->revision);
-        break;
-    case BROOD__HANDOFF_RESPONSE__KIND__RESTART:
-        type = "handoff_restart";
-        reason = "it has no state to hand over";
+        state_note_child(state, next, "handoff_exported", NULL);
+    } else if (response->kind == RESPONSE(RESTART)) {
         child_set_handoff_state(next, NULL, 0); /* any earlier state went to this process */
-        break;
-    case BROOD__HANDOFF_RESPONSE__KIND__IGNORE:
-        type = "handoff_ignored";
-        reason =
-            state_node(state, next->node)->draining
-                ? "the child declined, but must move because its node is being drained"
-                : "the child declined, but must move because its placement rules exclude its node";
-        break;
-    default: break;
+        state_note_child(state, next, "handoff_restart", "it has no state to hand over");
     }
-    stop_after_handoff(state, next);
-    state_note_child(state, next, type, reason);
 }
 
-/* A process that is already moving again got the state too late to pass it on, so the state is kept
- * for the next one. */
 static void apply_delivery(struct state *state, struct child_record *next, uint64_t index)
 {
-    bool moves_on = next->want_down && next->desired == BROOD__DESIRED__DESIRED_RUNNING;
-    if (next->handoff_state == NULL || index != next->rare->handoff_state_index || moves_on) return;
+    if (next->handoff_state == NULL || index != next->rare->handoff_state_index) return;
     child_set_handoff_state(next, NULL, 0);
     string_set(&next->rare->handoff_error, NULL);
     state_note_child(state, next, "handoff_delivered", NULL);
 }
 
+/* A process gets no call after a successful response, so that also answers a later request. */
 static bool is_response(const struct child_record *child, const Brood__ChildStatus *status)
 {
     return child->rare->handoff_index != 0 && status->handoff != NULL &&
-           status->handoff->index == child->rare->handoff_index;
+           (status->handoff->index == child->rare->handoff_index ||
+            find_failure(status->handoff) == NULL);
 }
 
 bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status)
@@ -169,15 +156,14 @@ void handoff_apply_status(struct state *state, struct child_record *next,
     if (is_response(next, status)) apply_response(state, next, status->handoff);
 }
 
-/* The process exited during the request. If it responded first, the exit counts as the stop. */
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
-    if (status->has_handoff_delivered) apply_delivery(state, next, status->handoff_delivered);
-    if (is_response(next, status) &&
-        (status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESUME ||
-         status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART)) {
-        apply_response(state, next, status->handoff);
-    }
-    handoff_give_up(state, next, "it exited before it responded to the hand-off request");
+    if (status != NULL) handoff_apply_status(state, next, status);
+    if (next->rare->handoff_index == 0) return;
+    if (status == NULL || status->state == BROOD__CHILD_STATE__LOST)
+        lose_state(state, next, "its node was lost during the hand-off");
+    else if (status->state == BROOD__CHILD_STATE__STOPPED)
+        lose_state(state, next, "the child had to be stopped before it responded");
+    else end_request(state, next); /* it ended by itself before its agent saw the request */
 }

@@ -1,5 +1,5 @@
-/* state_handoff.h — a child that moves hands over its state. Its response is kept in the replicated
- * state, safe from any crash, until the next process of that name has received it. */
+/* state_handoff.h — planned stops, in which a child hands off its state. The state is kept in the
+ * replicated state, safe from any crash, until the next process of that name has received it. */
 #ifndef BROOD_RAFT_FSM_CHILD_STATE_HANDOFF_H
 #define BROOD_RAFT_FSM_CHILD_STATE_HANDOFF_H
 
@@ -7,21 +7,23 @@
 
 #define MOVE_REASON_MOVE "it is being moved"
 #define MOVE_REASON_DRAIN "its node is being drained"
-/* Begins to move the child off its node: requests the process's state if possible, or else
- * stops it. `deadline_ms` covers both steps; -1 uses the spec's times. With `leaves`,
- * the child cannot choose to stay. */
-void child_move_away(struct state *state, struct child_record *next, const char *reason,
-                     int64_t deadline_ms, bool leaves);
+#define STOP_FOR(cause) BROOD__PLANNED_STOP__CAUSE__##cause
+
+/* Begins a planned stop of an assigned child, with a hand-off if its spec has one. `reason` is
+ * shown to users. A stop for MOVE or IDLE sets want_down only after a successful hand-off, and is
+ * cancelled otherwise. Any other cause sets it at once, also during such a stop. */
+void child_plan_stop(struct state *state, struct child_record *next,
+                     Brood__PlannedStop__Cause cause, const char *reason);
 /* Whether the status changes the hand-off. */
 bool handoff_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
-/* Apply the hand-off part of a status, for an assignment that continues and for one that ends. */
+/* Apply the hand-off part of a status, for an assignment that continues and for one that ends.
+ * The status of an end is NULL if the node was lost. */
 void handoff_apply_status(struct state *state, struct child_record *next,
                           const Brood__ChildStatus *status);
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status);
-/* Cancels a pending request for the child's state. */
-void handoff_give_up(struct state *state, struct child_record *next, const char *why);
-/* Discards the state that waits for the next process. */
-void handoff_drop_state(struct state *state, struct child_record *next, const char *why);
+/* Drops the state that waits for the next process, and lets a stop that can no longer be cancelled
+ * proceed without a hand-off. */
+void handoff_discard(struct state *state, struct child_record *next);
 
 #endif

@@ -64,7 +64,8 @@ static bool has_no_effect(const Brood__Deployment *head, const Brood__Deployment
     case REQUEST(PROMOTE): return head->promoted;
     case REQUEST(ABORT): return head->state == DEPLOYMENT(ABORTED);
     case REQUEST(ROLLBACK):
-        return head->rolling_back ? head->state == DEPLOYMENT(RUNNING) && command->pace == NULL
+        return head->rolling_back ? head->state == DEPLOYMENT(RUNNING) && command->pace == NULL &&
+                                        !command->discard_state
                                   : head->state == DEPLOYMENT(ROLLED_BACK);
     default: return false;
     }
@@ -153,7 +154,7 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
         command->kind == REQUEST(ROLLBACK) ? rollback_under_way(state, deployment) : NULL;
     if (under_way != NULL) {
         result->deployment = under_way->head->create_index;
-        result->changed = command->pace != NULL;
+        result->changed = command->pace != NULL || command->discard_state;
         return true;
     }
     *draft = command->kind == REQUEST(RESTORE)
@@ -230,6 +231,7 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
     if (!check(state, command, result, &draft) || !result->changed) return;
     if (draft != NULL) {
         result->deployment = begin_rollback(state, command, result->deployment, draft);
+        if (command->discard_state) deployment_discard_states(state, result->deployment);
         return;
     }
     struct deployment *deployment =
@@ -254,6 +256,7 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
             state, deployment, command->pace,
             deployment->head->rolling_back ||
                 (command->deployment != 0 && result->deployment != command->deployment));
+        if (command->discard_state) deployment_discard_states(state, result->deployment);
         break;
     }
 }

@@ -392,6 +392,7 @@ void apply_service_request(struct state *state, const Brood__ServiceRequest *com
             result->changed = apply_to_replicas(state, command);
         else if (command->purge) workload_purge(state, command->name);
         else result->deployment = workload_remove(state, command->name);
+        if (command->discard_state) deployment_discard_states(state, result->deployment);
         struct workload workload;
         state_workload(state, command->name, &workload);
         set_result(&workload, result);

@@ -15,6 +15,7 @@
 #include "raft_fsm/child/prefetch.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/store/runs.h"
@@ -317,8 +318,7 @@ static void stop_if_fetched(struct state *state, struct pacer *pacer, const stru
     const struct child_record *child = fetched_child(state, step);
     if (child == NULL || pacer_may_stop(pacer, step, child) != PACER_GO) return;
     struct child_record *next = child_copy(child);
-    shared_string_set(&next->reason, REASON_UPDATED);
-    child_want_down(state, next, -1);
+    child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
     child_book_node(next, g_steal_pointer(&pacer->destination));
     child_store(state, next, "state");
 }
@@ -454,6 +454,32 @@ void rollout_withdraw_runs(struct state *state, const struct deployment *deploym
         if (run != NULL &&
             (holder != NULL ? holder == step : run->create_index <= deployment->head->modify_index))
             run_withdraw(state, job);
+    }
+}
+
+static bool collect_with_state(const struct child_record *child, void *children)
+{
+    if (child != NULL && (child->handoff_state != NULL || child->rare->handoff_index != 0))
+        g_ptr_array_add(children, child_copy(child));
+    return true;
+}
+
+void deployment_discard_states(struct state *state, uint64_t number)
+{
+    struct deployment *deployment = deployment_edit(state, state_deployment(state, number));
+    MESSAGE_SET(deployment->head, discard_state, true);
+    g_autoptr(GPtrArray) children = g_ptr_array_new();
+    for (size_t i = 0; i < deployment->change_count; i++) {
+        const struct change *change = &deployment->changes[i];
+        if (change->unchanged) continue;
+        collect_with_state(state_child(state, change->name), children);
+        state_each_replica(state, change->name, NULL, collect_with_state, children);
+    }
+    for (guint i = 0; i < children->len; i++) {
+        struct child_record *next = children->pdata[i];
+        if (next->rare->handoff_index != 0) child_want_down(state, next, -1);
+        handoff_discard(state, next);
+        child_store(state, next, NULL);
     }
 }
 

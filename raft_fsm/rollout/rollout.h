@@ -105,6 +105,9 @@ uint64_t rollback_begin(struct state *state, struct deployment *draft);
 /* Judges the touched steps of an active deployment, and begins those that may begin. The deployment
  * is marked again if this has changed anything. */
 void deployment_advance(struct state *state, struct deployment *deployment);
+/* Makes the deployment with this number stop its children without a hand-off, and drops the states
+ * that are stored for the workloads that it changes. */
+void deployment_discard_states(struct state *state, uint64_t number);
 /* Passes the steps that have been stable for long enough, and fails those that have missed the
  * deadline. Returns whether anything has changed. */
 bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *command);

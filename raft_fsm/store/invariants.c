@@ -41,9 +41,9 @@ const char *child_check_invariants(const struct child_record *child)
         return "a child was tried on too many nodes";
     if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
         return "a handed-over state has no index";
-    if (child->rare->handoff_index != 0 && (child->node == NULL || child->want_down ||
+    if (child->rare->handoff_index != 0 && (child->node == NULL || child->removing ||
                                             child->rare->handoff_index > child->wanted_index)) {
-        return "a handoff is requested from a child that has no node or is stopping";
+        return "a handoff is requested from a child that has no node or is being removed";
     }
     if (child->prefetch != NULL && (child->node == NULL || child->want_down))
         return "a child is waiting for artifacts, although it has no node or is stopping";

@@ -87,7 +87,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     const Brood__Ready *ready = message->ready;
     spec->has_readiness =
         ready != NULL && (ready->type != BROOD__READY__TYPE__EXEC || ready->stable_ms > 0);
-    spec->handoff_timeout_ms = message->handoff_timeout_ms;
+    spec->hands_off = spec_hands_off(message);
     const Brood__Placement *placement = message->placement;
     spec->apart = placement != NULL && placement->n_apart_from > 0;
     spec->follows = placement != NULL ? g_strdup(placement->same_node_as) : NULL;
@@ -443,6 +443,7 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
 {
     const Brood__ChildRare *rare = child->rare;
     if (child->state == BROOD__CHILD_STATE__UNKNOWN) return WAITING_FOR(CONTACT);
+    if (rare->handoff_index != 0) return WAITING_FOR(HANDOFF);
     if (child->state == BROOD__CHILD_STATE__STOPPING) return WAITING_FOR(STOP);
     if (child_awaits_data(child)) return WAITING_FOR(DATA);
     if (child->no_node_fits || rare->move_unplaced) return WAITING_FOR(NODE);
@@ -453,7 +454,6 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
     if (child->node == NULL && rare->schedule != NULL && !rare->schedule->paused &&
         child->desired == BROOD__DESIRED__DESIRED_RUNNING)
         return WAITING_FOR(SCHEDULE);
-    if (rare->handoff_index != 0) return WAITING_FOR(HANDOFF);
     if (rare->move_waits || child->prefetch != NULL) {
         if (child_is_left_to_finish(child)) return WAITING_FOR(RUN_END);
         bool fetches = child->prefetch != NULL && !child->prefetch->done;
@@ -471,7 +471,7 @@ bool child_wants_to_run(const struct child_record *child)
 bool child_serves(const struct child_record *child)
 {
     return child != NULL && child->state == BROOD__CHILD_STATE__RUNNING &&
-           child->rare->handoff_index == 0 && child->rare->turn != TURN(WAITS);
+           child->rare->turn != TURN(WAITS);
 }
 
 bool child_is_up(const struct child_record *child)

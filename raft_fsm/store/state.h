@@ -29,8 +29,8 @@ struct spec {
     Brood__PartitionPolicy partition;
     int64_t retain_ms; /* -1: for ever */
     uint32_t retries, keep_runs;
-    int64_t handoff_timeout_ms;
-    char **blobs; /* that its artifacts name; NULL-terminated, or NULL */
+    bool hands_off; /* see spec_hands_off */
+    char **blobs;   /* that its artifacts name; NULL-terminated, or NULL */
     char **groups;
     uint32_t group_count;
     uint8_t level;        /* see SPEC_LEVEL */

@@ -149,8 +149,7 @@ uint64_t drain_due_ms(const struct node_record *node, const struct child_record 
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     int64_t needed_ms = message->stop_delay_ms +
                         (message->shutdown_ms < 0 ? UNLIMITED_STOP_MS : message->shutdown_ms);
-    /* The hand-off and the stop each get half of the time that is left. */
-    if (spec->channel && spec->handoff_timeout_ms > 0)
-        needed_ms = 2 * MAX(needed_ms, spec->handoff_timeout_ms);
+    /* Calls in progress and the response each have the timeout. The stop keeps at most half. */
+    if (spec->hands_off) needed_ms = 2 * MAX(needed_ms, 2 * message->handoff_timeout_ms);
     return node->drain_until_ms - MIN(node->drain_until_ms, (uint64_t)needed_ms + DUE_MARGIN_MS);
 }

@@ -5,10 +5,10 @@ records in RECORDS/NAME the requests that it got and the states that it handed o
   handoff_child.py WITNESS_DIR RECORDS [OPTION=VALUE...]
 
 answer=resume|restart|ignore|nothing|leave  its response; leave: it sends resume and then exits
-answer-after=MS   the delay before the response
-read-after=MS     the delay before it reads its channel
-stop-ms=MS        the delay between SIGTERM and its exit
 size=BYTES        the size of the state
+
+It postpones a step (ready, read, reply, answer or stop) while the file RECORDS/NAME.STEP exists.
+It replies to a call with the number of calls that it and its predecessors have answered.
 """
 
 import fcntl
@@ -16,6 +16,7 @@ import json
 import os
 import select
 import signal
+import socket
 import sys
 import time
 
@@ -38,6 +39,10 @@ def record(word, value):
     os.write(records, (json.dumps([word, int(fence), value]) + "\n").encode())
 
 
+def is_held(step):
+    return os.path.exists(os.path.join(sys.argv[2], f"{name}.{step}"))
+
+
 def on_terminate(*_):
     global stopped
     stopped = True
@@ -58,13 +63,17 @@ log("start")
 signal.signal(signal.SIGTERM, on_terminate)
 channel = int(os.environ["BROOD_CHANNEL_FD"])
 os.set_blocking(channel, True)
-began = time.monotonic()
-count, rest, due, reads = 0, b"", None, False
+notify = os.environ.get("NOTIFY_SOCKET")
+record("expects", os.environ.get("BROOD_HANDOFF"))
+count, rest, request, calls, replies = 0, b"", None, [], 0
 while not stopped:
     count += 1
-    if not reads and time.monotonic() - began >= float(options.get("read-after", 0)) / 1000:
-        reads = True
-        record("reading", count)
+    if notify and not is_held("ready"):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+            sender.sendto(b"READY=1", notify.replace("@", "\0", 1))
+        notify = None
+    # Only a successor postpones reading, so that its predecessor can still hand off.
+    reads = not ("BROOD_HANDOFF" in os.environ and is_held("read"))
     try:
         ready, _, _ = select.select([channel] if reads else [], [], [], 0.02)
     except InterruptedError:
@@ -77,31 +86,38 @@ while not stopped:
         for line in filter(None, lines):
             message = json.loads(line)
             if message["type"] == "end_handoff":
-                count = message["state"]["count"]
+                count, replies = message["state"]["count"], message["state"]["replies"]
                 record("given", count)
             elif message["type"] == "resolve_conflict" and "state" in message:
                 record("resolved", message["state"]["count"])
             elif message["type"] in ("begin_handoff", "resolve_conflict"):
-                record("asked", count)
-                due = (
-                    time.monotonic() + float(options.get("answer-after", 0)) / 1000,
-                    message["id"],
-                )
-    if due is not None and time.monotonic() >= due[0]:
+                record("asked", message.get("reason"))
+                request = message["id"]
+            elif message["type"] == "message":
+                record("called", count)
+                calls.append(message["id"])
+    while calls and not is_held("reply"):
+        replies += 1
+        send({"type": "reply", "id": calls.pop(0), "body": replies})
+    if request is not None and not is_held("answer"):
         if answer in ("resume", "leave"):
             record("handed", count)
             send(
                 {
                     "type": "resume",
-                    "id": due[1],
-                    "state": {"count": count, "pad": '"' * int(options.get("size", 0))},
+                    "id": request,
+                    "state": {
+                        "count": count,
+                        "replies": replies,
+                        "pad": '"' * int(options.get("size", 0)),
+                    },
                 }
             )
             if answer == "leave":
                 break
         elif answer != "nothing":
-            send({"type": answer, "id": due[1]})
-        due = None
-if stopped:
-    time.sleep(float(options.get("stop-ms", 0)) / 1000)
+            send({"type": answer, "id": request})
+        request = None
+while stopped and is_held("stop"):
+    time.sleep(0.02)
 log("end")

@@ -1,7 +1,9 @@
 """Children that hand their state over (handoff_child.py): their specs, and what they recorded."""
 
+import contextlib
 import json
 import os
+import pathlib
 
 HANDOFF_CHILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "handoff_child.py")
 
@@ -9,14 +11,25 @@ HANDOFF_CHILD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "handof
 def handoff_spec(cluster, name, *options, **fields):
     records = os.path.join(cluster.directory, "handoffs")
     os.makedirs(records, exist_ok=True)
+    pathlib.Path(records, name).touch()
     spec = {
         "name": name,
         "command": ["/usr/bin/python3", HANDOFF_CHILD, cluster.witness_dir, records, *options],
         "channel": True,
+        "handoff_timeout_ms": 60000,
         "backoff": {"initial_ms": 50},
     }
     spec.update(fields)
     return spec
+
+
+@contextlib.contextmanager
+def held(cluster, name, step):
+    """The child postpones this step until the block ends."""
+    path = pathlib.Path(cluster.directory, "handoffs", f"{name}.{step}")
+    path.touch()
+    yield
+    path.unlink()
 
 
 def handoff_records(cluster, name, word):

@@ -128,11 +128,36 @@ static bool has_channel(const char *name)
     return assignment != NULL && assignment->spec->channel;
 }
 
+void channels_set_gate(struct channels *channels, bool (*is_open)(const char *name, void *data),
+                       void *data)
+{
+    (void)channels, (void)is_open, (void)data;
+}
+
+/* There are no callers. check_gate_closed covers what one would meet. */
+bool channel_has_calls(struct channels *channels, const char *name)
+{
+    (void)channels, (void)name;
+    return false;
+}
+
+void channel_expire_calls(struct channels *channels, const char *name)
+{
+    (void)channels, (void)name;
+}
+
+static void check_gate_closed(const struct channel_order *order)
+{
+    if (supervisor_admits_calls(node_of_process(world_current())->running->supervisor, order->name))
+        world_fail("%s takes calls while it is sent %s", order->name, order->type);
+}
+
 struct channel_call *channel_send(struct channels *channels, const struct channel_order *order,
                                   enum channel_outcome *refusal)
 {
     *refusal = CHANNEL_NONE;
     if (!has_channel(order->name)) return NULL;
+    check_gate_closed(order);
     struct channel_call *call = call_new(order), *reading = call_new(order);
     g_autofree char *words = words_of(&call->identity, "/reads");
     uint64_t drawn = random_of(words);
@@ -152,6 +177,7 @@ struct channel_call *channel_request(struct channels *channels, const struct cha
                                         "restart", "ignore", "",       "resume", "resume"};
     *refusal = CHANNEL_NONE;
     if (!has_channel(order->name)) return NULL;
+    check_gate_closed(order);
     struct channel_call *call = call_new(order);
     g_autofree char *words = words_of(&call->identity, "/answers");
     uint64_t drawn = random_of(words);
@@ -232,7 +258,8 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
 {
     const struct child_record *child = state_child(state, status->name);
     const struct waiting *waiting = g_hash_table_lookup(world.waiting, status->name);
-    if (child == NULL || (waiting != NULL && child->create_index != waiting->create_index)) {
+    if (child == NULL || child->removing ||
+        (waiting != NULL && child->create_index != waiting->create_index)) {
         g_hash_table_remove(world.waiting, status->name);
         waiting = NULL;
     }
@@ -253,8 +280,8 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
 char *fake_channels_unsettled(const struct child_record *child)
 {
     const struct waiting *waiting = g_hash_table_lookup(world.waiting, child->name);
-    bool lost = waiting != NULL && waiting->create_index == child->create_index &&
-                child->handoff_state == NULL;
+    bool lost = waiting != NULL && !child->removing &&
+                waiting->create_index == child->create_index && child->handoff_state == NULL;
     if (lost) return g_strdup_printf("the state %s of %s was lost", waiting->text, child->name);
     if (child->rare->handoff_index != 0)
         return g_strdup_printf("%s is asked for its state", child->name);

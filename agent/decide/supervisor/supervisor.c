@@ -98,12 +98,27 @@ static void step_timer(struct supervisor *supervisor)
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
         if (child->state == CHILD_BACKOFF)
             supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
+        else if (supervisor_owes_request(child) && child_delay_end_ms(child) <= supervisor->now_ms)
+            supervisor_enter(supervisor, child, LIFE_CHANGED);
         else if (child->state == CHILD_DELAYING)
             supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
         else if (child_time_limit_end_ms(child) <= supervisor->now_ms)
             reach_time_limit(supervisor, child);
         else supervisor_enter(supervisor, child, LIFE_READY);
     }
+}
+
+/* The stop may now proceed, or the child has to be asked again. */
+static bool step_handoff_response(struct supervisor *supervisor,
+                                  const struct supervisor_event *event, GError **error)
+{
+    if (!supervisor_step_handoff_response(supervisor, event, error)) return false;
+    struct child *child = g_tree_lookup(supervisor->children, event->name);
+    if (child->state == CHILD_DELAYING)
+        supervisor_enter(supervisor, child,
+                         child->status->handoff != NULL ? LIFE_WANT_DOWN : LIFE_DELAY_STOP);
+    else if (supervisor_owes_request(child)) supervisor_enter(supervisor, child, LIFE_CHANGED);
+    return true;
 }
 
 bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wall_ms,
@@ -134,7 +149,7 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
     case EVENT_CLEANING: return supervisor_step_cleaning(supervisor, event, error);
     case EVENT_ALIVE: return supervisor_step_alive(supervisor, event, error);
     case EVENT_LISTED: step_listed(supervisor); return true;
-    case EVENT_HANDOFF_RESPONSE: return supervisor_step_handoff_response(supervisor, event, error);
+    case EVENT_HANDOFF_RESPONSE: return step_handoff_response(supervisor, event, error);
     case EVENT_CONFLICT: return supervisor_step_conflict(supervisor, event, error);
     case EVENT_CONFLICT_RESPONSE:
         return supervisor_step_conflict_response(supervisor, event, error);

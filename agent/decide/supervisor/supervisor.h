@@ -73,7 +73,8 @@ enum supervisor_effect_kind {
     EFFECT_EXTEND, /* postpone the kill until `kill_after_ms` from now */
     EFFECT_SIGNAL, /* `signal` to the main process, or to what it has left */
     EFFECT_RUNNER_REQUEST,   /* `request` with `value` */
-    EFFECT_HANDOFF_REQUEST,  /* request its state; EVENT_HANDOFF_RESPONSE follows */
+    EFFECT_HANDOFF_REQUEST,  /* give its calls `delay_ms` to finish, and request its state;
+                                EVENT_HANDOFF_RESPONSE follows */
     EFFECT_CONFLICT_REQUEST, /* likewise, for a replaced child: EVENT_CONFLICT_RESPONSE */
     EFFECT_HANDOFF_DELIVER,  /* send it its assignment's state: EVENT_HANDOFF_DELIVERED */
     EFFECT_SAVE,             /* write the record */
@@ -127,6 +128,11 @@ uint64_t supervisor_deadline_ms(const struct supervisor *supervisor);
 const Brood__Assignment *supervisor_assignment(const struct supervisor *supervisor,
                                                const char *name);
 const Brood__ChildStatus *supervisor_status(const struct supervisor *supervisor, const char *name);
+/* Whether the child's gate is open: its process is ready, has read its predecessor's state, and has
+ * not passed the delay of a planned stop. Only then may it be given calls and messages. */
+bool supervisor_admits_calls(const struct supervisor *supervisor, const char *name);
+/* Whether the assignment has a state that no ready process has read yet. */
+bool assignment_has_state(const Brood__Assignment *assignment, const Brood__ChildStatus *status);
 /* Which checks the agent should run for a child. */
 enum supervisor_watch {
     WATCH_NOTHING,   /* no process is alive */

@@ -98,6 +98,11 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
 /* Turns the assignment into an order to stop within the time limit of the leave. */
 static void override_for_leave(const struct supervisor *supervisor, Brood__Assignment *assignment)
 {
+    /* The servers make the same request when they learn of the leave, but it may arrive later. */
+    if (assignment->want == BROOD__ASSIGNMENT__WANT__UP && spec_hands_off(assignment->spec)) {
+        MESSAGE_SET(assignment, handoff, assignment->epoch);
+        MESSAGE_SET(assignment, handoff_cause, BROOD__PLANNED_STOP__CAUSE__SHUTDOWN);
+    }
     MESSAGE_SET(assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
     int64_t limit_ms = assignment_stop_ms(assignment);
     if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms)

@@ -57,14 +57,27 @@ int64_t assignment_stop_ms(const Brood__Assignment *assignment)
     return limit_ms < 0 ? assignment->stop_within_ms : MIN(limit_ms, assignment->stop_within_ms);
 }
 
-uint64_t child_delay_end_ms(const struct child *child)
+uint64_t child_signal_by_ms(const struct child *child)
 {
     const Brood__ChildSpec *spec = child->assignment->spec;
-    uint64_t end_ms = child->delay_began_ms + (uint64_t)spec->stop_delay_ms;
-    if (child->stop_by_ms == NO_DEADLINE) return end_ms;
+    if (child->stop_by_ms == NO_DEADLINE) return NO_DEADLINE;
     uint64_t stop_ms = (child->stop_by_ms - child->delay_began_ms) / 2;
     if (spec->shutdown_ms >= 0) stop_ms = MIN(stop_ms, (uint64_t)spec->shutdown_ms);
-    return MIN(end_ms, child->stop_by_ms - stop_ms);
+    return child->stop_by_ms - stop_ms;
+}
+
+uint64_t child_handoff_ms(const struct child *child)
+{
+    const Brood__Assignment *assignment = child->assignment;
+    return assignment->handoff != 0 ? 2 * (uint64_t)assignment->spec->handoff_timeout_ms : 0;
+}
+
+uint64_t child_delay_end_ms(const struct child *child)
+{
+    uint64_t available_ms = child_signal_by_ms(child) - child->delay_began_ms;
+    available_ms -= MIN(child_handoff_ms(child), available_ms / 2);
+    return child->delay_began_ms +
+           MIN((uint64_t)child->assignment->spec->stop_delay_ms, available_ms);
 }
 
 uint64_t child_time_limit_end_ms(const struct child *child)
@@ -209,7 +222,7 @@ static void forget_handoff(struct child *child)
     status->has_handoff_delivered = FALSE;
     status->handoff_delivered = 0;
     child->handoff_requested = 0;
-    child->handoff_sent = 0;
+    child->handoff_sent = child->handoff_read = 0;
     child->conflict = false;
     g_clear_pointer(&status->conflict, message_free);
 }
@@ -385,7 +398,7 @@ void child_begin(struct child *child, uint64_t now_ms)
     forget_checks(child);
     child->signal_seen = child->assignment->signal_index;
     reset_runner(child);
-    child->handoff_sent = 0;
+    child->handoff_sent = child->handoff_read = 0;
     g_clear_pointer(&status->handoff_trouble, g_free);
 }
 
@@ -558,7 +571,9 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
     case CHILD_RUNNING: show_running(child); break;
     case CHILD_DELAYING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-        set_reason(child, "waiting for stop_delay_ms to pass");
+        set_reason(child, child->assignment->handoff != 0
+                              ? "waiting for stop_delay_ms and the hand-off"
+                              : "waiting for stop_delay_ms to pass");
         break;
     case CHILD_STOPPING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);

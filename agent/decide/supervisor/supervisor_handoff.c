@@ -1,5 +1,5 @@
-/* supervisor_handoff.c — the state that a child hands over when it is moved: it is requested from
- * the old process, and delivered to the next one, here or elsewhere, once that is ready. The
+/* supervisor_handoff.c — the state that a child hands off in a planned stop: it is requested from
+ * the old process, and delivered to the next one, here or elsewhere, before any call. The
  * control plane keeps the state in between. */
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "lib/base/error.h"
@@ -23,37 +23,93 @@ static void keep_response(struct supervisor *supervisor, struct child *child,
     supervisor_save_and_report(supervisor, child);
 }
 
-/* Delivers a pending state to the process, once, when the process is ready. */
+static bool is_ready(const struct child *child)
+{
+    return child->state == CHILD_RUNNING || child->state == CHILD_DELAYING;
+}
+
+bool assignment_has_state(const Brood__Assignment *assignment, const Brood__ChildStatus *status)
+{
+    const Brood__HandoffState *waiting = assignment->handoff_state;
+    return waiting != NULL && waiting->text != NULL && waiting->index != 0 &&
+           waiting->index != status->handoff_delivered;
+}
+
+bool supervisor_admits_calls(const struct supervisor *supervisor, const char *name)
+{
+    const struct child *child = g_tree_lookup(supervisor->children, name);
+    if (child == NULL || !is_ready(child) || child->conflict || child->announced_stop) return false;
+    if (assignment_has_state(child->assignment, child->status)) return false;
+    if (child->handoff_requested != 0 || child->status->handoff != NULL) return false;
+    return child->delay_began_ms == 0 || supervisor->now_ms < child_delay_end_ms(child);
+}
+
+/* The state is sent right after the exec, because the process may need it to become ready. It
+ * counts as delivered only once the process is ready too, so that it survives a release that cannot
+ * start. */
 static void follow_delivery(struct supervisor *supervisor, struct child *child)
 {
-    const Brood__Assignment *assignment = child->assignment;
-    const Brood__HandoffState *waiting = assignment->handoff_state;
-    if (child->state != CHILD_RUNNING || waiting == NULL || waiting->text == NULL) return;
-    if (child->handoff_sent == waiting->index || waiting->index == 0) return;
-    if (child->status->handoff_delivered == waiting->index) return;
-    child->handoff_sent = waiting->index;
-    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_DELIVER);
+    if (!assignment_has_state(child->assignment, child->status)) return;
+    if (!is_ready(child) && !(child->state == CHILD_STARTING && child->executed)) return;
+    if (child->status->handoff != NULL) return; /* it could no longer pass the state on */
+    Brood__HandoffState *waiting = child->assignment->handoff_state;
+    if (child->handoff_sent != waiting->index) {
+        child->handoff_sent = waiting->index;
+        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_DELIVER);
+    } else if (child->handoff_read == waiting->index && is_ready(child)) {
+        MESSAGE_SET(child->status, handoff_delivered, waiting->index);
+        g_clear_pointer(&waiting->text, g_free); /* keep it out of later records */
+        supervisor_save_and_report(supervisor, child);
+    }
+}
+
+bool supervisor_owes_request(const struct child *child)
+{
+    return child->assignment->handoff != 0 && child->handoff_requested == 0 &&
+           child->status->handoff == NULL;
+}
+
+uint64_t supervisor_stop_step_ms(const struct child *child)
+{
+    if (supervisor_owes_request(child)) return child_delay_end_ms(child);
+    if (child->state != CHILD_DELAYING) return NO_DEADLINE; /* the servers decide */
+    if (child->status->handoff != NULL) return 0;
+    return child->assignment->handoff != 0 ? child_signal_by_ms(child) : child_delay_end_ms(child);
+}
+
+/* A successful response also answers a later request, because the gate has been closed since. */
+static bool is_current(const Brood__HandoffResponse *response, uint64_t request)
+{
+    bool failed = response->kind == BROOD__HANDOFF_RESPONSE__KIND__IGNORE ||
+                  response->kind == BROOD__HANDOFF_RESPONSE__KIND__NOTHING;
+    return request != 0 && (response->index == request || !failed);
 }
 
 static void follow_request(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
-    uint64_t responded = child->status->handoff != NULL ? child->status->handoff->index : 0;
-    if (responded != assignment->handoff)
-        g_clear_pointer(&child->status->handoff, message_free); /* already acknowledged */
-    if (assignment->handoff == 0 || responded == assignment->handoff || !child_wants_up(child))
-        return;
-    /* Request it only once: a response always comes, even if the process dies. */
-    if (child->handoff_requested == assignment->handoff || child->state == CHILD_RECALLED) return;
-    child->handoff_requested = assignment->handoff;
-    if (child->state == CHILD_RUNNING) {
-        supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_REQUEST);
+    uint64_t now_ms = supervisor->now_ms;
+    if (child->status->handoff != NULL && !is_current(child->status->handoff, assignment->handoff))
+        g_clear_pointer(&child->status->handoff, message_free);
+    if (assignment->handoff == 0 && child_wants_up(child))
+        child->delay_began_ms = 0; /* cancelled */
+    if (!supervisor_owes_request(child) || child->state == CHILD_RECALLED) return;
+    if (!is_ready(child)) {
+        Brood__HandoffResponse response = BROOD__HANDOFF_RESPONSE__INIT;
+        response.index = assignment->handoff;
+        if (child->delay_began_ms != 0 || child->failing == BROOD__CHILD_STATUS__FAILURE__HEALTH)
+            response.reason = (char *)"the child exited or failed its health check";
+        else response.kind = BROOD__HANDOFF_RESPONSE__KIND__UNUSED;
+        keep_response(supervisor, child, &response);
         return;
     }
-    Brood__HandoffResponse nothing = BROOD__HANDOFF_RESPONSE__INIT;
-    nothing.index = assignment->handoff;
-    nothing.reason = (char *)"the child was not running when its state was requested";
-    keep_response(supervisor, child, &nothing);
+    if (child->delay_began_ms == 0) child->delay_began_ms = now_ms;
+    if (now_ms < child_delay_end_ms(child)) return;
+    /* A response always comes, even if the process dies. */
+    child->handoff_requested = assignment->handoff;
+    uint64_t left_ms = MAX(child_signal_by_ms(child), now_ms) - now_ms;
+    supervisor_add_effect(supervisor, child, EFFECT_HANDOFF_REQUEST)->delay_ms =
+        (uint32_t)(MIN(child_handoff_ms(child), left_ms) / 2);
 }
 
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child)
@@ -118,10 +174,11 @@ bool supervisor_step_handoff_response(struct supervisor *supervisor,
     struct child *child = g_tree_lookup(supervisor->children, event->name);
     const Brood__HandoffResponse *response = event->response;
     if (child == NULL || child->state == CHILD_DISOWNED ||
-        child->handoff_requested != response->index ||
-        child->assignment->handoff != response->index || child->status->handoff != NULL)
+        child->handoff_requested != response->index || response->index == 0)
         return supervisor_stale(error, event->name, "unexpected response to begin_handoff");
-    keep_response(supervisor, child, response);
+    child->handoff_requested = 0;
+    if (is_current(response, child->assignment->handoff))
+        keep_response(supervisor, child, response);
     return true;
 }
 
@@ -140,13 +197,10 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
     g_clear_pointer(&status->handoff_trouble, g_free);
     if (event->error_text != NULL) {
         status->handoff_trouble = g_strdup(event->error_text);
+        supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     } else {
-        status->has_handoff_delivered = TRUE;
-        status->handoff_delivered = event->handoff_state_index;
-        /* Delivered: keep it out of later records. */
-        g_clear_pointer(&child->assignment->handoff_state->text, g_free);
-        supervisor_add_effect(supervisor, child, EFFECT_SAVE);
+        child->handoff_read = event->handoff_state_index;
+        follow_delivery(supervisor, child);
     }
-    supervisor_add_effect(supervisor, child, EFFECT_REPORT);
     return true;
 }

@@ -44,6 +44,10 @@ bool supervisor_refuse(GError **error, enum error_code code, const char *name, c
 
 /* supervisor_handoff.c. supervisor_follow_handoff runs after every transition. */
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
+/* When the child's planned stop takes its next step without an event, or NO_DEADLINE. */
+uint64_t supervisor_stop_step_ms(const struct child *child);
+/* Whether its state has yet to be requested. */
+bool supervisor_owes_request(const struct child *child);
 bool supervisor_step_handoff_response(struct supervisor *supervisor,
                                       const struct supervisor_event *event, GError **error);
 bool supervisor_step_conflict(struct supervisor *supervisor, const struct supervisor_event *event,
@@ -58,7 +62,8 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
 struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
 /* Every transition of the life table goes through here. An impossible event aborts. */
 void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
-/* Stops a child as its assignment requests. A ready child first waits for stop_delay_ms. */
+/* Stops a child as its assignment requests. A ready child first waits for stop_delay_ms, and for a
+ * requested hand-off. */
 void supervisor_stop(struct supervisor *supervisor, struct child *child);
 void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
                              uint64_t deadline_ms);

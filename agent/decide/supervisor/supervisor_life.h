@@ -11,7 +11,7 @@ enum child_state {
     CHILD_WAITING,  /* should be started; the lease does not allow it */
     CHILD_STARTING,
     CHILD_RUNNING,
-    CHILD_DELAYING, /* it has left discovery, and is stopped after stop_delay_ms */
+    CHILD_DELAYING, /* it has left discovery, and is stopped after stop_delay_ms and a hand-off */
     CHILD_STOPPING,
     CHILD_UNHEALTHY, /* failed a check; being stopped, then the restart policy applies */
     CHILD_ENDING,    /* the main process has ended, the rest is being killed */

@@ -280,7 +280,7 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
     bool ready = child_checks_readiness(child) || child->status->runner != NULL
                      ? child->status->ready
                      : event->started_ms + child_stable_ms(child) <= supervisor->now_ms;
-    if (child->delay_began_ms != 0 && !event->stopping) {
+    if (child->delay_began_ms != 0 && !child_wants_up(child) && !event->stopping) {
         supervisor_enter(supervisor, child, LIFE_DELAY_STOP);
     } else if (!child_wants_up(child)) {
         supervisor_enter(supervisor, child,

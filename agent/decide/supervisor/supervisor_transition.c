@@ -68,6 +68,14 @@ static void add_stop(struct supervisor *supervisor, const struct child *child)
     stop->kill_after_ms = limit_ms;
 }
 
+static void add_delay(struct supervisor *supervisor, const struct child *child)
+{
+    uint64_t delay_ms = time_until(supervisor, child_delay_end_ms(child)) + child_handoff_ms(child);
+    delay_ms = MIN(delay_ms, time_until(supervisor, child_signal_by_ms(child)));
+    supervisor_add_effect(supervisor, child, EFFECT_DELAY)->delay_ms =
+        (uint32_t)MIN(delay_ms, UINT32_MAX);
+}
+
 static void act(struct supervisor *supervisor, struct child *child, unsigned actions)
 {
     if ((actions & ACTION_START) != 0) child_begin(child, supervisor->now_ms);
@@ -77,9 +85,7 @@ static void act(struct supervisor *supervisor, struct child *child, unsigned act
     if ((actions & ACTION_START) != 0) supervisor_add_effect(supervisor, child, EFFECT_START);
     if ((actions & ACTION_STOP) != 0) add_stop(supervisor, child);
     if ((actions & ACTION_KILL) != 0) supervisor_add_effect(supervisor, child, EFFECT_STOP);
-    if ((actions & ACTION_DELAY) != 0)
-        supervisor_add_effect(supervisor, child, EFFECT_DELAY)->delay_ms =
-            (uint32_t)time_until(supervisor, child->deadline_ms);
+    if ((actions & ACTION_DELAY) != 0) add_delay(supervisor, child);
     if ((actions & ACTION_REPORT) != 0) supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
@@ -128,10 +134,6 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
     if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
     if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
-    else if (child->state == CHILD_DELAYING)
-        supervisor_set_deadline(supervisor, child, child_delay_end_ms(child));
-    else if (child->state == CHILD_RUNNING)
-        supervisor_set_deadline(supervisor, child, child_time_limit_end_ms(child));
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
         supervisor_set_deadline(supervisor, child, NO_DEADLINE);
     act(supervisor, child, rule->actions);
@@ -141,6 +143,11 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
         supervisor_add_effect(supervisor, child, EFFECT_CHECK);
     child->watched = checked;
     supervisor_follow_handoff(supervisor, child);
+    if (child->state == CHILD_DELAYING)
+        supervisor_set_deadline(supervisor, child, supervisor_stop_step_ms(child));
+    else if (child->state == CHILD_RUNNING)
+        supervisor_set_deadline(
+            supervisor, child, MIN(child_time_limit_end_ms(child), supervisor_stop_step_ms(child)));
     follow_reload(supervisor, child);
     if (child->state == CHILD_GONE) remove_child(supervisor, child);
 }
@@ -148,8 +155,11 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
 void supervisor_stop(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
-    if (child->state == CHILD_RUNNING && assignment->spec->stop_delay_ms > 0) {
-        child->delay_began_ms = supervisor->now_ms;
+    /* If the servers have accepted a response, the delay is over. */
+    bool waits = assignment->handoff != 0 ||
+                 (assignment->spec->stop_delay_ms > 0 && child->status->handoff == NULL);
+    if (child->state == CHILD_RUNNING && waits) {
+        if (child->delay_began_ms == 0) child->delay_began_ms = supervisor->now_ms;
     } else if (child->state != CHILD_DELAYING) {
         supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
         return;

@@ -25,7 +25,8 @@ static bool stays_down(const struct child_record *child)
  * attempts, so only the first one counts. */
 static bool is_in_bounded_phase(const struct child_record *child)
 {
-    if (child->state == CHILD_STATE(STOPPING)) return child->want_down && !child->unkillable;
+    if (child->state == CHILD_STATE(STOPPING))
+        return (child->want_down || child->rare->handoff_index != 0) && !child->unkillable;
     return child->state == CHILD_STATE(STARTING) && child->pid > 0 && child->incarnation <= 1 &&
            child->rare->streak == 0 && child->rare->exhausted == 0 && !child_awaits_data(child);
 }
@@ -92,8 +93,7 @@ static void judge_running(struct judgement *judgement, const struct child_record
         find(judgement, child, child->prefetch->error != NULL ? OUTCOME(FAILED) : OUTCOME(PENDING));
     } else if (child->state != CHILD_STATE(RUNNING)) {
         judge_absent(judgement, child, goal);
-    } else if (child->want_down || child->rare->handoff_index != 0 ||
-               (goal == GOAL_MOVED && child->rare->move_waits)) {
+    } else if (goal == GOAL_MOVED && child->rare->move_waits) {
         find(judgement, child, OUTCOME(PENDING));
     } else if (!child->spec->has_readiness && !goal_is_of_deployment(goal)) {
         judgement->processes += child_fencing_token(child);
@@ -157,6 +157,27 @@ static bool reports_kills(enum goal goal)
            goal == GOAL_REMOVED;
 }
 
+/* The next hand-off clears the error. */
+static const char *handoff_failure(const struct child_record *child)
+{
+    return child->rare->handoff_error != NULL ? child->rare->handoff_error : "its hand-off failed";
+}
+
+void judge_last_stop(struct judgement *judgement, const struct child_record *child)
+{
+    if (child->rare->killed_index > judgement->expected->since)
+        judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", child->name,
+                       child->rare->killed_reason);
+    if (child->rare->state_lost_index <= judgement->expected->since) return;
+    if (judgement->verdict->outcome == OUTCOME(SUCCEEDED) ||
+        judgement->verdict->outcome == OUTCOME(KILLED))
+        judgement_find(judgement, OUTCOME(STATE_LOST), 0, "%s: %s", child->name,
+                       handoff_failure(child));
+    else if (judgement->verdict->outcome !=
+             OUTCOME(PENDING)) /* the detail is about another child */
+        judgement_note(judgement, "%s: %s", child->name, handoff_failure(child));
+}
+
 void judge_child(struct judgement *judgement, const struct child_record *child, enum goal goal)
 {
     if (goal == GOAL_STOPPED) judge_stopped(judgement, child);
@@ -165,9 +186,10 @@ void judge_child(struct judgement *judgement, const struct child_record *child, 
     else if (goal == GOAL_REMOVED) find(judgement, child, OUTCOME(PENDING));
     else if (!goal_is_of_deployment(goal) || !(stays_down(child) || spec_is_job(child->spec)))
         judge_running(judgement, child, goal);
-    if (reports_kills(goal) && child->rare->killed_index > judgement->expected->since)
-        judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", child->name,
-                       child->rare->killed_reason);
+    if (reports_kills(goal)) judge_last_stop(judgement, child);
+    if (goal == GOAL_MOVED && child->rare->stayed_index > judgement->expected->since)
+        judgement_find(judgement, OUTCOME(CONFLICT), 0, "%s was not moved: %s", child->name,
+                       handoff_failure(child));
 }
 
 /* ------------------------------------------------------------------ a name */

@@ -43,6 +43,12 @@ static const char *first_untried(const struct state *state, const struct deploym
     return is_empty ? deployment->changes[0].name : NULL;
 }
 
+static Brood__Verdict__Outcome outcome_of_stops(const Brood__Deployment *head)
+{
+    if (head->state_lost != NULL) return OUTCOME(STATE_LOST);
+    return head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
+}
+
 Brood__Verdict__Outcome deployment_outcome(const struct state *state,
                                            const struct deployment *deployment)
 {
@@ -51,7 +57,7 @@ Brood__Verdict__Outcome deployment_outcome(const struct state *state,
     if (head->state == DEPLOYMENT(ROLLED_BACK)) return OUTCOME(ROLLED_BACK);
     if (head->state == DEPLOYMENT(SUCCEEDED)) {
         if (first_untried(state, deployment) != NULL) return OUTCOME(NOT_TRIED);
-        return head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
+        return outcome_of_stops(head);
     }
     if (head->halt != HALT(NONE)) return OUTCOME(ROLLOUT_FAILED);
     if (head->state == DEPLOYMENT(PAUSED) && head->n_failing == 0)
@@ -90,6 +96,9 @@ static char *explain(const struct state *state, const struct deployment *deploym
                      Brood__Verdict__Outcome outcome)
 {
     const Brood__Deployment *head = deployment->head;
+    if (outcome == OUTCOME(STATE_LOST))
+        return g_strdup_printf("%s is complete, but the state of %s was lost", head->id,
+                               head->state_lost);
     if (outcome == OUTCOME(KILLED))
         return g_strdup_printf("%s is complete, but %s did not stop in time and was killed",
                                head->id, head->killed);
@@ -160,8 +169,8 @@ void judge_deployment(struct judgement *judgement)
     const Brood__Deployment *head = deployment->head;
     Brood__Verdict__Outcome outcome = deployment_outcome(state, deployment);
     if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
-        outcome = head->killed != NULL ? OUTCOME(KILLED) : OUTCOME(SUCCEEDED);
-    if (outcome == OUTCOME(KILLED) && head->kind != DEPLOYMENT_KIND(RESTART) &&
+        outcome = outcome_of_stops(head);
+    if (outcome_is_reached(outcome) && head->kind != DEPLOYMENT_KIND(RESTART) &&
         head->modify_index < expected->since)
         outcome = OUTCOME(SUCCEEDED); /* a repeated apply has stopped nothing */
     /* A request to one service can join a deployment that also changes others. */
@@ -170,6 +179,9 @@ void judge_deployment(struct judgement *judgement)
     g_autofree char *detail = is_visible ? explain(state, deployment, outcome)
                                          : g_strconcat("see deployment ", head->id, NULL);
     judgement_find(judgement, outcome, 0, "%s", detail);
+    if (is_visible && head->state_lost != NULL && !outcome_is_reached(outcome) &&
+        outcome != OUTCOME(PENDING))
+        judgement_note(judgement, "the state of %s was lost", head->state_lost);
     verdict->bounded = head->state == DEPLOYMENT(RUNNING); /* by its deadline_ms */
     if (outcome == OUTCOME(PENDING) && only_lacks_nodes(state, deployment))
         verdict->on_timeout = OUTCOME(UNPLACED);

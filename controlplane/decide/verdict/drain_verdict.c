@@ -11,7 +11,7 @@ static bool is_on_its_way(const struct child_record *child)
 {
     if (child->rare->move_unplaced) return false;
     return (child->state == CHILD_STATE(STARTING) && !child_awaits_data(child)) ||
-           child->state == CHILD_STATE(STOPPING) || child->rare->handoff_index != 0;
+           child->state == CHILD_STATE(STOPPING);
 }
 
 static bool find_moving(const struct child_record *child, void *found)
@@ -97,9 +97,7 @@ static bool judge_evicted(const struct child_record *child, void *data)
     struct judgement *judgement = data;
     uint64_t since = judgement->expected->since;
     if (g_strcmp0(child->previous_node, judgement->expected->name) != 0) return true;
-    if (child->rare->killed_index > since)
-        judgement_find(judgement, OUTCOME(KILLED), 0, "%s: %s", child->name,
-                       child->rare->killed_reason);
+    judge_last_stop(judgement, child);
     if (child->node != NULL) return true;
     if (spec_is_job(child->spec)) {
         if (child->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED &&

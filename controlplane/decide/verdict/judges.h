@@ -32,5 +32,7 @@ void judge_drain(struct judgement *judgement);
 void judge_rebalance(struct judgement *judgement);
 void judge_server_joined(struct judgement *judgement);
 void judge_server_removed(struct judgement *judgement);
+/* Finds whether a stop since the request has killed the child or lost its state. */
+void judge_last_stop(struct judgement *judgement, const struct child_record *child);
 
 #endif

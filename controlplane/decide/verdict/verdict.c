@@ -7,8 +7,9 @@ static int severity(Brood__Verdict__Outcome outcome, uint64_t hold_ms)
 {
     if (outcome == OUTCOME(SUCCEEDED)) return 0;
     if (outcome == OUTCOME(KILLED)) return 1;
-    if (outcome == OUTCOME(PENDING)) return 3;
-    return hold_ms > 0 ? 2 : 4;
+    if (outcome == OUTCOME(STATE_LOST)) return 2;
+    if (outcome == OUTCOME(PENDING)) return 4;
+    return hold_ms > 0 ? 3 : 5;
 }
 
 void judgement_find(struct judgement *judgement, Brood__Verdict__Outcome outcome, uint64_t hold_ms,

@@ -598,3 +598,9 @@ bool name_spec_check(const Brood__NameSpec *spec, struct fault *fault)
     return field_rules_check(name_spec_rules, &spec->base, &at, fault) &&
            check_ports(&child, &at, fault) && check_meta(&child, &at, fault);
 }
+
+bool spec_hands_off(const Brood__ChildSpec *spec)
+{
+    return spec->channel && spec->handoff_timeout_ms > 0 &&
+           spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
+}

@@ -64,6 +64,8 @@ unsigned spec_level(const Brood__ChildSpec *spec);
 /* Whether a canonical spec has a field that only a runner (agent/runner/) can carry out, or is
  * bound. */
 bool spec_needs_runner(const Brood__ChildSpec *spec);
+/* Whether a planned stop requests the state of the spec's process. */
+bool spec_hands_off(const Brood__ChildSpec *spec);
 /* Whether it has hooks.after_stop, or a runtime directory or private /tmp to be removed. */
 bool spec_needs_cleanup(const Brood__ChildSpec *spec);
 bool spec_can_reload(const Brood__ChildSpec *spec);

@@ -361,8 +361,7 @@ START_TEST(a_replica_is_asked_for_its_state_only_at_its_turn)
     must(report_handoff(state, "web-0", BROOD__HANDOFF_RESPONSE__KIND__RESUME, "{}"));
     arrive("web-0");
     ck_assert_uint_ne(child("web-1")->rare->handoff_index, 0);
-    ck_assert(child("web-1")->rare->handoff_leaves && !child("web-1")->rare->move_waits);
-    ck_assert_str_eq(child("web-1")->reason, "");
+    ck_assert(child("web-1")->want_down && !child("web-1")->rare->move_waits);
 }
 END_TEST
 

@@ -65,10 +65,9 @@ START_TEST(a_move_exports_and_delivers_the_handoff_state)
 {
     begin();
     ck_done(MOVE("n2"));
-    ck_state(RUNNING);
+    ck_state(STOPPING);
     ck_assert(!web()->want_down && web()->rare->handoff_index == state_revision(state));
     ck_assert_uint_eq(web()->wanted_index, state_revision(state));
-    ck_assert_int_eq(web()->rare->handoff_within_ms, 5000);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "{\"n\":7}"));
     ck_state(STOPPING);
     ck_assert(web()->want_down && web()->rare->handoff_index == 0);
@@ -116,7 +115,6 @@ START_TEST(a_child_cannot_ignore_a_drain)
 {
     begin();
     ck_done(node_change("n1", BROOD__NODE_CHANGE__KIND__DRAIN));
-    ck_state(RUNNING);
     ck_done(report_handoff(state, "web", ANSWER(IGNORE), NULL));
     ck_assert(web()->want_down);
     ck_assert_str_eq(web()->reason, "its node is being drained");
@@ -130,21 +128,9 @@ START_TEST(a_drain_hands_over_within_its_deadline)
     command->node_change->has_deadline_ms = true;
     command->node_change->deadline_ms = 3000;
     ck_done(command);
-    ck_assert_int_eq(web()->rare->handoff_within_ms, 1500);
     ck_done(report_handoff(state, "web", ANSWER(RESUME), "1"));
-    ck_assert_int_eq(web()->rare->stop_within_ms, 1500);
+    ck_assert_int_eq(web()->rare->stop_within_ms, 3000);
     ck_assert_str_eq(waiting(), "1");
-}
-END_TEST
-
-START_TEST(a_child_that_does_not_answer_is_moved_without_its_state)
-{
-    begin();
-    ck_done(MOVE("n2"));
-    ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
-    ck_assert(web()->want_down);
-    ck_assert_ptr_null(waiting());
-    ck_assert_uint_eq(count_events("handoff_failed"), 1);
 }
 END_TEST
 
@@ -153,24 +139,9 @@ START_TEST(a_state_that_is_too_large_is_not_kept)
     begin();
     g_autofree char *text = g_strnfill(LIMIT_HANDOFF_BYTES + 1, '1');
     move_with_state(text);
-    ck_assert(web()->want_down);
+    ck_assert(!web()->want_down);
     ck_assert_ptr_null(waiting());
     ck_assert_uint_eq(count_events("handoff_failed"), 1);
-}
-END_TEST
-
-START_TEST(only_a_running_child_with_a_channel_is_asked)
-{
-    begin();
-    ck_done(put_child("plain", "/bin/true"));
-    ck_done(assign(state, "plain", "n1"));
-    ck_done(report(state, "plain", BROOD__CHILD_STATE__RUNNING, false));
-    ck_done(child_request("plain", BROOD__CHILD_REQUEST__KIND__MOVE, "n2"));
-    ck_assert(state_child(state, "plain")->want_down);
-    ck_done(report(state, "web", BROOD__CHILD_STATE__BACKOFF, false));
-    ck_done(MOVE("n2"));
-    ck_assert(web()->want_down);
-    ck_assert_uint_eq(count_events("handoff_begun"), 0);
 }
 END_TEST
 
@@ -223,20 +194,6 @@ START_TEST(a_child_that_ends_after_its_answer_is_moved_with_its_state)
 }
 END_TEST
 
-START_TEST(a_move_during_delivery_keeps_the_state_for_the_next_process)
-{
-    begin();
-    move_with_state("3");
-    ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
-    ck_done(assign(state, "web", "n2"));
-    ck_done(report(state, "web", BROOD__CHILD_STATE__STARTING, false));
-    ck_done(MOVE("n1"));
-    ck_assert(web()->want_down);
-    ck_done(report_delivered(state, "web"));
-    ck_assert_str_eq(waiting(), "3");
-}
-END_TEST
-
 START_TEST(a_new_answer_replaces_a_state_that_waits)
 {
     begin();
@@ -251,20 +208,6 @@ START_TEST(a_new_answer_replaces_a_state_that_waits)
 }
 END_TEST
 
-START_TEST(a_stop_cancels_a_pending_handoff)
-{
-    begin();
-    ck_done(MOVE("n2"));
-    uint64_t index = web()->rare->handoff_index;
-    ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
-    ck_assert(web()->want_down && web()->rare->handoff_index == 0);
-    Brood__Command *late = report_handoff(state, "web", ANSWER(RESUME), "6");
-    late->report->report->children[0]->handoff->index = index;
-    ck_done(late);
-    ck_assert_ptr_null(waiting());
-}
-END_TEST
-
 START_TEST(a_child_without_a_channel_any_more_drops_the_state)
 {
     begin();
@@ -272,7 +215,7 @@ START_TEST(a_child_without_a_channel_any_more_drops_the_state)
     ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
     ck_done(put_child("web", "/bin/true"));
     ck_assert_ptr_null(waiting());
-    ck_assert_uint_eq(count_events("handoff_failed"), 1);
+    ck_assert_uint_eq(count_events("handoff_discarded"), 1);
 }
 END_TEST
 
@@ -315,6 +258,52 @@ START_TEST(a_snapshot_keeps_the_question_and_the_state)
 }
 END_TEST
 
+START_TEST(a_failed_handoff_cancels_a_move_but_not_a_restart)
+{
+    begin();
+    ck_done(MOVE("n2"));
+    ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
+    ck_state(RUNNING);
+    ck_assert_uint_eq(web()->rare->stayed_index, state_revision(state));
+    ck_assert_uint_eq(web()->rare->state_lost_index, 0);
+    ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__RESTART, NULL));
+    ck_done(report_handoff(state, "web", ANSWER(NOTHING), NULL));
+    ck_assert_uint_eq(web()->rare->state_lost_index, state_revision(state));
+    ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    start_on("n1");
+    ck_assert_ptr_nonnull(web()->rare->handoff_error);
+}
+END_TEST
+
+START_TEST(a_process_that_was_never_ready_leaves_the_state_to_the_next)
+{
+    begin();
+    move_with_state("3");
+    ck_done(report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    ck_done(assign(state, "web", "n2"));
+    ck_done(MOVE("n1"));
+    ck_assert(!web()->want_down);
+    ck_done(report_handoff(state, "web", ANSWER(UNUSED), NULL));
+    ck_assert(web()->want_down);
+    ck_assert_str_eq(waiting(), "3");
+    ck_assert_uint_eq(count_events("handoff_failed"), 0);
+}
+END_TEST
+
+START_TEST(a_stop_during_a_move_accepts_its_state_but_not_its_refusal)
+{
+    begin();
+    ck_done(MOVE("n2"));
+    Brood__Command *refusal = report_handoff(state, "web", ANSWER(IGNORE), NULL);
+    Brood__Command *export = report_handoff(state, "web", ANSWER(RESUME), "6");
+    ck_done(child_request("web", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    ck_done(refusal);
+    ck_assert(web()->want_down && web()->rare->handoff_index != 0);
+    ck_done(export);
+    ck_assert_str_eq(waiting(), "6");
+}
+END_TEST
+
 Suite *suite_handoff(void)
 {
     Suite *suite = suite_create("handoff");
@@ -325,19 +314,18 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_child_that_declines_a_move_stays_and_an_event_is_recorded);
     tcase_add_test(tests, a_child_cannot_ignore_a_drain);
     tcase_add_test(tests, a_drain_hands_over_within_its_deadline);
-    tcase_add_test(tests, a_child_that_does_not_answer_is_moved_without_its_state);
     tcase_add_test(tests, a_state_that_is_too_large_is_not_kept);
-    tcase_add_test(tests, only_a_running_child_with_a_channel_is_asked);
     tcase_add_test(tests, a_state_outlives_the_loss_of_the_node_that_exported_it);
     tcase_add_test(tests, a_state_outlives_the_loss_of_the_node_that_was_to_get_it);
     tcase_add_test(tests, a_node_lost_before_the_answer_loses_the_question_and_not_the_child);
     tcase_add_test(tests, a_child_that_ends_after_its_answer_is_moved_with_its_state);
-    tcase_add_test(tests, a_move_during_delivery_keeps_the_state_for_the_next_process);
     tcase_add_test(tests, a_new_answer_replaces_a_state_that_waits);
-    tcase_add_test(tests, a_stop_cancels_a_pending_handoff);
     tcase_add_test(tests, a_child_without_a_channel_any_more_drops_the_state);
     tcase_add_test(tests, a_delivery_error_is_reported_once_and_keeps_the_state);
     tcase_add_test(tests, a_snapshot_keeps_the_question_and_the_state);
+    tcase_add_test(tests, a_failed_handoff_cancels_a_move_but_not_a_restart);
+    tcase_add_test(tests, a_process_that_was_never_ready_leaves_the_state_to_the_next);
+    tcase_add_test(tests, a_stop_during_a_move_accepts_its_state_but_not_its_refusal);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,13 +1,14 @@
-"""State handoff: a child's state follows it when it moves, even if processes die meanwhile."""
+"""State handoff: a child's state survives planned stops, even if processes die meanwhile."""
 
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.handoffs import event_types, handoff_records, handoff_spec, timeline
-from tests.lib.harness import expect, expect_equal, process_alive, remark, wait_until
+from tests.lib.handoffs import event_types, handoff_records, handoff_spec, held, timeline
+from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
 
 
 def move(cluster, name, to, wait=True):
@@ -65,87 +66,127 @@ def test_a_moved_child_receives_its_handoff_state(cluster):
     wait_heir(cluster, "large")
 
 
-@pytest.mark.timeout(120)
-def test_a_drained_node_hands_the_state_of_its_children_over(cluster):
-    for i in range(8):
-        cluster.put(
-            handoff_spec(cluster, f"heir-{i}", placement={"prefer": []}, **{"shutdown_ms": 3000})
-        )
-    mine = [child["spec"]["name"] for child in cluster.children() if child["node"] == "n1"]
-    expect(mine, "none is on n1")
-    cluster.put(handoff_spec(cluster, "stays", "answer=ignore"))
-    if cluster.child("stays")["node"] != "n1":
-        move(cluster, "stays", "n2" if cluster.child("stays")["node"] != "n2" else "n3")
-    cluster.api("POST", "/v1/nodes/n1/drain", {"deadline_ms": 10000}, status=(200, 202))
-    wait_until("the node is drained", lambda: cluster.node("n1")["state"] == "drained")
-    for name in mine:
-        child = wait_heir(cluster, name)
-        expect(child["node"] != "n1", f"{name} is on the drained node")
-    expect(
-        cluster.wait_state("stays", "running")["node"] != "n1",
-        "one that would stay is on the drained node",
-    )
-    remark(f"{len(mine)} children with their states")
+def call(cluster, name):
+    return cluster.api("POST", f"/v1/names/{name}/call?timeout_ms=30000", {}, timeout=40)
 
 
-@pytest.mark.cluster(servers=1)
+def act(cluster, path, body=None, status=200):
+    """Returns the outcome of the request."""
+    return cluster.api("POST", f"/v1/{path}?wait", body, status=status, timeout=60)["outcome"]
+
+
+def brood(cluster, *arguments, code=0):
+    done = cluster.run(*arguments)
+    expect_equal(done.returncode, code, f"the exit code of {arguments} ({done.stderr})")
+
+
+def values(cluster, name, word):
+    return [value for _, value in handoff_records(cluster, name, word)]
+
+
+@pytest.mark.cluster(servers=1, restart=False)
 @pytest.mark.timeout(120)
-def test_a_child_can_skip_decline_ignore_or_delay_a_handoff(cluster):
-    specs = {
-        "restart": handoff_spec(cluster, "restart", "answer=restart"),
-        "ignore": handoff_spec(cluster, "ignore", "answer=ignore"),
-        "nothing": handoff_spec(cluster, "nothing", "answer=nothing", handoff_timeout_ms=700),
-        "leave": handoff_spec(cluster, "leave", "answer=leave"),
-        "unasked": handoff_spec(cluster, "unasked", handoff_timeout_ms=0),
+def test_every_planned_stop_hands_off_and_says_why(cluster):
+    spec = handoff_spec(cluster, "heir", ready={"type": "notify"})
+    cluster.put(spec)
+    stops = {
+        "restart": lambda _: brood(cluster, "restart", "heir"),
+        "release": lambda _: cluster.put(spec | {"env": {"RELEASE": "2"}}),
+        "stop": lambda _: (brood(cluster, "stop", "heir"), brood(cluster, "start", "heir")),
+        "drain": lambda node: brood(cluster, "drain", node),
+        "shutdown": lambda node: cluster.kill(f"warden-{node}", signal.SIGTERM),
     }
-    for name, spec in specs.items():
-        before = cluster.put(spec)
-        after = move(cluster, name, other(before["node"]))
-        expect_equal(
-            after["node"] == before["node"], name == "ignore", f"whether {name} has stayed"
-        )
-        if name == "ignore":
-            expect_equal(after["pid"], before["pid"], "the pid of one that stays")
-            expect(
-                "declined" in after["handoff_reason"],
-                f"why it was not moved: {after['handoff_reason']!r}",
-            )
-        if name == "leave":
-            wait_heir(cluster, name)
-        else:
-            expect(
-                not handoff_records(cluster, name, "given") if name != "unasked" else True,
-                f"{name} was given a state",
-            )
-    # One that takes its time to read: that is said, and it is given its state when it does.
-    late = cluster.put(handoff_spec(cluster, "late", "read-after=4000", handoff_timeout_ms=2000))
-    wait_until("it has said that it started", lambda: cluster.starts("late"))
-    wait_until("it reads its channel", lambda: handoff_records(cluster, "late", "reading"))
-    move(cluster, "late", other(late["node"]))
-    wait_until("it is said", lambda: cluster.child("late")["handoff_reason"])
-    wait_heir(cluster, "late")
-    expect_equal(
-        timeline(cluster, "late"),
-        ["handoff_begun", "handoff_exported", "handoff_failed", "handoff_delivered"],
-        "the timeline of one that reads late",
+    expect_equal(call(cluster, "heir"), 1, "the first reply")
+    for count, (reason, stop) in enumerate(stops.items(), 2):
+        before = cluster.child("heir")
+        stop(before["node"])
+        reach(cluster, "heir", "a new epoch", lambda c, b=before: c["epoch"] > b["epoch"])
+        wait_heir(cluster, "heir")
+        expect_equal(call(cluster, "heir"), count, f"the reply after the {reason}")
+    expect_equal(values(cluster, "heir", "asked"), list(stops), "the reasons")
+    brood(cluster, "restart", "heir", "--discard-state")
+    expect_equal(call(cluster, "heir"), 1, "the reply after the state was discarded")
+    expect_equal(values(cluster, "heir", "expects"), [None, *"11111", None], "BROOD_HANDOFF")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_the_state_is_requested_after_the_calls_in_progress(cluster):
+    child = cluster.put(handoff_spec(cluster, "heir"))
+    with ThreadPoolExecutor() as pool, held(cluster, "heir", "reply"):
+        reply = pool.submit(call, cluster, "heir")
+        wait_until("it has the call", lambda: values(cluster, "heir", "called"))
+        move(cluster, "heir", other(child["node"]), wait=False)
+        assert_stays("it is not asked", lambda: not values(cluster, "heir", "asked"), 0.5)
+    wait_heir(cluster, "heir")
+    expect_equal((reply.result(), call(cluster, "heir")), (1, 2), "the replies")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.timeout(120)
+def test_a_deployment_keeps_discards_or_reports_the_loss_of_the_state(cluster):
+    def release(*options):
+        spec = handoff_spec(cluster, "heir", *options, count=1, update={"stable_ms": 0})
+        return cluster.api("PUT", "/v1/services/heir?wait", spec, status=(200, 201), timeout=60)
+
+    release()
+    call(cluster, "heir-0")
+    expect_equal(release("answer=ignore")["outcome"], "succeeded", "the release")
+    wait_heir(cluster, "heir-0")
+    expect_equal(call(cluster, "heir-0"), 2, "the reply after the release")
+    expect_equal(act(cluster, "services/heir/restart"), "state_lost", "a declined restart")
+    for command in ("rollback", "restart"):
+        call(cluster, "heir-0")
+        brood(cluster, command, "heir", "--discard-state")
+        expect_equal(call(cluster, "heir-0"), 1, f"the reply after the {command}")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.timeout(120)
+@pytest.mark.parametrize(
+    "option, timeout_ms, why",
+    [
+        ("answer=ignore", 60000, "declined"),
+        ("answer=nothing", 200, "in time"),
+        ("size=40000", 60000, "exceeds the limit"),
+    ],
+)
+def test_a_failed_handoff_cancels_a_move_and_is_reported_by_other_stops(
+    cluster, option, timeout_ms, why
+):
+    spec = handoff_spec(
+        cluster, "heir", option, handoff_timeout_ms=timeout_ms, ready={"type": "notify"}
     )
-    expect_equal(cluster.child("late")["handoff_reason"], None, "its trouble in the end")
-    expect_equal(
-        timeline(cluster, "restart"),
-        ["handoff_begun", "handoff_restart"],
-        "the timeline of one without a state",
-    )
-    expect_equal(
-        timeline(cluster, "ignore"),
-        ["handoff_begun", "handoff_ignored"],
-        "the timeline of one that stays",
-    )
-    expect_equal(
-        timeline(cluster, "nothing"),
-        ["handoff_begun", "handoff_failed"],
-        "the timeline of one that is silent",
-    )
-    expect_equal(timeline(cluster, "unasked"), [], "the timeline of one that is not asked")
+    before = cluster.put(spec)
+    expect_equal(act(cluster, "children/heir/move", status=409), "conflict", "the move")
+    after = cluster.child("heir")
+    expect_equal((after["state"], after["pid"]), ("running", before["pid"]), "the process")
+    expect(why in after["handoff_reason"], after["handoff_reason"])
+    expect_equal(call(cluster, "heir"), 1, "the reply after the cancelled move")
+    brood(cluster, "restart", "heir", code=14)
+    brood(cluster, "drain", cluster.child("heir")["node"], code=14)
+    reason = cluster.wait_state("heir", "running")["handoff_reason"]
+    expect("lost" in reason and why in reason, reason)
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+@pytest.mark.timeout(120)
+def test_a_child_can_skip_a_handoff_exit_after_it_or_read_its_state_late(cluster):
+    for name, timeout_ms, events in (
+        ("restart", 60000, ["handoff_begun", "handoff_restart"]),
+        ("nothing", 0, []),
+        ("leave", 60000, ["handoff_begun", "handoff_exported", "handoff_delivered"]),
+    ):
+        spec = handoff_spec(cluster, name, f"answer={name}", handoff_timeout_ms=timeout_ms)
+        move(cluster, name, other(cluster.put(spec)["node"]))
+        reach(cluster, name, "no state waits", lambda c: c["handoff"] is None)
+        expect_equal(timeline(cluster, name), events, f"the timeline of {name}")
+    cluster.put(handoff_spec(cluster, "late"))
+    brood(cluster, "stop", "late")
+    cluster.api("PUT", "/v1/children/late", handoff_spec(cluster, "late", handoff_timeout_ms=100))
+    with held(cluster, "late", "read"):
+        brood(cluster, "start", "late")
+        reach(cluster, "late", "the delay is reported", lambda c: c["handoff_reason"])
+    expect_equal(wait_heir(cluster, "late")["handoff_reason"], None, "the reason in the end")
 
 
 def wait_rebalanced(cluster):
@@ -224,20 +265,16 @@ def test_a_rebalance_hands_off_state_and_skips_a_child_that_declines(cluster):
 def test_a_rebalance_waits_for_the_answer_of_a_child_and_moves_no_other_in_its_place(cluster):
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": False})
-    cluster.apply(
-        [handoff_spec(cluster, "heir", "answer-after=7000", count=2, handoff_timeout_ms=60000)]
-    )
+    cluster.apply([handoff_spec(cluster, "heir", count=2)])
     before = {child["spec"]["name"]: child for child in cluster.wait_all_running(2)}
     cluster.api("PATCH", "/v1/nodes/n3", {"eligible": True})
-    plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
-    expect_equal([move["to"] for move in plan], ["n3"], "where to")
-    goes, stays = plan[0]["name"], next(name for name in before if name != plan[0]["name"])
-    wait_until("it was asked", lambda: handoff_records(cluster, goes, "asked"))
-    expect_equal(
-        cluster.api("POST", "/v1/rebalance?dry_run")["moves"],
-        [],
-        "what is left to move while it is asked",
-    )
+    with held(cluster, "heir-0", "answer"), held(cluster, "heir-1", "answer"):
+        plan = cluster.api("POST", "/v1/rebalance", status=202)["moves"]
+        expect_equal([move["to"] for move in plan], ["n3"], "where to")
+        goes, stays = plan[0]["name"], next(name for name in before if name != plan[0]["name"])
+        reach(cluster, goes, "it was asked", lambda c: c["handoff"] == "asked")
+        expect_equal(cluster.api("POST", "/v1/rebalance?dry_run")["moves"], [], "the other moves")
+        assert_stays("the other one is not asked", lambda: not timeline(cluster, stays), 7)
     wait_until("it has answered", lambda: handoff_records(cluster, goes, "handed"))
     rebalancing, mover = cluster.api("GET", "/v1/cluster")["rebalancing"], cluster.child(goes)
     expect(
@@ -264,45 +301,42 @@ def before_its_start(cluster, name, child, to):
     cluster.kill_node(to)
 
 
+def kill_with_node(cluster, child):
+    cluster.kill_node(child["node"])
+    wait_until("its process is gone", lambda: not process_alive(child["pid"]))
+
+
 def before_it_is_ready(cluster, name, child, to):
-    move(cluster, name, to, wait=False)
-    reach(cluster, name, "it is started there", lambda c: c["node"] == to and c["pid"])
-    expect_equal(cluster.child(name)["state"], "starting", "the state before it is ready")
-    cluster.kill_node(to)
+    with held(cluster, name, "ready"):
+        move(cluster, name, to, wait=False)
+        wait_until("it has read the state", lambda: values(cluster, name, "given"))
+        reach(cluster, name, "it is started there", lambda c: c["node"] == to and c["pid"])
+        kill_with_node(cluster, cluster.child(name))
 
 
 def before_the_delivery(cluster, name, child, to):
-    move(cluster, name, to, wait=False)
-    reach(cluster, name, "it is ready there", lambda c: c["node"] == to and c["state"] == "running")
-    expect_equal(cluster.child(name)["handoff"], "exported", "the state that it has not read")
-    cluster.kill_node(to)
+    with held(cluster, name, "read"):
+        moved = move(cluster, name, to)
+        expect_equal(moved["handoff"], "exported", "the state that it has not read")
+        kill_with_node(cluster, moved)
 
 
-STEPS = [
-    (before_its_start, [], {}),
-    (before_it_is_ready, [], {"ready": {"stable_ms": 1500}}),
-    (before_the_delivery, ["read-after=1500"], {}),
-]
+STEPS = [before_its_start, before_it_is_ready, before_the_delivery]
 
 
 def die_at_each_step(cluster):
-    for step, options, fields in STEPS:
+    for step in STEPS:
         name = step.__name__.replace("_", "-")
-        child = cluster.put(handoff_spec(cluster, name, *options, **fields))
+        child = cluster.put(handoff_spec(cluster, name, ready={"type": "notify"}))
         to = other(child["node"])
         step(cluster, name, child, to)
-        found = wait_heir(cluster, name, 40)
-        expect_equal(
-            len(handoff_records(cluster, name, "handed")),
-            1,
-            f"{name}: how often it handed its state over",
-        )
-        remark(f"{name}: now on {'the same node' if found['node'] == to else 'another node'}")
+        wait_heir(cluster, name, 40)
+        expect_equal(len(values(cluster, name, "handed")), 1, f"{name}: the number of exports")
         yield to
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(servers=1)
 def test_a_target_that_dies_at_any_step_and_comes_back_does_not_lose_the_state(cluster):
     for to in die_at_each_step(cluster):
         wait_until(
@@ -315,9 +349,9 @@ def test_a_target_that_dies_at_any_step_and_comes_back_does_not_lose_the_state(c
 @pytest.mark.cluster(servers=1, agents=5, lease_ms=SHORT_LEASE_MS, restart=False)
 def test_a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster):
     dead = set()
-    for step, options, fields in STEPS:
+    for step in STEPS:
         name = step.__name__.replace("_", "-")
-        child = cluster.put(handoff_spec(cluster, name, *options, **fields))
+        child = cluster.put(handoff_spec(cluster, name, ready={"type": "notify"}))
         to = next(
             node for node in ("n1", "n2", "n3", "n4", "n5") if node not in dead | {child["node"]}
         )
@@ -328,13 +362,14 @@ def test_a_target_that_dies_at_any_step_for_good_does_not_lose_the_state(cluster
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(servers=1, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.cluster(servers=1)
 def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
-    child = cluster.put(handoff_spec(cluster, "heir", "stop-ms=3000"))
+    child = cluster.put(handoff_spec(cluster, "heir", shutdown_ms=60000))
     to = other(child["node"])
-    move(cluster, "heir", to, wait=False)
-    reach(cluster, "heir", "its state is in the log", lambda c: c["handoff"] == "exported")
-    cluster.kill_node(child["node"])
+    with held(cluster, "heir", "stop"):
+        move(cluster, "heir", to, wait=False)
+        reach(cluster, "heir", "its state is in the log", lambda c: c["handoff"] == "exported")
+        kill_with_node(cluster, child)
     expect_equal(wait_heir(cluster, "heir", 40)["node"], to, "where it runs")
     expect_equal(
         timeline(cluster, "heir"),
@@ -347,48 +382,40 @@ def test_a_source_that_dies_after_the_answer_does_not_lose_the_state(cluster):
 @pytest.mark.cluster(servers=1, lease_ms=10000)
 def test_a_handoff_survives_a_crash_of_either_agent(cluster):
     """Their wardens, and the children, live on."""
-    child = cluster.put(handoff_spec(cluster, "asked", "answer-after=600"))
-    move(cluster, "asked", other(child["node"]), wait=False)
-    wait_until("it was asked", lambda: handoff_records(cluster, "asked", "asked"))
-    cluster.kill(f"agent-{child['node']}")
-    wait_heir(cluster, "asked")
-    child = cluster.put(handoff_spec(cluster, "given", "read-after=1500"))
-    to = other(child["node"])
-    move(cluster, "given", to)
-    cluster.kill(f"agent-{to}")
+    for action in ("move", "restart"):
+        child = cluster.put(handoff_spec(cluster, action))
+        with held(cluster, action, "answer"):
+            cluster.api("POST", f"/v1/children/{action}/{action}")
+            wait_until("it was asked", lambda a=action: values(cluster, a, "asked"))
+            cluster.kill(f"agent-{child['node']}")
+            wait_until("it is asked again", lambda a=action: len(values(cluster, a, "asked")) == 2)
+        wait_heir(cluster, action)
+    to = other(cluster.put(handoff_spec(cluster, "given"))["node"])
+    with held(cluster, "given", "read"):
+        move(cluster, "given", to)
+        cluster.kill(f"agent-{to}")
     wait_heir(cluster, "given")
     expect_equal(len(cluster.starts("given")), 2, "how often it was started")
 
 
 @pytest.mark.timeout(180)
-@pytest.mark.cluster(lease_ms=SHORT_LEASE_MS)
 def test_a_leader_that_dies_at_any_step_does_not_lose_the_state(cluster):
     steps = {
-        "asked": (
-            ["answer-after=400"],
-            {},
-            lambda c, to: "handoff_begun" in timeline(cluster, "asked"),
-        ),
-        "exported": (
-            ["stop-ms=400"],
-            {},
-            lambda c, to: "handoff_exported" in timeline(cluster, "exported"),
-        ),
-        "assigned": ([], {"ready": {"stable_ms": 600}}, lambda c, to: c["node"] == to),
-        "running": (
-            ["read-after=800"],
-            {},
-            lambda c, to: c["node"] == to and c["state"] == "running",
-        ),
+        "answer": lambda c, to: c["handoff"] == "asked",
+        "stop": lambda c, to: c["handoff"] == "exported",
+        "ready": lambda c, to: c["node"] == to,
+        "read": lambda c, to: c["node"] == to and c["state"] == "running",
     }
-    for name, (options, fields, reached) in steps.items():
-        child = cluster.put(handoff_spec(cluster, name, *options, **fields))
-        to = other(child["node"])
-        move(cluster, name, to, wait=False)
-        reach(cluster, name, "the step", lambda c, r=reached, t=to: r(c, t))
-        leader = cluster.leader()
-        cluster.kill(f"server-{leader}")
-        wait_until("another leads", lambda gone=leader: cluster.leader() != gone)
+    for name, reached in steps.items():
+        spec = handoff_spec(cluster, name, ready={"type": "notify"}, shutdown_ms=60000)
+        to = other(cluster.put(spec)["node"])
+        with held(cluster, name, name):
+            move(cluster, name, to, wait=False)
+            reach(cluster, name, "the step", lambda c, r=reached, t=to: r(c, t))
+            leader = cluster.leader()
+            pid = cluster.kill(f"server-{leader}")
+        wait_until("it is dead", lambda p=pid: not process_alive(p))
+        wait_until("there is a leader", cluster.leader)
         expect_equal(wait_heir(cluster, name, 40)["node"], to, f"{name}: where it runs")
         wait_until(
             "the server is back", lambda s=leader: cluster.get("/readyz", server=s).status == 200

@@ -60,7 +60,8 @@ START_TEST(a_child_that_does_not_run_is_not_asked)
 {
     want_up(s, "web"), expect(s, "start web 1.1; report web starting");
     want_up(s, "web handoff=9"), expect(s, "report web starting handoff=9");
-    ck_assert_int_eq((int)status_of(s, "web")->handoff->kind, (int)NOTHING);
+    ck_assert_int_eq((int)status_of(s, "web")->handoff->kind,
+                     (int)BROOD__HANDOFF_RESPONSE__KIND__UNUSED);
 }
 END_TEST
 
@@ -79,7 +80,7 @@ START_TEST(an_answer_to_another_question_is_not_taken)
     running("web");
     want_up(s, "web handoff=9"), expect(s, "ask web");
     want_up(s, "web"), expect_nothing(s);
-    ck_assert(!responded(9, RESUME, "1"));
+    responded(9, RESUME, "1"), expect_nothing(s);
     want_up(s, "web handoff=11"), expect(s, "ask web");
     ck_assert(!responded(9, RESUME, "1"));
     ck_assert(responded(11, RESUME, "2"));
@@ -100,21 +101,6 @@ START_TEST(a_restarted_agent_asks_again_unless_it_has_the_answer)
     agent_restarts(s, true);
     alive(s, "web", 1, 1, "executed");
     listed(s), expect(s, "report web running handoff=9");
-}
-END_TEST
-
-START_TEST(a_new_process_is_given_the_state_once_it_is_ready)
-{
-    want_up(s, "web stable=50 state_index=7 state=3");
-    expect(s, "start web 1.1; report web starting");
-    started(s, "web", 4711), expect(s, "report web starting");
-    at(s, 50), timer(s), expect(s, "report web running; give web");
-    ck_assert(given(1, 7, NULL));
-    expect(s, "report web running delivered=7");
-    killed(s, "web", 9);
-    started(s, "web", 4712);
-    expect(s, "start web 1.2; report web starting delivered=7; report web starting delivered=7");
-    at(s, 100), timer(s), expect(s, "report web running delivered=7"); /* not again */
 }
 END_TEST
 
@@ -151,6 +137,65 @@ START_TEST(a_pending_state_is_delivered_before_a_new_handoff_begins)
     alive(s, "web", 1, 1, ""), listed(s), expect(s, "report web starting");
     started(s, "web", 4711), expect(s, "report web running; give web");
     want_up(s, "web handoff=9 state_index=7 state=3"), expect(s, "ask web");
+}
+END_TEST
+
+static bool admits(void)
+{
+    return supervisor_admits_calls(s->supervisor, "web");
+}
+
+START_TEST(the_state_is_sent_at_the_exec_and_delivered_once_the_process_is_ready)
+{
+    want_up(s, "web stable=50 state_index=7 state=3");
+    expect(s, "start web 1.1; report web starting");
+    started(s, "web", 4711), expect(s, "report web starting; give web");
+    given(1, 7, NULL), expect_nothing(s);
+    ck_assert(!admits());
+    killed(s, "web", 9), expect(s, "start web 1.2; report web starting");
+    started(s, "web", 4712), expect(s, "report web starting; give web");
+    at(s, 50), timer(s), expect(s, "report web running");
+    ck_assert(!admits());
+    given(2, 7, NULL), expect(s, "report web running delivered=7");
+    ck_assert(admits());
+}
+END_TEST
+
+START_TEST(the_gate_closes_after_the_delay_and_reopens_if_the_stop_is_cancelled)
+{
+    at(s, 1), running("web delay=100");
+    want_up(s, "web delay=100 handoff=9"), expect_nothing(s);
+    ck_assert(admits());
+    at(s, 101), timer(s), expect(s, "ask web");
+    ck_assert(!admits());
+    responded(9, NOTHING, NULL);
+    agent_restarts(s, true), alive(s, "web", 1, 1, "executed"), listed(s);
+    ck_assert(!admits());
+    want_up(s, "web delay=100");
+    ck_assert(admits());
+}
+END_TEST
+
+START_TEST(a_child_that_declines_is_asked_again_if_the_stop_has_become_mandatory)
+{
+    running("web");
+    want_up(s, "web handoff=9"), expect(s, "ask web");
+    want_down(s, "web handoff=1"), expect(s, "delay web 10000; report web stopping");
+    responded(9, BROOD__HANDOFF_RESPONSE__KIND__IGNORE, NULL),
+        expect(s, "delay web 10000; ask web");
+    responded(1, RESUME, "1");
+    expect(s,
+           "report web stopping handoff=1; stop web SIGTERM 5000; report web stopping handoff=1");
+}
+END_TEST
+
+START_TEST(a_deadline_is_shared_by_the_delay_the_handoff_and_the_stop)
+{
+    at(s, 1), running("web delay=9000");
+    want_down(s, "web delay=9000 handoff=1 stop_within=4000");
+    expect(s, "delay web 2000; report web stopping");
+    at(s, 1001), timer(s), expect(s, "ask web");
+    at(s, 2001), timer(s), expect(s, "stop web SIGTERM 2000; report web stopping");
 }
 END_TEST
 
@@ -239,7 +284,6 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, an_answer_counts_though_the_process_has_ended);
     tcase_add_test(tests, an_answer_to_another_question_is_not_taken);
     tcase_add_test(tests, a_restarted_agent_asks_again_unless_it_has_the_answer);
-    tcase_add_test(tests, a_new_process_is_given_the_state_once_it_is_ready);
     tcase_add_test(tests, a_process_that_ends_before_it_has_the_state_leaves_it_to_the_next);
     tcase_add_test(tests, a_restarted_agent_delivers_an_undelivered_handoff_state);
     tcase_add_test(tests, a_pending_state_is_delivered_before_a_new_handoff_begins);
@@ -248,6 +292,10 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, a_restarted_agent_does_not_start_an_overlapping_instance);
     tcase_add_test(tests, an_overlapping_instance_in_backoff_is_not_started);
     tcase_add_test(tests, a_restarted_agent_repeats_an_unanswered_conflict_message);
+    tcase_add_test(tests, the_state_is_sent_at_the_exec_and_delivered_once_the_process_is_ready);
+    tcase_add_test(tests, the_gate_closes_after_the_delay_and_reopens_if_the_stop_is_cancelled);
+    tcase_add_test(tests, a_child_that_declines_is_asked_again_if_the_stop_has_become_mandatory);
+    tcase_add_test(tests, a_deadline_is_shared_by_the_delay_the_handoff_and_the_stop);
     suite_add_tcase(suite, tests);
     return suite;
 }
