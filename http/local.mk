@@ -29,7 +29,7 @@ http_libhttp_a_SOURCES = \
 	http/api/log_source.c http/api/log_source.h \
 	http/api/logs.c http/api/logs.h \
 	http/api/manifests.c \
-	http/api/messages.c \
+	http/api/messages.c http/api/messages.h \
 	http/api/names.c \
 	http/api/nodes.c \
 	http/api/peer_limits.h \

@@ -3,8 +3,10 @@
  * They bypass the log: the server sends one request to the agent of each node concerned. Each
  * child's epoch goes along, so that an agent that no longer runs it can say so. */
 
+#include "http/api/messages.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
+#include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "lib/base/message.h"
@@ -39,6 +41,7 @@ struct batch {
 struct delivery {
     struct request *request;
     bool call;
+    struct message_target target;
     uint64_t timeout_ms, started_ms;
     char *body; /* one line */
     size_t body_size;
@@ -79,6 +82,7 @@ static void free_delivery(void *data)
     delivery->request->thread->deliveries--;
     g_ptr_array_unref(delivery->batches);
     g_array_unref(delivery->recipients);
+    if (delivery->target.free_data != NULL) delivery->target.free_data(delivery->target.data);
     g_free(delivery->body);
     g_free(delivery);
 }
@@ -376,12 +380,26 @@ static enum fault_code code_from_name(const char *name)
     return FAULT_INTERNAL;
 }
 
+static void attempt(struct request *request, enum wake_reason reason);
+
+static bool wait_again(struct delivery *delivery)
+{
+    if (request_age_ms(delivery->request) >= delivery->timeout_ms) return false;
+    reading_pause(delivery->request, 20, attempt);
+    return true;
+}
+
 static void respond_failure(struct delivery *delivery)
 {
     struct json_text reply = recipient_at(delivery, 0)->reply;
     message_autofree Brood__FailedReply *failed = (Brood__FailedReply *)json_decode_tolerant(
         &brood__failed_reply__descriptor, reply.text, reply.size, NULL);
 
+    if (failed != NULL && code_from_name(failed->code) == FAULT_UNAVAILABLE &&
+        (delivery->target.wake != NULL ||
+         recipient_at(delivery, 0)->child->state != BROOD__CHILD_STATE__STOPPED) &&
+        wait_again(delivery))
+        return;
     response_problem(delivery->request, code_from_name(failed != NULL ? failed->code : NULL), "",
                      "'%s': %s", recipient_at(delivery, 0)->child->name,
                      failed != NULL ? failed->detail : "delivery failed");
@@ -405,12 +423,15 @@ static void one_finished(struct delivery *delivery)
     }
 }
 
-static void to_one(struct request *request, bool call)
+static void attempt(struct request *request, enum wake_reason reason)
 {
-    const char *name = request->arguments[0];
-    struct delivery *delivery = delivery_open(request, call);
-
-    if (delivery == NULL) return;
+    (void)reason;
+    struct delivery *delivery = request->data;
+    const struct message_target *target = &delivery->target;
+    const char *name = target->name;
+    struct fault fault;
+    g_ptr_array_set_size(delivery->batches, 0);
+    g_array_set_size(delivery->recipients, 0);
     const struct state *state = request_read_lock(request);
     const struct child_record *child = state_child(state, name);
     bool registered = state_name(state, name) != NULL;
@@ -419,21 +440,42 @@ static void to_one(struct request *request, bool call)
     if (registered) {
         response_problem(request, FAULT_CONFLICT, "",
                          "'%s' is a registered name, not a child, so it has no channel", name);
+    } else if (target->wake != NULL && (child == NULL || child->node == NULL) &&
+               !target->wake(request, child, target->data, &fault)) {
+        response_fault(request, &fault);
     } else if (child == NULL) {
-        names_respond_not_found(request);
+        if (target->wake == NULL || !wait_again(delivery)) names_respond_not_found(request);
     } else {
         delivery_start(delivery, one_finished);
     }
 }
 
+void messages_deliver(struct request *request, bool call, const struct message_target *target)
+{
+    struct delivery *delivery = delivery_open(request, call);
+    if (delivery == NULL) {
+        if (target->free_data != NULL) target->free_data(target->data);
+        return;
+    }
+    delivery->target = *target;
+    attempt(request, WAKE_EVENT);
+}
+
+void messages_retry(struct request *request)
+{
+    if (request->woken != attempt) return;
+    request_stop_waiting(request);
+    attempt(request, WAKE_EVENT);
+}
+
 void names_send(struct request *request)
 {
-    to_one(request, false);
+    messages_deliver(request, false, &(struct message_target){.name = request->arguments[0]});
 }
 
 void names_call(struct request *request)
 {
-    to_one(request, true);
+    messages_deliver(request, true, &(struct message_target){.name = request->arguments[0]});
 }
 
 /* ------------------------------------------------------------------ to a group */

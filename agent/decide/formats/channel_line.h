@@ -24,6 +24,7 @@ struct channel_line {
     uint64_t id;            /* 0: it names none */
     struct json_text body;  /* size 0: there is none */
     struct json_text state; /* likewise */
+    bool too_large;         /* the line or its value exceeds the limit; both values are empty */
 };
 /* Returns false with `fault` if the line is malformed, or if its body or state exceeds
  * LIMIT_MESSAGE_BYTES. */
