@@ -16,6 +16,7 @@ struct handoffs {
     void *data;
     GPtrArray *requests;   /* struct handoff_request */
     struct deadline timer; /* at the earliest due_ms of these */
+    bool is_advancing;     /* the timer's callback is running */
 };
 
 struct handoff_request {
@@ -68,6 +69,8 @@ static void wake_again(struct handoffs *handoffs)
     uint64_t due_ms = UINT64_MAX;
     for (guint i = 0; i < handoffs->requests->len; i++)
         due_ms = MIN(due_ms, ((struct handoff_request *)handoffs->requests->pdata[i])->due_ms);
+    /* libuv would run a timer that is due at once again, without polling in between. */
+    if (handoffs->is_advancing) due_ms = MAX(due_ms, clock_boot_ms() + 1);
     deadline_set(&handoffs->timer, due_ms);
 }
 
@@ -326,6 +329,7 @@ static void on_timer(void *data)
 {
     struct handoffs *handoffs = data;
     uint64_t now_ms = clock_boot_ms();
+    handoffs->is_advancing = true;
     for (guint i = 0; i < handoffs->requests->len; i++) { /* it may grow meanwhile */
         struct handoff_request *request = handoffs->requests->pdata[i];
         if (request->due_ms <= now_ms) advance(request, now_ms);
@@ -334,6 +338,7 @@ static void on_timer(void *data)
         if (((struct handoff_request *)handoffs->requests->pdata[i - 1])->over)
             g_ptr_array_remove_index(handoffs->requests, i - 1);
     wake_again(handoffs);
+    handoffs->is_advancing = false;
 }
 
 static bool gate_is_open(const char *name, void *supervisor)

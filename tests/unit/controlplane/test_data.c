@@ -294,7 +294,7 @@ START_TEST(a_new_constraint_does_not_move_a_bound_child)
     put(STATE_DIRECTORY ",'placement':{'require':['zone == b']}");
     ck_assert(!db()->want_down);
     ck_assert_ptr_nonnull(strstr(db()->reason, "not moved because it is bound to its data"));
-    must(REQUEST(RESTART));
+    must(REQUEST(STOP)), must(REQUEST(START));
     ends();
     ck_waits("constraint not met 'zone == b'");
 }

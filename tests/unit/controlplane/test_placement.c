@@ -544,7 +544,8 @@ START_TEST(a_rebalance_does_not_take_a_target_from_its_bound_follower)
     boot("n2", 4, "boot");
     ck_assert_uint_eq(count_rebalance_moves(), 0);
     deploy(child_request("web", REQUEST(STOP), NULL));
-    deploy(child_request("db", REQUEST(RESTART), NULL));
+    deploy(child_request("db", REQUEST(STOP), NULL));
+    deploy(child_request("db", REQUEST(START), NULL));
     ck_assert_str_eq(child("db")->reason, "it follows 'web', which is stopped");
 }
 END_TEST

@@ -357,7 +357,7 @@ START_TEST(a_replica_is_asked_for_its_state_only_at_its_turn)
     add_three_nodes();
     run_web("n1 n1", ",'channel':true");
     drain(false, -1);
-    ck_web("n1 n1?");
+    ck_web("n1! n1?");
     must(report_handoff(state, "web-0", BROOD__HANDOFF_RESPONSE__KIND__RESUME, "{}"));
     arrive("web-0");
     ck_assert_uint_ne(child("web-1")->rare->handoff_index, 0);
