@@ -189,6 +189,21 @@ def test_a_child_can_skip_a_handoff_exit_after_it_or_read_its_state_late(cluster
     expect_equal(wait_heir(cluster, "late")["handoff_reason"], None, "the reason in the end")
 
 
+@pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=30000)
+def test_a_shutdown_keeps_more_states_than_fit_in_one_report(cluster):
+    cluster.api("PATCH", "/v1/nodes/n2", {"eligible": False})
+    names = [f"heir-{i}" for i in range(6)]
+    specs = [handoff_spec(cluster, name, "size=32000", ready={"type": "notify"}) for name in names]
+    pids = [cluster.put(spec)["pid"] for spec in specs]
+    cluster.api("PATCH", "/v1/nodes/n2", {"eligible": True})
+    server = cluster.kill("server-1", signal.SIGSTOP)  # so that the reports pile up
+    cluster.kill("warden-n1", signal.SIGTERM)
+    wait_until("all have stopped", lambda: not any(map(process_alive, pids)))
+    os.kill(server, signal.SIGCONT)
+    for name in names:
+        wait_heir(cluster, name)
+
+
 def wait_rebalanced(cluster):
     wait_until(
         "the rebalance is done",

@@ -20,6 +20,7 @@ EXAMPLES = ("hello-c", "hello-python", "hello-sh")
 
 
 def speaker(name, *arguments, **fields):
+    fields.setdefault("handoff_timeout_ms", 0)
     return dict(
         {"name": name, "command": [sys.executable, SPEAKER, *arguments], "channel": True}, **fields
     )
