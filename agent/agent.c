@@ -304,6 +304,7 @@ static void open_timers(struct agent *agent)
     deadline_open(&agent->prune, &agent->loop, on_prune, agent);
     deadline_open(&agent->leave_limit, &agent->loop, agent_on_leave_limit, agent);
     deadline_open(&agent->exit_soon, &agent->loop, on_exit_soon, agent);
+    deadline_open(&agent->idle_sweep, &agent->loop, agent_sweep_idle, agent);
     deadline_open(&agent->save_again, &agent->loop, agent_save_again, agent);
     stop_signal_open(&agent->loop, on_stop_signal, agent);
 }
@@ -506,6 +507,7 @@ void agent_close(struct agent *agent)
     deadline_close(&agent->prune);
     deadline_close(&agent->leave_limit);
     deadline_close(&agent->exit_soon);
+    deadline_close(&agent->idle_sweep);
     deadline_close(&agent->save_again);
     stop_signal_close();
     uv_run(&agent->loop, UV_RUN_DEFAULT); /* followers of logs end before the logs do */

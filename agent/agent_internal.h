@@ -60,6 +60,8 @@ struct agent {
     struct deadline prune;       /* of old output */
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
+    struct deadline idle_sweep;
+    bool sweeps_idle;                    /* idle_sweep is set */
     struct deadline save_again;          /* while there are unsaved records */
     struct warden_lease inherited_lease; /* from the previous agent; all zero: none */
     struct warden_watchdog watchdog;     /* all zero: the warden has not reported it */
@@ -87,10 +89,18 @@ void agent_on_assignments(const Brood__Assignments *response, bool whole, void *
 /* Resumes the start that is waiting for the clean-up of `name`. False if there is none. */
 bool agent_resume_start(struct agent *agent, const char *name);
 void agent_report(struct agent *agent, const char *name);
+/* Reports the status of a running worker with `idle` set. */
+void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status);
 /* Tries to write the records that could not be written. */
 void agent_save_again(void *agent);
 /* Loads the children's records. Call it before the warden's first message. */
 bool agent_recall(struct agent *agent, GError **error);
+
+/* idle.c */
+/* Starts the search for idle workers, which repeats for as long as the node has any workers. */
+void agent_watch_idle(struct agent *agent);
+/* The callback of idle_sweep. */
+void agent_sweep_idle(void *agent);
 
 /* leave.c */
 /* Requests the leave. It begins at once if the warden has listed its processes. */

@@ -544,6 +544,8 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     artifact_needs_show(agent->artifacts, &reported);
     reported.has_keeps_files = reported.keeps_files =
         data_watch_has_files(agent->data_watch, status);
+    const Brood__Assignment *assignment = supervisor_assignment(agent->supervisor, status->name);
+    if (assignment != NULL && assignment->key != NULL) agent_watch_idle(agent);
     reports_put(agent->reports, &reported);
 }
 
@@ -592,6 +594,14 @@ void agent_report(struct agent *agent, const char *name)
               status->reason != NULL ? status->reason : "");
     put_recorded_report(agent, status);
     session_report(agent->session, report_wait_ms(agent, status));
+}
+
+void agent_report_idle(struct agent *agent, const Brood__ChildStatus *status)
+{
+    Brood__ChildStatus idle = *status;
+    idle.has_idle = idle.idle = true;
+    put_recorded_report(agent, &idle);
+    session_report(agent->session, 0);
 }
 
 /* Reports that a disowned epoch is dead, or else that it cannot be killed. After a recovery from an

@@ -6,6 +6,7 @@ agent_libagent_a_SOURCES = \
 	agent/agent_internal.h \
 	agent/data_watch.c agent/data_watch.h \
 	agent/effects.c \
+	agent/idle.c \
 	agent/leave.c \
 	agent/loop_thread.c agent/loop_thread.h \
 	agent/process_owner.c agent/process_owner.h \

@@ -58,7 +58,7 @@ static bool open_tls(struct api *api, const char *authority, int *exit_code)
 {
     const struct tls_files files = {.authority = authority,
                                     .certificate = setting(global_options.cert, "BROOD_CERT"),
-                                    .key = setting(global_options.key, "BROOD_KEY")};
+                                    .key = setting(global_options.key, "BROOD_CERT_KEY")};
     g_autoptr(GError) error = NULL;
     if (!endpoints_use_tls(api->endpoints)) return true;
     if ((files.certificate == NULL) != (files.key == NULL) ||

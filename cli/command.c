@@ -44,7 +44,7 @@ const struct cli_option global_option_table[] = {
     {"cert", 0, OPTION_TEXT(&global_options.cert, "FILE"),
      "Client certificate (default: $BROOD_CERT)"},
     {"key", 0, OPTION_TEXT(&global_options.key, "FILE"),
-     "Private key for --cert (default: $BROOD_KEY)"},
+     "Private key for --cert (default: $BROOD_CERT_KEY)"},
     {"output", 'o', OPTION(parse_output, &global_options, "FORMAT"),
      "Output format: table (default), wide, json or name"},
     {0},

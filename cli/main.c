@@ -64,7 +64,7 @@ static int print_overview(enum exit_code exit_code)
           "  -s, --server URL[,URL]   Servers to try in turn\n"
           "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
           "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
-          "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_KEY)\n"
+          "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_CERT_KEY)\n"
           "      --token TOKEN        API token ($BROOD_TOKEN is safer)\n"
           "      --token-file FILE    File with the token\n"
           "                           (default: $BROOD_TOKEN_FILE, or\n"

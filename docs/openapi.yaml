@@ -1491,6 +1491,90 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/workers/{key}:
+    put:
+      operationId: wakeWorker
+      tags: ["services"]
+      summary: "Create or wake a worker, and return its address"
+      description: "For a service with `count: on_demand`. Waits until the worker is ready. 429 if a limit of `on_demand` is reached."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"name": "async", "in": "query", "description": "Respond with 202 instead of waiting", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The worker is ready. A dry run returns a Step"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
+        "202":
+          description: "With `async`"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+    delete:
+      operationId: deleteWorker
+      tags: ["services"]
+      summary: "Delete a worker and its state"
+      description: "A later request for the key creates a new worker."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"$ref": "#/components/parameters/wait"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The worker is gone, or this was a dry run"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "202":
+          description: "The worker is being removed"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/services/{name}/workers/{key}/call:
+    post:
+      operationId: callWorker
+      tags: ["services"]
+      summary: "Call a worker, and start it if necessary"
+      description: "Like a call to a name, for a service with `count: on_demand`. 429 if a limit of `on_demand` is reached."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the start and the reply", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"description": "Any JSON, at most 64 KiB"}
+            example: {"type": "hello"}
+      responses:
+        "200":
+          description: "The body of the reply"
+          content: {"application/json": {"schema": {"description": "Any JSON"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        "413": {"$ref": "#/components/responses/TooLarge"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/services/{name}/scale:
     post:
       operationId: scaleService
@@ -3576,6 +3660,7 @@ components:
               filled: {"type": "boolean"}
           description: "How to recognise its state directories on this node."
         due_at: {"type": "string", "format": "date-time", "nullable": true}
+        key: {"type": "string", "nullable": true}
     Assignments:
       type: "object"
       required: ["index", "session", "assignments"]
@@ -3612,7 +3697,7 @@ components:
         used: {"type": "boolean", "description": "The blob is used by a revision that is running, or that a rollback may return to."}
     Child:
       type: "object"
-      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at"]
+      required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The revision of its workload that the child has."}
@@ -3693,6 +3778,7 @@ components:
         succeeded_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When a run last succeeded."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+        key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
     ChildList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -3743,6 +3829,7 @@ components:
         keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 10, "description": "The number of finished runs that are kept in the history."}
         retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
         schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a job that runs at the given times. It needs either `cron` or `every_ms`, and cannot be combined with `count` or `retain_ms`."}
+        on_demand: {"type": "object", "allOf": [{"$ref": "#/components/schemas/OnDemand"}], "nullable": true, "description": "The limits of a service whose workers are started by their first call. It requires `count: on_demand`."}
         placement: {"$ref": "#/components/schemas/Placement"}
         partition: {"type": "string", "enum": ["fence", "hold", "overlap"], "x-default": "fence", "description": "What happens when the node is cut off. `fence` stops the child and then starts it elsewhere. `hold` keeps it running and does not move it. `overlap` keeps it running and also starts it elsewhere."}
         limits: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Limits"}], "nullable": true, "description": "Resource limits. The node enforces the limits on memory, CPU and processes with cgroups if it can. Otherwise it uses rlimits, which are weaker. The field `limits_in_force` in the child's status shows the mechanism in use."}
@@ -3844,6 +3931,7 @@ components:
               mark: {"type": "string"}
               filled: {"type": "boolean"}
         keeps_files: {"type": "boolean"}
+        idle: {"type": "boolean", "description": "A worker has had no message for its `idle_ms`. The agent repeats this after each further period."}
     ChildUsage:
       type: "object"
       required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
@@ -4309,7 +4397,7 @@ components:
         - $ref: "#/components/schemas/ChildSpec"
         - type: "object"
           properties:
-            count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica."}
+            count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node", "on_demand"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica. With `on_demand`, each key gets a worker when it is first called."}
             after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
             start_first: {"type": "boolean", "description": "During an update, brood first starts an extra copy of the child with the new spec, named `NAME.next`. The copy serves clients while the child is replaced, and is then removed. The default is the value of `update.start_first`."}
             update: {"$ref": "#/components/schemas/UpdatePolicy"}
@@ -4424,6 +4512,15 @@ components:
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true}
         memory_capacity_bytes: {"type": "integer", "format": "int64", "nullable": true}
         history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
+    OnDemand:
+      type: "object"
+      description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
+      additionalProperties: false
+      properties:
+        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel hands off its state and stops after this time without a message. 0 disables this."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The maximum number of workers that are awake."}
+        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "x-default": 10000, "description": "The maximum number of workers, including those that sleep."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "While the stored states have this total size, new keys are refused and idle workers keep running."}
     Outcome:
       type: "string"
       description: "`succeeded`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
@@ -4657,7 +4754,7 @@ components:
       properties:
         method: {"type": "string"}
         path: {"type": "string"}
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "public", "known", "agent", "join", "server", "bootstrap"]}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "public", "known", "agent", "join", "server", "bootstrap"]}
         scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "supervisor", "group", "deployment"]}
         servers: {"type": "boolean", "description": "Any server may also call this route."}
     RouteList:
@@ -4671,7 +4768,7 @@ components:
       required: ["right", "scope"]
       additionalProperties: false
       properties:
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`."}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
         scope: {"type": "string", "pattern": "^(all|(supervisor|group|prefix):[a-z0-9._-]+)$"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `root` allows any spec."}
     Run:
@@ -4808,14 +4905,17 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "revision", "count", "per_node", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
+      required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
-        count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match."}
+        count: {"type": "integer", "format": "int64", "description": "The number of replicas that the service should have; with `per_node`, the nodes that currently match. With `on_demand`, the workers that are ready or cannot run."}
         per_node: {"type": "boolean"}
+        on_demand: {"type": "boolean"}
+        sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
+        state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         start_first: {"type": "boolean"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
@@ -4869,7 +4969,7 @@ components:
       required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
       allOf: [{"$ref": "#/components/schemas/Backoff"}]
     StoredChildSpec:
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
       allOf:
         - $ref: "#/components/schemas/ChildSpec"
         - type: "object"
@@ -4881,6 +4981,7 @@ components:
             ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
             health: {"$ref": "#/components/schemas/StoredHealthCheck"}
             schedule: {"$ref": "#/components/schemas/StoredSchedule"}
+            on_demand: {"$ref": "#/components/schemas/StoredOnDemand"}
             placement: {"$ref": "#/components/schemas/StoredPlacement"}
             limits: {"$ref": "#/components/schemas/StoredLimits"}
             logs: {"$ref": "#/components/schemas/StoredLogLimits"}
@@ -4920,6 +5021,11 @@ components:
     StoredManagedDirectory:
       required: ["type", "path", "mode", "preserve"]
       allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
+    StoredOnDemand:
+      type: "object"
+      nullable: true
+      required: ["idle_ms", "max_running", "max_workers", "max_state_bytes"]
+      allOf: [{"$ref": "#/components/schemas/OnDemand"}]
     StoredPace:
       type: "object"
       nullable: true

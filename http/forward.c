@@ -170,11 +170,11 @@ static void add_number(GPtrArray *headers, const char *name, uint64_t number)
 }
 
 /* "Name: value", and NULL at the end. */
-static GPtrArray *headers_for_leader(struct request *request)
+static GPtrArray *headers_for_leader(struct request *request, bool as_server)
 {
     GPtrArray *headers = g_ptr_array_new_with_free_func(g_free);
     /* This server asks for the leader's revision in its own name: the caller may lack `read`. */
-    bool as_server = request->caller.by_local_token || request->route->where == HERE_CAUGHT_UP;
+    as_server |= request->caller.by_local_token || request->route->where == HERE_CAUGHT_UP;
     struct tls_identity sender = request->certificate;
     if (as_server) {
         sender = (struct tls_identity){.role = TLS_SERVER};
@@ -209,7 +209,7 @@ static GPtrArray *headers_for_leader(struct request *request)
 static void send_to_leader(struct request *request, const char *leader)
 {
     struct forwarded *forwarded = g_new0(struct forwarded, 1);
-    g_autoptr(GPtrArray) headers = headers_for_leader(request);
+    g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
     const char *target =
         request->route->where == HERE_CAUGHT_UP ? "/v1/cluster?consistent" : request->raw;
 
@@ -238,7 +238,7 @@ bool forward_verify_token(struct request *request, uint64_t timeout_ms,
 {
     const struct server_status *status = http_thread_status(request->thread);
     if (!another_leads(request)) return false;
-    g_autoptr(GPtrArray) headers = headers_for_leader(request);
+    g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
     const struct call_request call = {.method = "GET",
                                       .server = status->leader_http,
                                       .path = "/v1/tokens/self",
@@ -248,6 +248,15 @@ bool forward_verify_token(struct request *request, uint64_t timeout_ms,
                                       .done = done};
     request->call = call_send(request->thread->client, &call);
     return true;
+}
+
+struct client_call *forward_side_request(struct request *request, struct call_request call)
+{
+    g_autoptr(GPtrArray) headers =
+        headers_for_leader(request, request->route->right == RIGHT_AGENT);
+    call.server = http_thread_status(request->thread)->leader_http;
+    call.headers = (const char *const *)headers->pdata;
+    return call.server[0] != '\0' ? call_send(request->thread->client, &call) : NULL;
 }
 
 void forward_on_leader(struct http_thread *thread)

@@ -20,5 +20,9 @@ void forward_on_leader(struct http_thread *thread);
  * other server is known to lead. */
 bool forward_verify_token(struct request *request, uint64_t timeout_ms,
                           void (*done)(struct call_response *response, void *request));
+/* Sends `call` to the leader, which may be this server, while `request` stays here. It has the
+ * credentials of the request, or those of this server if the request is an agent's. Returns as
+ * call_send does, or NULL if no leader is known. */
+struct client_call *forward_side_request(struct request *request, struct call_request call);
 
 #endif

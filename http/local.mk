@@ -38,6 +38,7 @@ http_libhttp_a_SOURCES = \
 	http/api/runs.c \
 	http/api/secrets.c \
 	http/api/services.c http/api/services.h \
+	http/api/workers.c http/api/workers.h \
 	http/api/snapshot.c \
 	http/api/supervisors.c \
 	http/api/targets.c \

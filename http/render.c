@@ -239,6 +239,7 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.handoff = (char *)(child->rare->handoff_index != 0 ? "asked"
                                : child->handoff_state != NULL  ? "exported"
                                                                : NULL);
+    message.key = (char *)child_key(child);
     message.handoff_reason = child->rare->handoff_error;
     MESSAGE_SET(&message, move_waits, child->rare->move_waits);
     message.move_waits_for = child->rare->move_waits_for;

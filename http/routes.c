@@ -12,6 +12,7 @@
 #define GROUP "/v1/groups/{group}"
 #define NAME "/v1/names/{name}"
 #define SERVICE "/v1/services/{name}"
+#define WORKER SERVICE "/workers/{key}"
 #define SUPERVISOR "/v1/supervisors/{name}"
 #define FILES "/{file}"
 
@@ -39,9 +40,9 @@ const struct route routes[] = {
           .goal = GOAL_RUNNING,
           .parameters = {WAIT, "stable_ms", "since", "revision", "run", "after_epoch"}),
     ROUTE(POST, NAME "/check", READ, CHILD, .where = ON_LEADER, .handle = names_check),
-    ROUTE(POST, NAME "/messages", OPERATE, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_send,
+    ROUTE(POST, NAME "/messages", CALL, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_send,
           .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
-    ROUTE(POST, NAME "/call", OPERATE, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_call,
+    ROUTE(POST, NAME "/call", CALL, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_call,
           .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/children", READ, EACH, .where = ON_LEADER_OR_STALE, .handle = children_list,
@@ -109,6 +110,13 @@ const struct route routes[] = {
     ROUTE(POST, SERVICE "/rollback", DEPLOY, CHILD, .where = ON_LEADER, .handle = services_rollback,
           WAITS(ROLLED_BACK)),
 
+    ROUTE(PUT, WORKER, CALL, CHILD, .servers_too = true, .where = ON_LEADER, .handle = workers_put,
+          .goal = GOAL_READY, .parameters = {"timeout_ms", "async"}),
+    ROUTE(DELETE, WORKER, OPERATE, CHILD, .where = ON_LEADER, .handle = workers_delete,
+          WAITS(REMOVED)),
+    ROUTE(POST, WORKER "/call", CALL, CHILD, .where = HERE, .handle = workers_call,
+          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
+
     ROUTE(GET, "/v1/supervisors", READ, EACH, .where = ON_LEADER_OR_STALE,
           .handle = supervisors_list, .interest = supervisors_interest, .parameters = {PAGES}),
     ROUTE(GET, SUPERVISOR, READ, SUPERVISOR, .where = ON_LEADER_OR_STALE, .handle = supervisors_get,
@@ -127,9 +135,9 @@ const struct route routes[] = {
     ROUTE(DELETE, GROUP "/members/{name}", DEPLOY, EACH, .where = ON_LEADER,
           .handle = groups_leave),
 
-    ROUTE(POST, GROUP "/messages", OPERATE, GROUP, .where = ON_LEADER_OR_STALE,
-          .handle = groups_send, .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
-    ROUTE(POST, GROUP "/call", OPERATE, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_call,
+    ROUTE(POST, GROUP "/messages", CALL, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_send,
+          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
+    ROUTE(POST, GROUP "/call", CALL, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_call,
           .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
 
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, .readers_may_try = true, .where = ON_LEADER,
@@ -281,10 +289,13 @@ const char *http_method_name(enum http_method method)
 const char *route_right_name(enum route_right right)
 {
     static const char *const names[] = {
-        [RIGHT_READ] = "read",           [RIGHT_OPERATE] = "operate", [RIGHT_DEPLOY] = "deploy",
-        [RIGHT_ADMIN] = "admin",         [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
-        [RIGHT_AGENT] = "agent",         [RIGHT_JOIN] = "join",       [RIGHT_SERVER] = "server",
-        [RIGHT_BOOTSTRAP] = "bootstrap", [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup"};
+        [RIGHT_READ] = "read",       [RIGHT_OPERATE] = "operate",
+        [RIGHT_DEPLOY] = "deploy",   [RIGHT_ADMIN] = "admin",
+        [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
+        [RIGHT_AGENT] = "agent",     [RIGHT_JOIN] = "join",
+        [RIGHT_SERVER] = "server",   [RIGHT_BOOTSTRAP] = "bootstrap",
+        [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup",
+        [RIGHT_CALL] = "call"};
     return names[right];
 }
 

@@ -39,7 +39,9 @@ static bool parse_path(char *path, struct target *target, struct fault *fault)
         if (slash != NULL) *slash = '\0';
         if (target->segment_count == TARGET_SEGMENTS)
             return fault_set(fault, FAULT_NOT_FOUND, "", "route not found");
-        if (!decode(segment, false) || strchr(segment, '/') != NULL) {
+        /* Only the key in /v1/services/NAME/workers/KEY is free text. */
+        bool is_key = target->segment_count == 4 && strcmp(target->segments[3], "workers") == 0;
+        if (!decode(segment, false) || (!is_key && strchr(segment, '/') != NULL)) {
             return fault_set(fault, FAULT_INVALID, "",
                              "the path has an invalid percent-escape or is not valid UTF-8");
         }

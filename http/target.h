@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TARGET_SEGMENTS 6 /* the longest route has five */
+#define TARGET_SEGMENTS 6 /* of the longest route */
 #define TARGET_PARAMETERS 16
 
 struct target_parameter {

@@ -139,6 +139,8 @@ static struct awaited render_awaited(struct request *request, const struct state
     if (child == NULL) return (struct awaited){0};
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
     bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);
+    if (!is_name && request->route->right == RIGHT_CALL)
+        return (struct awaited){0}; /* that right does not reveal a spec */
     request->etag = child->modify_index;
     return (struct awaited){
         "child", .json = (is_name ? render_name_text : render_child_text)(child, node, &size)};

@@ -21,6 +21,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/state_handoff.c raft_fsm/child/state_handoff.h \
 	raft_fsm/child/supervision.c raft_fsm/child/supervision.h \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
+	raft_fsm/child/workers.c raft_fsm/child/workers.h \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/blobs.c \
 	raft_fsm/commands/children.c \
@@ -45,6 +46,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/services.c \
 	raft_fsm/commands/supervisors.c \
 	raft_fsm/commands/tokens.c \
+	raft_fsm/commands/workers.c \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/rollout/deploy.c \
 	raft_fsm/rollout/engines.c raft_fsm/rollout/engines.h \

@@ -3,7 +3,8 @@
 
 import {element, setText} from './format.js';
 
-// Each includes those before it. The rights `metrics` and `backup` allow nothing on this page.
+// Each includes those before it. The rights `call`, `metrics` and `backup` allow nothing on this
+// page.
 const rights = ['read', 'operate', 'deploy', 'admin'];
 let rules = [];
 let signedIn = null;

@@ -128,7 +128,7 @@ export class ChildrenTable {
       text =
           [
             spec.name, spec.supervisor, child.node, child.reason, spec.description, child.pid,
-            ...(child.groups ?? [])
+            child.key, ...(child.groups ?? [])
           ].join('\n')
               .toLowerCase();
       this.#texts.set(child, text);
@@ -141,6 +141,8 @@ export class ChildrenTable {
     const words = query.toLowerCase().split(/\s+/).filter(Boolean);
     const found = [];
     for (const child of this.#store.children.values()) {
+      // An on-demand service has its card. Its workers appear only in a narrowed list.
+      if (child.key && !service && !node && words.length === 0) continue;
       if (node && child.node !== node) continue;
       if (supervisor && child.spec.supervisor !== supervisor) continue;
       if (service && (child.spec.service ?? child.spec.name) !== service) continue;

@@ -11,7 +11,7 @@ const actions = {
   scale: {
     label: 'Scale…',
     right: 'deploy',
-    fits: (service) => !service.per_node && !service.single,
+    fits: (service) => !service.per_node && !service.on_demand && !service.single,
     done: 'is being scaled',
     text: 'A lower count removes the replicas with the highest numbers. ' +
         'The next “brood apply” resets the count to the value in the manifest.'
@@ -170,7 +170,8 @@ function factsOf(service) {
     `revision ${service.revision}`,
     service.outdated && `${formatNumber(service.outdated)} outdated`,
     service.surplus && `${formatNumber(service.surplus)} surplus`,
-    service.per_node && 'one per node', service.deployment
+    service.per_node && 'one per node',
+    service.on_demand && `on demand, ${formatNumber(service.sleeping)} asleep`, service.deployment
   ].filter(Boolean)
       .join(', ');
 }

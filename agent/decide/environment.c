@@ -106,6 +106,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
     if (spec->service != NULL) add_replica(variables, spec, facts->node);
+    if (facts->key != NULL) add(variables, PREFIX "KEY=%s", facts->key);
     if (facts->due_at_ms != 0) {
         char due_at[UTC_SIZE];
         utc_format(facts->due_at_ms, due_at);

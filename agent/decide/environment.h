@@ -11,6 +11,7 @@ struct environment_facts {
     const char *node;
     const char *data_dir;  /* the child's own */
     const char *artifacts; /* their directory; NULL: no artifacts */
+    const char *key;       /* of a worker; else NULL */
     uint64_t revision, epoch;
     uint32_t incarnation;
     bool gets_state;                /* its channel begins with end_handoff */

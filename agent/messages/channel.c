@@ -42,6 +42,7 @@ struct connection {
     struct channel_reader reader;
     uint64_t window_ms; /* start of the rate window; a pause lasts until its end */
     size_t window_bytes;
+    uint64_t active_ms; /* when it was opened, last used, or last found idle */
 };
 
 /* A line that waits for the socket. */
@@ -78,6 +79,7 @@ static void outgoing_drop(struct connection *connection, struct outgoing *outgoi
 static void call_remove(struct channel_call *call)
 {
     struct connection *connection = call->connection;
+    connection->active_ms = clock_boot_ms();
     g_sequence_remove(call->due);
     g_queue_remove(&connection->calls, call);
     if (call->outgoing != NULL) {
@@ -239,6 +241,7 @@ static enum got read_once(struct connection *connection)
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return GOT_NOTHING;
     if (size <= 0) return GOT_END;
     uint64_t skipped = connection->reader.skipped;
+    connection->active_ms = clock_boot_ms();
     connection->window_bytes += (size_t)size;
     channel_reader_feed(&connection->reader, buffer, (size_t)size, handle_line, connection);
     if (connection->reader.skipped > skipped) warn_once(connection, "the line is too long");
@@ -448,6 +451,7 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     connection->poll.data = connection;
     connection->channels = channels;
     connection->name = g_strdup(name);
+    connection->active_ms = clock_boot_ms();
     connection->epoch = epoch;
     connection->incarnation = incarnation;
     connection->fd = fd;
@@ -456,6 +460,17 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     /* A former agent may have died in the middle of a line. */
     if (adopted) enqueue(connection, g_bytes_new_static("\n", 1));
     watch(connection);
+}
+
+bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    uint64_t now_ms = clock_boot_ms();
+    if (connection == NULL || connection->calls.length > 0 ||
+        now_ms < connection->active_ms + idle_ms)
+        return false;
+    connection->active_ms = now_ms;
+    return true;
 }
 
 void channels_end(struct channels *channels, const char *name, uint64_t epoch, uint32_t incarnation)

@@ -92,6 +92,10 @@ enum channel_unread {
 enum channel_unread channel_unread(struct channels *channels, const char *name, uint64_t epoch,
                                    uint32_t incarnation);
 
+/* Whether the child's channel is open, has no call in progress, and has been unused for `idle_ms`.
+ * If so, the next such period begins. */
+bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms);
+
 /* Drops the line unless it is partly written. `done` is not called. */
 void channel_cancel(struct channel_call *call);
 

@@ -392,6 +392,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
         .incarnation = status->incarnation,
         .gets_state =
             assignment_has_state(assignment, status) && !assignment->handoff_state->conflict,
+        .key = assignment->key,
         .due_at_ms = assignment->due_at,
         .ports = status->ports,
         .port_count = status->n_ports,

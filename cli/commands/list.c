@@ -76,6 +76,7 @@ static const struct column wide_columns[] = {
     {"EPOCH", "epoch", cell_positive},
     {"INCARNATION", "incarnation", cell_positive},
     {"REVISION", "revision", cell_positive},
+    {"KEY", "key", cell_text},
     {"ADDRESS", "address", cell_text},
     {"PORTS", "ports", cell_pairs},
     {"SUPERVISOR", "spec.supervisor", cell_text},
@@ -146,6 +147,32 @@ static void warn_of_mixed(struct api *api, const cJSON *children)
     }
 }
 
+/* Replaces the workers of each on-demand service with one row, unless the list is filtered. */
+static void fold_workers(struct api *api, cJSON *items)
+{
+    g_autofree char *path = list_path();
+    g_auto(api_response) services = {0};
+    if (strchr(path, '=') != NULL || options.meta != NULL ||
+        !pages_get(api, "/v1/services", 0, 0, &services))
+        return;
+    for (cJSON *child = cJSON_GetArrayItem(items, 0), *next = NULL; child != NULL; child = next) {
+        next = child->next;
+        if (json_string(child, "key") != NULL)
+            cJSON_Delete(cJSON_DetachItemViaPointer(items, child));
+    }
+    const cJSON *service = NULL;
+    cJSON_ArrayForEach(service, pages_items(&services))
+    {
+        if (!json_true(service, "on_demand")) continue;
+        g_autofree char *summary =
+            g_strdup_printf("on demand: %.0f awake, %.0f asleep", json_number(service, "replicas"),
+                            json_number(service, "sleeping"));
+        cJSON *row = cJSON_Duplicate(service, true);
+        cJSON_AddStringToObject(row, "reason", summary);
+        cJSON_AddItemToArray(items, row);
+    }
+}
+
 static void print_children(struct api *api, struct api_response *response)
 {
     if (options.meta != NULL) filter_by_meta(response);
@@ -157,6 +184,7 @@ static void print_children(struct api *api, struct api_response *response)
     case OUTPUT_WIDE: {
         struct usage_query query = {.node = options.node, .service = options.service};
         if (global_options.output == OUTPUT_WIDE) usage_add_to_children(api, &query, items);
+        fold_workers(api, items);
         g_autofree char *text = children_table(items, global_options.output == OUTPUT_WIDE);
         if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
         fputs(text, stdout);
@@ -198,7 +226,8 @@ const struct command ps_command = {
     .name = "ps",
     .summary = "List the children, problems first",
     .usage = "[OPTION...]",
-    .description = "Lists the children, problems first.",
+    .description = "Lists the children, problems first. An on-demand service has one line;\n"
+                   "--service lists its workers.",
     .options = {ps_options},
     .run = run_ps,
 };
@@ -219,6 +248,10 @@ static void show_events(const struct api_response *response)
 
 static int print_service(struct api *api, const struct resource *resource)
 {
+    if (json_true(resource->service, "on_demand")) {
+        show_service(resource->service);
+        return EXIT_DONE;
+    }
     g_autofree char *path = resource_replicas_path(resource);
     g_auto(api_response) replicas = {0};
     if (!pages_get(api, path, 0, 0, &replicas)) return api_fail(&replicas);

@@ -9,12 +9,19 @@
 
 static struct {
     bool group;
+    char *key;
     int64_t timeout_ms;
 } options = {.timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option message_options[] = {
     {"group", 'g', OPTION_FLAG(&options.group), "Send to all members of the group NAME"},
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms), "Maximum time to wait (default: 5s)"},
+    {0},
+};
+
+static const struct cli_option call_options[] = {
+    {"worker", 'w', OPTION_TEXT(&options.key, "KEY"),
+     "Call this worker of the on-demand service NAME, and start it if necessary"},
     {0},
 };
 
@@ -80,8 +87,11 @@ static int deliver(const struct invocation *call, bool is_call)
     g_autofree char *message = read_message(call->arguments[1]);
     if (message == NULL) return EXIT_FAILED;
     g_autofree char *name = url_encode(call->arguments[0]);
-    g_autofree char *path = g_strdup_printf("/v1/%s/%s/%s?timeout_ms=%" G_GINT64_FORMAT,
-                                            options.group ? "groups" : "names", name,
+    g_autofree char *key = options.key != NULL ? url_encode(options.key) : NULL;
+    g_autofree char *target = key != NULL
+                                  ? g_strdup_printf("services/%s/workers/%s", name, key)
+                                  : g_strconcat(options.group ? "groups/" : "names/", name, NULL);
+    g_autofree char *path = g_strdup_printf("/v1/%s/%s?timeout_ms=%" G_GINT64_FORMAT, target,
                                             is_call ? "call" : "messages", options.timeout_ms);
     g_auto(api_response) response = {0};
     struct api_request request = {.method = "POST",
@@ -97,6 +107,8 @@ static int deliver(const struct invocation *call, bool is_call)
 
 static int run_call(const struct invocation *call)
 {
+    if (options.group && options.key != NULL)
+        return command_fail(EXIT_USAGE, "--group and --worker cannot be used together");
     return deliver(call, true);
 }
 
@@ -109,7 +121,7 @@ const struct command call_command = {
         "all members in parallel. If JSON is -, it is read from standard input.\n\n"
         "  brood call web '{\"type\":\"status\"}'",
     .arguments = {2, 2},
-    .options = {message_options},
+    .options = {message_options, call_options},
     .run = run_call,
 };
 

@@ -15,9 +15,13 @@ static const struct cli_option services_options[] = {
 
 static void cell_ready(struct table *table, const cJSON *service)
 {
-    table_add_format(table, "%.0f/%.0f%s", json_number(service, "ready"),
-                     json_number(service, "count"),
-                     json_true(service, "per_node") ? " (per node)" : "");
+    if (json_true(service, "on_demand"))
+        table_add_format(table, "%.0f/%.0f (%.0f asleep)", json_number(service, "ready"),
+                         json_number(service, "replicas"), json_number(service, "sleeping"));
+    else
+        table_add_format(table, "%.0f/%.0f%s", json_number(service, "ready"),
+                         json_number(service, "count"),
+                         json_true(service, "per_node") ? " (per node)" : "");
 }
 
 static const struct column service_columns[] = {

@@ -12,8 +12,8 @@ static struct {
     char *file, *data_dir;
     char **users;
     bool force, metrics, backup, no_programs;
-    int64_t ttl_ms;                               /* -1: not given */
-    char **scopes[BROOD__RULE__RIGHT__ADMIN + 1]; /* by right */
+    int64_t ttl_ms;                              /* -1: not given */
+    char **scopes[BROOD__RULE__RIGHT__CALL + 1]; /* by right */
 } options = {.ttl_ms = -1};
 
 static const struct cli_option file_options[] = {
@@ -159,7 +159,7 @@ static void add_rule_for_all(GPtrArray *rules, Brood__Rule__Right right)
 static GPtrArray *rules_of_options(bool *takes_users)
 {
     GPtrArray *rules = g_ptr_array_new_with_free_func(g_free);
-    for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__ADMIN; right++) {
+    for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__CALL; right++) {
         for (char **scope = options.scopes[right]; scope != NULL && *scope != NULL; scope++) {
             Brood__Rule rule = BROOD__RULE__INIT;
             MESSAGE_SET(&rule, right, (Brood__Rule__Right)right);
@@ -186,6 +186,8 @@ static const struct cli_option create_options[] = {
      "Like --operate, and may write and remove specs, and push files"},
     {"admin", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__ADMIN], "SCOPE"),
      "Like --deploy, and may manage tokens; the scope 'all' grants full access"},
+    {"call", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__CALL], "SCOPE"),
+     "May only send messages and calls, and wake on-demand workers"},
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
@@ -205,7 +207,7 @@ static int run_token_create(const struct invocation *call)
     g_autoptr(GPtrArray) rules = rules_of_options(&takes_users);
     if (rules->len == 0)
         return command_fail(EXIT_USAGE, "at least one right is required: --read, --operate, "
-                                        "--deploy, --admin, --metrics or --backup");
+                                        "--deploy, --admin, --call, --metrics or --backup");
     if (options.no_programs && options.users != NULL)
         return command_fail(EXIT_USAGE, "--no-programs and --user cannot be used together");
     if (takes_users != (options.users != NULL || options.no_programs)) {

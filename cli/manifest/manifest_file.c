@@ -48,6 +48,8 @@ static void add_settings(cJSON *entry, cJSON *service)
     }
     if (json_true(service, "per_node"))
         json_put(entry, "count", cJSON_CreateString(COUNT_PER_NODE_TEXT));
+    if (json_true(service, "on_demand"))
+        json_put(entry, "count", cJSON_CreateString(COUNT_ON_DEMAND_TEXT));
     cJSON_DeleteItemFromObjectCaseSensitive(entry,
                                             json_true(service, "single") ? "count" : "service");
 }

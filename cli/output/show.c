@@ -403,8 +403,14 @@ void show_service(const cJSON *service)
         g_autofree char *advice = service_mixed_advice(service);
         field("problem", "%s; %s", detail, advice);
     }
-    field("replicas", "%.0f of %.0f are ready%s", json_number(service, "ready"),
-          json_number(service, "count"), json_true(service, "per_node") ? ", one per node" : "");
+    if (json_true(service, "on_demand"))
+        field("workers", "%.0f awake, %.0f asleep, %.0f bytes of state",
+              json_number(service, "replicas"), json_number(service, "sleeping"),
+              json_number(service, "state_bytes"));
+    else
+        field("replicas", "%.0f of %.0f are ready%s", json_number(service, "ready"),
+              json_number(service, "count"),
+              json_true(service, "per_node") ? ", one per node" : "");
     field("revision", "%.0f%s", json_number(service, "revision"),
           json_true(service, "ran_well") ? " (known good)" : "");
     field("deployment", "%s", json_string_or(service, "deployment", ""));

@@ -40,6 +40,9 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
     assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
     spec_fill_defaults(assignment->spec);
+    assignment->key = g_strdup(child_key(child));
+    /* A successful exit ends the assignment, and the worker sleeps. */
+    if (child->is_worker) MESSAGE_SET(assignment->spec, restart, BROOD__RESTART_POLICY__TRANSIENT);
     /* These may be the secrets of the next process, which may run on another node. */
     if (child->want_down) secrets_drop_values(assignment->spec);
     MESSAGE_SET(assignment, revision, child_assigned_revision(child));

@@ -103,6 +103,7 @@ static bool scan_child(const struct child_record *child, void *data)
         (filter->group != NULL && !child_in_group(child, filter->group))) {
         return true;
     }
+    if (filter->service == NULL && child_is_asleep(child)) return true;
     if (scan->failed_run && child->rare->failed_run == 0) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view view = child_view_acquire(scan->state, child);
@@ -177,7 +178,7 @@ void children_list(struct request *request)
         scan.state = request_read_lock(request);
         if (first) index = request->shown_index;
         if (filter.service == NULL) state_each_child(scan.state, after, scan_child, &scan);
-        else state_each_replica(scan.state, filter.service, after, scan_child, &scan);
+        else state_each_service_child(scan.state, filter.service, after, scan_child, &scan);
         g_free(after);
         after = g_strdup(scan.last);
         request_read_unlock(request);

@@ -210,6 +210,8 @@ static cJSON *encode_entry(const struct entry *entry)
     g_autoptr(cJSON) object = json_encode_set_fields(&spec->base);
     if (entry->service != NULL && entry->service->count == COUNT_PER_NODE)
         cJSON_AddStringToObject(object, "count", COUNT_PER_NODE_TEXT);
+    else if (entry->service != NULL && entry->service->count == COUNT_ON_DEMAND)
+        cJSON_AddStringToObject(object, "count", COUNT_ON_DEMAND_TEXT);
     else if (entry->service != NULL)
         cJSON_AddNumberToObject(object, "count", entry->service->count);
     if (entry->update != NULL)

@@ -26,6 +26,8 @@ route_handler services_list, services_get, services_patch, services_delete, serv
     services_stop, services_restart, services_signal, services_reload, services_scale,
     services_rollback;
 route_interest services_interest, service_interest;
+/* workers.c */
+route_handler workers_put, workers_delete, workers_call;
 /* names.c */
 route_handler names_get, names_check, names_put, names_delete;
 /* Responds with 404 for the name in the path, and says so if it is a service's. */

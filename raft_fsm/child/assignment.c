@@ -9,6 +9,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/start_elsewhere.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -343,6 +344,9 @@ void child_release(struct state *state, const struct child_record *child, enum r
     } else if (next->rare->given_up != NULL) {
         g_autofree char *reason = g_strdup(next->rare->given_up);
         child_give_up(state, next, reason);
+    } else if (next->rare->falls_asleep || (next->is_worker && was_wanted && status != NULL &&
+                                            status->state == BROOD__CHILD_STATE__COMPLETED)) {
+        worker_fall_asleep(state, next);
     } else if (next->rare->turn == TURN(WAITS)) {
         release_with_siblings(state, next, status, was_wanted);
     } else if (run_is_interrupted(next)) {

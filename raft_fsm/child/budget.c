@@ -39,6 +39,7 @@ static bool count_peer(const struct child_record *peer, void *data)
     const struct census *census = data;
     const struct budget *budget = census->budget;
     struct peers *peers = census->peers;
+    if (peer->is_worker) return true; /* no worker can stand in for another */
     peers->serving += child_serves(peer);
     if (!child_is_missed(peer) || peer->rare->surge || is_surplus(budget->state, peer)) return true;
     enum absence absence =
@@ -74,6 +75,7 @@ static const char *ask(struct budget *budget, const struct child_record *child,
                        uint32_t max_unavailable, bool takes)
 {
     if (max_unavailable == 0 || !child_serves(child)) return NULL;
+    if (child->is_worker) return NULL;
     g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
     if (child->spec->service != NULL)
         g_ptr_array_add(sets, peers_of(budget, child->spec->service, true));
@@ -108,6 +110,6 @@ const char *budget_peek(struct budget *budget, const struct child_record *child,
 uint32_t budget_limit(const struct state *state, const struct child_record *child)
 {
     const struct service_record *service = state_service_of(state, child);
-    if (service == NULL) return 0;
+    if (service == NULL || child->is_worker) return 0;
     return service->update != NULL ? service->update->max_parallel : 1;
 }

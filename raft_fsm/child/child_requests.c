@@ -113,6 +113,9 @@ bool child_request_check(const struct state *state, const struct child_record *c
         return check_not_managed(child, "", fault);
     if (child->removing)
         return fault_set(fault, FAULT_CONFLICT, "", "the child '%s' is being removed", child->name);
+    if (child_is_asleep(child) && command->kind != BROOD__CHILD_REQUEST__KIND__STOP)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "the worker '%s' is asleep; a request for its key wakes it", child->name);
     if (!check_schedule_request(child, command->kind, fault)) return false;
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__MOVE: return check_move(state, child, command, fault);

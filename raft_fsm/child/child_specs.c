@@ -102,6 +102,8 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     g_assert(removed == NULL || removed->removing);
     struct child_record *next =
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
+    next = child_with_key(next, origin->key);
+    next->rare->falls_asleep = false;
     begin_generation(state, next, NULL);
     next->create_index = state->revision;
     next->place = state->made++;
@@ -210,6 +212,7 @@ void child_update(struct state *state, const struct child_record *old,
     bool changes_life = restarts || spec_changes_life(before, message);
     replace_spec(state, next, spec);
     update_lineage(state, next, old);
+    if (restarts) next->rare->falls_asleep = false; /* the rollout counts on it to try the spec */
     if (restarts) child_keep_folder(next, before);
     prefetch_review(state, next, old, before, message);
     if (changes_life) forget_failures(state, next, restarts);

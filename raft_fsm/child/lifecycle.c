@@ -5,6 +5,7 @@
 #include "raft_fsm/child/restarts.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
@@ -15,6 +16,8 @@ void child_store(struct state *state, struct child_record *next, const char *typ
     if (next->node == NULL && !child_wants_to_run(next)) next->memory_bytes = 0;
     bool stays = next->node != NULL && !next->want_down && next->rare->handoff_index == 0;
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
+    if (stays || next->node == NULL) next->rare->falls_asleep = false;
+    if (next->is_worker) worker_update_record(state, next);
     workloads_note_child(state, state_child(state, next->name), next);
     state_store_child(state, next, type);
 }

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
+#include "raft_fsm/child/workers.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
@@ -79,9 +80,11 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
         node_begins_to_leave(state, command->node);
         result->changed = true;
     }
-    for (size_t i = 0; i < command->report->n_children; i++)
-        if (child_apply_status(state, command->node, command->report->children[i]))
-            result->changed = true;
+    for (size_t i = 0; i < command->report->n_children; i++) {
+        const Brood__ChildStatus *status = command->report->children[i];
+        result->changed |= child_apply_status(state, command->node, status);
+        result->changed |= worker_stop_idle(state, command->node, status);
+    }
     if (command->report->leaving) {
         node_leaves(state, command->node);
         result->changed = true;

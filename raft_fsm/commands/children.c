@@ -98,6 +98,9 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         return fault_set(fault, FAULT_INVALID, "/schedule",
                          "this request does not accept a job with a schedule: create the job with "
                          "PUT, then start it with /trigger");
+    if (spec->on_demand != NULL)
+        return fault_set(fault, FAULT_INVALID, "/on_demand",
+                         "'on_demand' requires a service with 'count: on_demand'");
     if (spec->service != NULL)
         return fault_set(
             fault, FAULT_INVALID, "/service",

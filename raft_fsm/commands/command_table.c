@@ -30,6 +30,8 @@
         USES_RESERVE, permit_admin, no_specs)                                                      \
     ROW(SERVICE_REQUEST, service_request, apply_service_request, check_service_request,            \
         NEEDS_SPACE, permit_service_request, service_spec)                                         \
+    ROW(WORKER_REQUEST, worker_request, apply_worker_request, check_worker_request, NEEDS_SPACE,   \
+        permit_worker_request, no_specs)                                                           \
     ROW(REGISTER_NODE, register_node, apply_register_node, check_register_node, USES_RESERVE,      \
         permit_register_node, no_specs)                                                            \
     ROW(NODE_CHANGE, node_change, apply_node_change, check_node_change, USES_RESERVE,              \

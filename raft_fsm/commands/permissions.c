@@ -626,6 +626,14 @@ static bool may_request_child(struct trial *trial, const Brood__Command *command
                    : access_name(trial->state, trial->token, OPERATE, request->name, trial->fault);
 }
 
+static bool may_request_worker(struct trial *trial, const Brood__Command *command)
+{
+    const Brood__WorkerRequest *request = command->worker_request;
+    return access_name(trial->state, trial->token,
+                       request->remove ? OPERATE : BROOD__RULE__RIGHT__CALL, request->service,
+                       trial->fault);
+}
+
 static bool may_put_supervisor(struct trial *trial, const Brood__Command *command)
 {
     return may_change_supervisor(trial, command->put_supervisor->spec->name);
@@ -716,6 +724,7 @@ const struct permission permit_register_node = {.user = is_admin, .node_token = 
 const struct permission permit_report = {.user = is_admin, .node_token = reporting_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_service_request = {.user = may_request};
+const struct permission permit_worker_request = {.user = may_request_worker};
 
 /* The node for which a token of this kind may send the command, or NULL. */
 static const char *node_of(const Brood__Command *command, Brood__Token__Kind kind)
@@ -732,6 +741,7 @@ static bool may_propose(const struct state *state, const Brood__Token *token,
                         const Brood__Command *command, struct fault *fault)
 {
     Brood__Rule__Right least = command_permission(command)->deploys ? DEPLOY : OPERATE;
+    if (command_permission(command) == &permit_worker_request) least = BROOD__RULE__RIGHT__CALL;
     struct trial trial = {state, token, fault, NULL};
     bool allowed =
         command_permission(command)->user(&trial, command) &&

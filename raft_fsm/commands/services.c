@@ -149,6 +149,11 @@ static bool check_count(const struct state *state, const struct service_record *
     if (!command->has_count || command->count > LIMIT_MANIFEST_CHILDREN)
         return fault_set(fault, FAULT_INVALID, "/count",
                          "'count' must be an integer between 0 and %d", LIMIT_MANIFEST_CHILDREN);
+    if (service->count == COUNT_ON_DEMAND)
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "'%s' starts its workers on demand, so it cannot be scaled; change "
+                         "on_demand.max_running in the manifest",
+                         service->name);
     if (service->count == COUNT_PER_NODE)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has one replica on each matching node, so it cannot be scaled; "

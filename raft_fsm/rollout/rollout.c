@@ -286,6 +286,8 @@ static void step_begin(struct state *state, struct step *step)
         if (child != NULL) child_remove(state, child);
         return;
     }
+    /* A worker that has been deleted in the meantime is not created again. */
+    if (step->change->count == COUNT_ON_DEMAND && (child == NULL || child->removing)) return;
     if (step_needs_surge(step, child)) step->surge = SURGE_STARTING;
     g_autofree char *name = step_subject(step);
     struct fault fault;
@@ -411,7 +413,7 @@ static void remove_emptied_services(struct state *state, const struct deployment
         if (!change->unchanged && (change->target == NULL || change->target->service == NULL) &&
             state_service(state, change->name) != NULL &&
             !service_has_replicas(state, change->name))
-            state_remove_service(state, change->name);
+            service_remove(state, change->name);
     }
 }
 
@@ -473,7 +475,7 @@ void deployment_discard_states(struct state *state, uint64_t number)
         const struct change *change = &deployment->changes[i];
         if (change->unchanged) continue;
         collect_with_state(state_child(state, change->name), children);
-        state_each_replica(state, change->name, NULL, collect_with_state, children);
+        state_each_service_child(state, change->name, NULL, collect_with_state, children);
     }
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = children->pdata[i];

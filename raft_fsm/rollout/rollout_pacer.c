@@ -126,7 +126,7 @@ static void check_predecessor(const struct pacer *pacer, const Brood__EntryRule_
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         if (child->state == BROOD__CHILD_STATE__COMPLETED ||
-            (!after->completed && child_is_up(child))) {
+            (!after->completed && (child_is_up(child) || child->is_worker))) {
             is_met = true;
         } else if (after->completed ||
                    (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&

@@ -16,7 +16,7 @@ static bool collect_replica(const struct child_record *replica, void *replicas)
 static GPtrArray *replicas_of(const struct state *state, const char *name)
 {
     GPtrArray *replicas = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_replica(state, name, NULL, collect_replica, replicas);
+    state_each_service_child(state, name, NULL, collect_replica, replicas);
     return replicas;
 }
 
@@ -63,13 +63,14 @@ static void begin_revision(const struct state *state, struct service_record *nex
     next->name = next->spec->service;
 }
 
-/* A rollback returns to a template that some replicas have never left. */
+/* A rollback returns to a template that some replicas have never left. Sleeping workers get the new
+ * template from child_store. */
 static void renumber_replicas(struct state *state, const struct service_record *service)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, service->name);
     for (guint i = 0; i < replicas->len; i++) {
         const struct child_record *replica = replicas->pdata[i];
-        if (!spec_equal(replica->spec, service->spec)) continue;
+        if (!spec_equal(replica->spec, service->spec) && !child_is_asleep(replica)) continue;
         struct child_record *next = child_copy(replica);
         child_set_revision(next, service->revision);
         child_store(state, next, NULL);

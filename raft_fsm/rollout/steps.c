@@ -188,7 +188,7 @@ static bool is_wanted(const struct change *change, GHashTable *per_node,
 {
     if (change->target == NULL || g_strcmp0(change->target->service, child->spec->service) != 0)
         return false;
-    if (change->target->service == NULL) return true;
+    if (change->target->service == NULL || child->is_worker) return true;
     if (per_node != NULL) return g_hash_table_contains(per_node, child->name);
     int64_t index = replica_index(change->name, child->name);
     return index >= 0 && index < change->count;

@@ -45,7 +45,7 @@ bool trial_is_canary(const struct change *change, const char *name)
 static bool can_run(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
-    if (child == NULL || child->removing) return true;
+    if (child == NULL || child->removing) return step->change->count != COUNT_ON_DEMAND;
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->no_node_fits &&
            (child->node == NULL || !node_is_gone(state_node(state, child->node)));
 }

@@ -140,14 +140,17 @@ static void deployments_note_child(struct state *state, const struct child_recor
     struct deployment *deployment = step->change->deployment;
     step_touch(step);
     deployment->changed = true;
-    if (is_write(old, next)) note_foreign_write(state, deployment, name);
+    /* Workers come and go on demand, also during a rollout. */
+    bool is_worker = (next != NULL ? next : old)->is_worker;
+    if (is_write(old, next) && !is_worker) note_foreign_write(state, deployment, name);
     bool is_subject = (strcmp(name, step->name) != 0) == (step->surge == SURGE_STARTING);
     if (old == NULL || next == NULL || !is_subject || step->state == STEP(WAITING)) return;
     /* The new process gets the whole deadline, however long the old one took to stop. */
     if (old->want_down && next->node == NULL && old->epoch < step->since_index)
         deployment->progress_index = state->revision;
     step->failures += new_failures(old, next);
-    if (cuts_trial_short(step, old, next)) step->failures = step->change->update->max_failures;
+    if (cuts_trial_short(step, old, next) && !(is_worker && (next->removing || next->node == NULL)))
+        step->failures = step->change->update->max_failures;
     if (step->state == STEP(WATCHING) &&
         (!child_is_up(next) || child_fencing_token(old) != child_fencing_token(next)))
         step_set_state(step, STEP(STARTING));

@@ -39,7 +39,9 @@ const char *child_check_invariants(const struct child_record *child)
                "its children";
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
-    if ((child->handoff_state != NULL) != (child->rare->handoff_state_index != 0))
+    if (child->is_worker && child->spec->service == NULL) return "a worker has no service";
+    if ((child->handoff_state != NULL && !child_is_asleep(child)) !=
+        (child->rare->handoff_state_index != 0))
         return "a handed-over state has no index";
     if (child->rare->handoff_index != 0 && (child->node == NULL || child->removing ||
                                             child->rare->handoff_index > child->wanted_index)) {

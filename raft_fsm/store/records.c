@@ -172,6 +172,7 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 
 struct handoff_state {
     gatomicrefcount references;
+    uint32_t size;
     char text[];
 };
 
@@ -190,6 +191,11 @@ const char *handoff_state_text(const struct handoff_state *handoff)
     return handoff->text;
 }
 
+size_t handoff_state_size(const struct handoff_state *handoff)
+{
+    return handoff != NULL ? handoff->size : 0;
+}
+
 void child_set_handoff_state(struct child_record *child, const char *text, uint64_t index)
 {
     struct handoff_state *next = NULL;
@@ -197,6 +203,7 @@ void child_set_handoff_state(struct child_record *child, const char *text, uint6
         size_t size = strlen(text) + 1;
         next = g_malloc(sizeof *next + size);
         g_atomic_ref_count_init(&next->references);
+        next->size = (uint32_t)size - 1;
         memcpy(next->text, text, size);
     }
     handoff_state_unref(child->handoff_state);
@@ -221,10 +228,12 @@ void child_set_rare(struct child_record *child, Brood__ChildRare *rare)
     child->rare = rare;
 }
 
-static struct child_record *child_alloc(const char *name)
+/* The key follows the name, so that it costs other children nothing. */
+static struct child_record *child_alloc(const char *name, const char *key)
 {
-    size_t size = strlen(name) + 1;
-    struct child_record *child = g_malloc(sizeof *child + size);
+    size_t size = strlen(name) + 1, key_size = key != NULL ? strlen(key) + 1 : 0;
+    struct child_record *child = g_malloc(sizeof *child + size + key_size);
+    if (key != NULL) memcpy((char *)(child + 1) + size, key, key_size);
     *child = (struct child_record){.name = memcpy(child + 1, name, size)};
     g_atomic_ref_count_init(&child->references);
     return child;
@@ -232,7 +241,7 @@ static struct child_record *child_alloc(const char *name)
 
 struct child_record *child_record_new(const char *name, struct spec *spec)
 {
-    struct child_record *child = child_alloc(name);
+    struct child_record *child = child_alloc(name, NULL);
     child->spec = spec;
     child->reason = child->reported_reason = "";
     child->rare = rare_copy(&rare_defaults);
@@ -251,11 +260,12 @@ void child_compact(struct child_record *child, struct string_cache *strings)
     child->rare = (Brood__ChildRare *)&rare_defaults;
 }
 
-struct child_record *child_copy(const struct child_record *child)
+static struct child_record *copy_with_key(const struct child_record *child, const char *key)
 {
     struct child_record *copy =
-        record_copy_part(child_alloc(child->name), child, offsetof(struct child_record, place),
+        record_copy_part(child_alloc(child->name, key), child, offsetof(struct child_record, place),
                          offsetof(struct child_record, rendered_child));
+    copy->is_worker = key != NULL;
     spec_ref(copy->spec);
     history_ref(copy->lineage.history);
     shared_string_ref(copy->reason);
@@ -274,6 +284,30 @@ struct child_record *child_copy(const struct child_record *child)
             copy->ports[i].label = g_strdup(child->ports[i].label);
     }
     return copy;
+}
+
+struct child_record *child_copy(const struct child_record *child)
+{
+    return copy_with_key(child, child_key(child));
+}
+
+struct child_record *child_with_key(struct child_record *child, const char *key)
+{
+    if (g_strcmp0(child_key(child), key) == 0) return child;
+    struct child_record *copy = copy_with_key(child, key);
+    child_unref(child);
+    return copy;
+}
+
+const char *child_key(const struct child_record *child)
+{
+    return child->is_worker ? child->name + strlen(child->name) + 1 : NULL;
+}
+
+bool child_is_asleep(const struct child_record *child)
+{
+    return child->is_worker && child->node == NULL &&
+           child->desired == BROOD__DESIRED__DESIRED_STOPPED;
 }
 
 static void child_clear_ports(struct child_record *child)
@@ -614,7 +648,8 @@ bool supervisor_is_ordered(const struct supervisor_record *supervisor)
 bool child_is_ordered_by(const struct child_record *child,
                          const struct supervisor_record *supervisor)
 {
-    return supervisor_is_ordered(supervisor) && !child->rare->surge && !child->spec->scheduled;
+    return supervisor_is_ordered(supervisor) && !child->rare->surge && !child->spec->scheduled &&
+           !child->is_worker;
 }
 
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor)

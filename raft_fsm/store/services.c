@@ -142,22 +142,35 @@ struct walk {
     const char *service, *prefix;
     child_visitor visit;
     void *data;
+    bool sleeping_too;
 };
 
 static bool visit_if_replica(const struct child_record *child, void *data)
 {
     const struct walk *walk = data;
-    if (g_strcmp0(child->spec->service, walk->service) == 0) return walk->visit(child, walk->data);
+    if (g_strcmp0(child->spec->service, walk->service) == 0)
+        return (child_is_asleep(child) && !walk->sleeping_too) || walk->visit(child, walk->data);
     return g_str_has_prefix(child->name, walk->prefix);
+}
+
+static void walk_service(const struct state *state, const char *after, struct walk walk)
+{
+    g_autofree char *prefix = g_strconcat(walk.service, "-", NULL);
+    walk.prefix = prefix;
+    state_each_child(state, after != NULL && strcmp(after, prefix) > 0 ? after : prefix,
+                     visit_if_replica, &walk);
 }
 
 void state_each_replica(const struct state *state, const char *service, const char *after,
                         child_visitor visit, void *data)
 {
-    g_autofree char *prefix = g_strconcat(service, "-", NULL);
-    struct walk walk = {service, prefix, visit, data};
-    state_each_child(state, after != NULL && strcmp(after, prefix) > 0 ? after : prefix,
-                     visit_if_replica, &walk);
+    walk_service(state, after, (struct walk){service, NULL, visit, data, .sleeping_too = false});
+}
+
+void state_each_service_child(const struct state *state, const char *service, const char *after,
+                              child_visitor visit, void *data)
+{
+    walk_service(state, after, (struct walk){service, NULL, visit, data, .sleeping_too = true});
 }
 
 bool child_is_replica_of(const struct child_record *child, const char *service)
@@ -190,9 +203,12 @@ bool replicas_each_wanted(const struct state *state, const struct spec *spec, in
                           wanted_visitor visit, void *data)
 {
     if (count == COUNT_PER_NODE) return each_wanted_on_node(state, spec, visit, data);
-    g_autoptr(GPtrArray) by_index = g_ptr_array_new();
-    g_ptr_array_set_size(by_index, count);
-    state_each_replica(state, spec->service, NULL, put_at_index, by_index);
+    g_autoptr(GPtrArray) by_index =
+        count == COUNT_ON_DEMAND ? workload_children(state, spec->service) : g_ptr_array_new();
+    if (count != COUNT_ON_DEMAND) {
+        g_ptr_array_set_size(by_index, count);
+        state_each_replica(state, spec->service, NULL, put_at_index, by_index);
+    }
     for (guint i = 0; i < by_index->len; i++) {
         const struct child_record *replica = by_index->pdata[i];
         g_autofree char *name = replica == NULL ? replica_name(spec->service, i) : NULL;
@@ -207,6 +223,7 @@ bool replicas_each_wanted(const struct state *state, const struct spec *spec, in
 static bool is_surplus(const struct state *state, const struct service_record *service,
                        const Brood__ChildSpec *unpacked, const struct child_record *replica)
 {
+    if (replica->is_worker) return false;
     const char *pinned = replica->rare->pinned_node;
     if (unpacked != NULL)
         return pinned == NULL || !per_node_wants(state, unpacked, state_node(state, pinned));
@@ -233,6 +250,14 @@ bool replica_is_outdated(const struct service_record *service, const struct chil
               child_is_left_to_finish(replica)));
 }
 
+bool worker_is_in_transit(const struct child_record *child)
+{
+    return child->is_worker && !child_is_unplaced(child) &&
+           (child->state == BROOD__CHILD_STATE__PENDING ||
+            child->state == BROOD__CHILD_STATE__STARTING ||
+            child->state == BROOD__CHILD_STATE__STOPPING);
+}
+
 struct census {
     const struct state *state;
     const struct service_record *service;
@@ -244,6 +269,12 @@ static bool count_replica(const struct child_record *replica, void *data)
 {
     struct census *census = data;
     if (replica->rare->surge || replica->removing) return true;
+    if (replica->is_worker) {
+        census->counts.state_bytes += handoff_state_size(replica->handoff_state);
+        census->counts.sleeping += child_is_asleep(replica);
+        if (child_is_asleep(replica)) return true;
+        census->counts.count += !worker_is_in_transit(replica);
+    }
     census->counts.replicas += 1;
     census->counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
     census->counts.outdated += replica_is_outdated(census->service, replica);
@@ -258,7 +289,7 @@ struct service_counts state_service_counts(const struct state *state,
     struct census census = {state, service, unpacked, {.count = (uint32_t)MAX(service->count, 0)}};
     for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
         census.counts.count += per_node_wants(state, unpacked, at.node);
-    state_each_replica(state, service->name, NULL, count_replica, &census);
+    state_each_service_child(state, service->name, NULL, count_replica, &census);
     return census.counts;
 }
 
@@ -303,6 +334,9 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, revision, workload->newest.number);
     MESSAGE_SET(shown, count, counts.count);
     MESSAGE_SET(shown, per_node, workload->count == COUNT_PER_NODE);
+    MESSAGE_SET(shown, on_demand, workload->count == COUNT_ON_DEMAND);
+    MESSAGE_SET(shown, sleeping, counts.sleeping);
+    MESSAGE_SET(shown, state_bytes, counts.state_bytes);
     MESSAGE_SET(shown, single, workload->child != NULL);
     MESSAGE_SET(shown, deployed, workload->deployed);
     MESSAGE_SET(shown, start_first, workload->start_first);

@@ -17,7 +17,7 @@ struct service_record {
     struct spec *spec;           /* the template of the newest revision */
     uint64_t revision;           /* from 1 */
     struct lineage lineage;      /* its earlier revisions: see history.h */
-    int32_t count;               /* or COUNT_PER_NODE */
+    int32_t count;               /* or COUNT_PER_NODE, COUNT_ON_DEMAND */
     Brood__UpdatePolicy *update; /* NULL: its manifest has none */
     bool start_first;
     bool stopped; /* by an operator, so that new replicas are stopped too */
@@ -39,19 +39,25 @@ void state_each_service(const struct state *state, const char *after, service_vi
 size_t state_service_count(const struct state *state);
 
 /* The replicas of a service in the order of names, from the first after `after` (NULL: all),
- * including surge replicas and those that are being removed. Cost: O(children whose name begins
- * with "SERVICE-"). */
+ * including surge replicas and those that are being removed, but not sleeping workers. Cost:
+ * O(children whose name begins with "SERVICE-"). */
 void state_each_replica(const struct state *state, const char *service, const char *after,
                         child_visitor visit, void *data);
+/* The same, including sleeping workers. */
+void state_each_service_child(const struct state *state, const char *service, const char *after,
+                              child_visitor visit, void *data);
 /* Whether the child is a replica beyond the service's count. */
 bool replica_is_surplus(const struct state *state, const struct service_record *service,
                         const struct child_record *replica);
 /* Does its node run an earlier revision, or will it? */
 bool replica_is_outdated(const struct service_record *service, const struct child_record *replica);
+/* Whether it is a worker that is starting or stopping, as some always are in a healthy service. */
+bool worker_is_in_transit(const struct child_record *child);
 
 /* See the fields of the same names of Service in api.proto. */
 struct service_counts {
-    uint32_t count, replicas, ready, outdated, surplus;
+    uint32_t count, replicas, ready, outdated, surplus, sleeping;
+    uint64_t state_bytes;
 };
 /* Cost: that of state_each_replica, and O(nodes) for a per-node service. */
 struct service_counts state_service_counts(const struct state *state,

@@ -59,6 +59,8 @@ Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *al
 /* What a child has handed over: JSON text, immutable and shared by its records. */
 struct handoff_state;
 const char *handoff_state_text(const struct handoff_state *handoff);
+/* In bytes; 0 for NULL. */
+size_t handoff_state_size(const struct handoff_state *handoff);
 
 /* Where the spec of a child or service comes from. */
 struct lineage {
@@ -103,6 +105,7 @@ struct child_record {
     bool has_run;      /* with this spec, so a start failure may be transient */
     bool deployed;     /* it is no replica, and a deployment has given it an update policy */
     bool no_node_fits; /* it is pending because the scheduler has refused every node */
+    bool is_worker;    /* of an on-demand service: see child_key */
 
     /* The assignment. node == NULL: none. */
     bool want_down;
@@ -140,6 +143,10 @@ struct child_record {
 };
 struct child_record *child_ref(const struct child_record *child);
 void child_unref(struct child_record *child);
+/* The key of a worker, borrowed from the record; NULL for any other child. */
+const char *child_key(const struct child_record *child);
+/* Whether it is a worker that has no process, and gets none until it is requested. */
+bool child_is_asleep(const struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */
 uint64_t child_fencing_token(const struct child_record *child);
 /* The revision of its workload that the child has, and the one that its node is to run. These are

@@ -82,6 +82,11 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
     struct workload old;
     if (!state_workload(state, name, &old)) return true;
     g_assert(old.newest.spec != NULL);
+    if ((is_service && count == COUNT_ON_DEMAND) != (old.count == COUNT_ON_DEMAND))
+        return fault_set(fault, FAULT_CONFLICT, field,
+                         "'count' cannot be changed to or from 'on_demand'; run 'brood rm %s' "
+                         "first, which deletes any stored states",
+                         name);
     if (!old.newest.spec->bound) return true;
     if (is_service == (old.service != NULL) &&
         (!is_service || (count == COUNT_PER_NODE) == (old.service->count == COUNT_PER_NODE)))

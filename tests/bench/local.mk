@@ -8,6 +8,11 @@ noinst_PROGRAMS += tests/bench/spawns
 tests_bench_spawns_SOURCES = tests/bench/spawns.c
 tests_bench_fixed_SOURCES = tests/bench/fixed.c
 tests_bench_fixed_LDADD = $(MHD_LIBS) $(UV_LIBS)
+if HAVE_CHECK
+noinst_PROGRAMS += tests/bench/sleepers
+tests_bench_sleepers_SOURCES = tests/bench/sleepers.c tests/unit/raft_fsm/build.c
+tests_bench_sleepers_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS)
+endif
 EXTRA_DIST += tests/bench/run tests/bench/targets tests/bench/put.lua tests/bench/etcd-put.lua
 
 .PHONY: bench

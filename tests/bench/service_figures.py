@@ -1,9 +1,11 @@
-"""What the replicas of a service cost a server. There are no nodes, so no replica is placed."""
+"""What the replicas and the on-demand workers of a service cost."""
 
 import json
+import os
+import subprocess
 import time
 
-from tests.bench.bench import cpu_ns, group, memory_kib, report
+from tests.bench.bench import cpu_ns, group, median, memory_kib, report
 from tests.bench.rollout_figures import SHORT_LOG, WRITES, measure_writes
 from tests.lib.cluster import Cluster
 from tests.lib.harness import expect_equal, free_port, wait_until
@@ -84,3 +86,53 @@ def service_figures(bench):
             measure(cluster)
         finally:
             cluster.stop()
+
+
+def timed_ms(cluster, *request):
+    began = time.monotonic()
+    cluster.api(*request)
+    return (time.monotonic() - began) * 1000
+
+
+def wait_service(cluster, name, field, count):
+    wait_until(
+        f"{name} has {count} {field}",
+        lambda: cluster.api("GET", f"/v1/services/{name}")[field] == count,
+        120,
+    )
+
+
+def measure_wake(cluster, worker):
+    """Alternates between the two, so that both meet the same load."""
+    puts, calls = [], []
+    call = ("POST", "/v1/services/room/workers/key/call", {})
+    cluster.apply([worker | {"name": "room", "count": "on_demand", "on_demand": {"idle_ms": 100}}])
+    cluster.api(*call)
+    for number in range(30):
+        wait_service(cluster, "room", "sleeping", 1)
+        puts.append(
+            timed_ms(cluster, "PUT", f"/v1/children/c{number}?wait&stable_ms=0", worker, 201)
+        )
+        time.sleep(0.1)  # lets the reports of that start settle
+        calls.append(timed_ms(cluster, *call))
+    report("put_until_running", median(puts), "ms")
+    report("call_to_sleeping_worker", median(calls), "ms")
+
+
+@group
+def worker_figures(bench):
+    """The first call to a sleeping C worker, beside a PUT of the same program; and the server's
+    memory for a sleeping worker, beside that for a replica."""
+    output = subprocess.check_output([f"{bench.options.build}/tests/bench/sleepers"], text=True)
+    for name, value, unit in map(str.split, output.splitlines()):
+        report(name, float(value), unit)
+    worker = {
+        "command": [os.path.abspath(f"{bench.options.build}/examples/hello")],
+        "channel": True,
+    }
+    cluster = Cluster(bench.options, bench.directory(), free_port(), 3, 1)
+    try:
+        cluster.start()
+        measure_wake(cluster, worker)
+    finally:
+        cluster.stop()

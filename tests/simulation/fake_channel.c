@@ -196,6 +196,15 @@ struct channel_call *channel_request(struct channels *channels, const struct cha
     return call;
 }
 
+/* Simulated programs get no calls, so any sweep may find them idle. */
+bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms)
+{
+    (void)channels;
+    (void)idle_ms;
+    g_autofree char *words = g_strdup_printf("%s/idle/%" G_GUINT64_FORMAT, name, world_now());
+    return random_of(words) % 12 == 0;
+}
+
 void channel_cancel(struct channel_call *call)
 {
     call->cancelled = true;
@@ -272,7 +281,10 @@ void fake_channels_reported(const struct state *state, const Brood__ChildStatus 
     if (waiting == NULL) return;
     bool has_none =
         status->handoff != NULL && status->handoff->kind == BROOD__HANDOFF_RESPONSE__KIND__RESTART;
-    if (status->handoff_delivered == waiting->index) check_delivery(waiting, status);
+    /* The state of a sleeping worker gets its index when the worker wakes. */
+    if (waiting->index == 0 ? status->has_handoff_delivered
+                            : status->handoff_delivered == waiting->index)
+        check_delivery(waiting, status);
     else if (!has_none) world_fail("the state %s of %s was lost", waiting->text, status->name);
     g_hash_table_remove(world.waiting, status->name);
 }

@@ -91,8 +91,7 @@ static bool is_told_to_stop(const struct child_record *child)
 
 static bool is_beyond_count(const struct service_record *service, const struct child_record *child)
 {
-    return service->count != COUNT_PER_NODE &&
-           replica_index(service->name, child->name) >= service->count;
+    return service->count >= 0 && replica_index(service->name, child->name) >= service->count;
 }
 
 unsigned release_of(const struct spec *spec)
@@ -405,6 +404,9 @@ static void check_step(const struct state *state, const struct step *step)
     const struct child_record *child = state_child(state, step->name);
     moment stable = (moment)step->change->update->stable_ms * MILLISECOND;
     bool passes = step->state == STEP(DONE) && step->since_index == state_revision(state);
+    if (step->change->count == COUNT_ON_DEMAND &&
+        (child == NULL || child->desired == BROOD__DESIRED__DESIRED_STOPPED))
+        return; /* it was deleted, or sleeps */
     if (passes && step->action != STEP_ACTION(DELETE) &&
         (!has_process(state, child) || ready_for(child) < stable * 95 / 100))
         world_fail("%s has passed before it was ready for stable_ms", step->name);
@@ -441,7 +443,7 @@ static void check_target(const struct state *state, const Brood__Deployment *hea
         (release != 0 && release_of(service->spec) != release))
         world_fail("%s has ended well, and %s has the release %u", head->id, service->name,
                    release_of(service->spec));
-    if (service->count != COUNT_PER_NODE && replicas->len != (guint)service->count)
+    if (service->count >= 0 && replicas->len != (guint)service->count)
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
                    service->name, replicas->len, service->count);
     for (guint i = 0; i < replicas->len; i++)

@@ -11,6 +11,7 @@
 #include "tests/simulation/workload.h"
 #include <string.h>
 
+#define SERVICE_ON_DEMAND "room"
 #define COUNT_MAX 5
 #define STABLE_MS 700
 #define GAP (4 * SECOND) /* between two requests, on average */
@@ -20,7 +21,7 @@
 
 static struct {
     moment until; /* 0: this world has no services */
-    bool has_per_node, has_channel;
+    bool has_per_node, has_channel, has_workers;
     /* Not 0: in this world, every second release takes down the machines that it starts on. */
     moment deadly_lease;
     moment down_until[NODES_MAX + 1];
@@ -99,6 +100,8 @@ static Brood__Command *draw_apply(void)
     append_entry(text, SERVICE_COUNTED, count);
     if (rollouts.has_per_node)
         append_entry(g_string_append_c(text, ','), SERVICE_PER_NODE, "'" COUNT_PER_NODE_TEXT "'");
+    if (rollouts.has_workers && strstr(update, "'start_first':true") == NULL)
+        append_entry(g_string_append_c(text, ','), SERVICE_ON_DEMAND, "'" COUNT_ON_DEMAND_TEXT "'");
     cJSON *json = cJSON_Parse(g_strdelimit(g_string_append(text, "]}")->str, "'", '"'));
     Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
     struct manifest manifest;
@@ -293,6 +296,21 @@ static void submit_more(void *data)
     world_in(random_below(RANDOM_WORKLOAD, 2 * GAP), NULL, submit_more, NULL, NULL);
 }
 
+static void request_worker(void *data)
+{
+    if (world_now() >= rollouts.until) return;
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    Brood__WorkerRequest *request = message_new(&brood__worker_request__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
+    command->worker_request = request;
+    request->service = g_strdup(SERVICE_ON_DEMAND);
+    request->key = g_strdup_printf("%u", draw(3));
+    request->remove = draw(10) == 0;
+    set_key(command, "%s worker %s", request->remove ? "remove" : "wake", request->key);
+    workload_submit(command, NULL, NULL);
+    world_in(random_below(RANDOM_WORKLOAD, GAP), NULL, request_worker, NULL, data);
+}
+
 void rollouts_begin(moment until, moment deadly_lease)
 {
     rollouts.deadly_lease = deadly_lease;
@@ -300,6 +318,8 @@ void rollouts_begin(moment until, moment deadly_lease)
     if (deadly_lease != 0) watch_deadly_releases(NULL);
     rollouts.has_per_node = draw(deadly_lease != 0 ? 2 : 3) == 0;
     rollouts.has_channel = draw(4) == 0;
+    rollouts.has_workers = rollouts.has_channel && !rollouts.has_per_node && deadly_lease == 0;
+    if (rollouts.has_workers) world_in(4 * SECOND, NULL, request_worker, NULL, NULL);
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);
 }
 

@@ -81,7 +81,9 @@ static void judge_absent(struct judgement *judgement, const struct child_record 
 static void judge_running(struct judgement *judgement, const struct child_record *child,
                           enum goal goal)
 {
-    if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
+    if (child_is_asleep(child)) {
+        if (goal == GOAL_READY) find(judgement, child, OUTCOME(CONFLICT));
+    } else if (stays_down(child) && goal == GOAL_MOVED && child_binding(child) != NULL) {
         judge_stopped(judgement, child); /* its data is being copied; the move only chose a node */
     } else if (stays_down(child)) {
         judgement_find(judgement, OUTCOME(CONFLICT), 0,
@@ -95,7 +97,7 @@ static void judge_running(struct judgement *judgement, const struct child_record
         judge_absent(judgement, child, goal);
     } else if (goal == GOAL_MOVED && child->rare->move_waits) {
         find(judgement, child, OUTCOME(PENDING));
-    } else if (!child->spec->has_readiness && !goal_is_of_deployment(goal)) {
+    } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_deployment(goal)) {
         judgement->processes += child_fencing_token(child);
         judgement->started_at_ms = MAX(judgement->started_at_ms, child->started_at_ms);
     }
@@ -198,7 +200,8 @@ static bool judge_replica(const struct child_record *replica, void *data)
 {
     struct judgement *judgement = data;
     const struct expectation *expected = judgement->expected;
-    bool is_concerned = !replica->removing && !replica->rare->surge;
+    bool is_concerned = !replica->removing && !replica->rare->surge &&
+                        !worker_is_in_transit(replica) && !child_is_asleep(replica);
     if (expected->goal == GOAL_STOPPED) is_concerned = true;
     if (expected->goal == GOAL_REMOVED) is_concerned = replica->create_index <= expected->since;
     if (expected->goal == GOAL_RELOADED) is_concerned = replica->rare->reload_index != 0;
@@ -238,7 +241,7 @@ static void judge_removal(struct judgement *judgement, const struct child_record
 /* A deployment watches only the replicas that it changes, and there may have been none. */
 static void judge_service(struct judgement *judgement, const struct service_record *record)
 {
-    state_each_replica(judgement->state, record->name, NULL, judge_replica, judgement);
+    state_each_service_child(judgement->state, record->name, NULL, judge_replica, judgement);
     if (!goal_is_of_deployment(judgement->expected->goal)) return;
     message_autofree Brood__Service *service = service_describe(judgement->state, record);
     if (!service->mixed) return;

@@ -124,6 +124,11 @@ static void review_entries(struct judgement *judgement, const struct deployment 
         if (change->target == NULL || change->target->scheduled) continue;
         const struct service_record *service = state_service(judgement->state, change->name);
         g_autoptr(GPtrArray) children = workload_children(judgement->state, change->name);
+        if (change->count == COUNT_ON_DEMAND && change->step_count == 0 && service != NULL &&
+            !service->lineage.ran_well &&
+            access_service(judgement->expected->token, BROOD__RULE__RIGHT__READ, service, NULL))
+            judgement_note(judgement, "%s has no running worker; its next call tries this revision",
+                           change->name);
         for (guint k = 0; k < children->len; k++) {
             const struct child_record *child = children->pdata[k];
             if (!access_child(judgement->expected->token, BROOD__RULE__RIGHT__READ, child, NULL))

@@ -98,7 +98,7 @@ bool token_rule_takes_users(const Brood__Rule *rule)
            (rule->right == BROOD__RULE__RIGHT__ADMIN && strcmp(rule->scope, "all") != 0);
 }
 
-/* The two rights that stand outside the order of the others. */
+/* The two rights that apply only to the whole cluster. */
 static bool is_single_purpose(Brood__Rule__Right right)
 {
     return right == BROOD__RULE__RIGHT__METRICS || right == BROOD__RULE__RIGHT__BACKUP;
@@ -107,9 +107,9 @@ static bool is_single_purpose(Brood__Rule__Right right)
 static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
 {
     if (!rule->has_right || rule->right < BROOD__RULE__RIGHT__READ ||
-        rule->right > BROOD__RULE__RIGHT__BACKUP)
+        rule->right > BROOD__RULE__RIGHT__CALL)
         return rule_fault(fault, i, "right",
-                          "must be read, operate, deploy, admin, metrics or backup");
+                          "must be read, operate, deploy, admin, call, metrics or backup");
     if (rule->scope == NULL || !scope_is_valid(rule->scope))
         return rule_fault(fault, i, "scope",
                           "must be all, supervisor:NAME, group:NAME or prefix:TEXT");
@@ -166,7 +166,9 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
 
 bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right)
 {
-    if (is_single_purpose(rule->right)) return rule->right == right;
+    if (is_single_purpose(rule->right) || rule->right == BROOD__RULE__RIGHT__CALL)
+        return rule->right == right;
+    if (right == BROOD__RULE__RIGHT__CALL) right = BROOD__RULE__RIGHT__OPERATE;
     if (right == BROOD__RULE__RIGHT__METRICS) right = BROOD__RULE__RIGHT__READ;
     if (right == BROOD__RULE__RIGHT__BACKUP) right = BROOD__RULE__RIGHT__ADMIN;
     return rule->right >= right;

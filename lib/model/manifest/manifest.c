@@ -197,6 +197,14 @@ static bool read_count(const cJSON *object, const struct json_path *path,
                        struct fault *fault)
 {
     const cJSON *item = member(object, "count");
+    if (g_strcmp0(cJSON_GetStringValue(item), COUNT_ON_DEMAND_TEXT) == 0) {
+        entry->is_service = true;
+        entry->count = COUNT_ON_DEMAND;
+        return spec->restart == BROOD__RESTART_POLICY__PERMANENT ||
+               json_path_refuse_key(path, "restart", fault,
+                                    "'restart' cannot be changed with 'count: on_demand': a worker "
+                                    "restarts after a failure, and sleeps after a successful exit");
+    }
     if (item == NULL) {
         return spec->service == NULL ||
                json_path_refuse_key(path, "service", fault,
@@ -217,7 +225,8 @@ static bool read_count(const cJSON *object, const struct json_path *path,
     if (!(number >= 0 && number <= LIMIT_MANIFEST_CHILDREN) || number != (double)(size_t)number) {
         return json_path_refuse_key(
             path, "count", fault,
-            "'count' must be an integer between 0 and %d, or '" COUNT_PER_NODE_TEXT "'",
+            "'count' must be an integer between 0 and %d, or '" COUNT_PER_NODE_TEXT
+            "' or '" COUNT_ON_DEMAND_TEXT "'",
             LIMIT_MANIFEST_CHILDREN);
     }
     entry->count = (int32_t)number;
@@ -310,6 +319,9 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
         !check_service_name(&entry, &path, fault)) {
         return false;
     }
+    if (spec->on_demand != NULL && entry.count != COUNT_ON_DEMAND)
+        return json_path_refuse_key(&path, "on_demand", fault,
+                                    "'on_demand' requires 'count: on_demand'");
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
                                     "'count' and 'schedule' cannot be used together: a scheduled "

@@ -9,6 +9,7 @@
 
 char *entry_longest_name(const struct manifest_entry *entry)
 {
+    if (entry->count == COUNT_ON_DEMAND) return worker_name(entry->spec->name, "");
     return entry->count > 0 ? replica_name(entry->spec->name, (uint32_t)entry->count - 1)
                             : g_strdup(entry->spec->name);
 }
@@ -113,7 +114,8 @@ static bool read_start_first(struct reading *reading, size_t position, const str
                     entry->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     if (!(cJSON_IsBool(item) ? cJSON_IsTrue(item) : inherits)) return true;
     g_autofree char *name = entry_longest_name(entry);
-    const char *obstacle = surge_obstacle(name, entry->spec);
+    const char *obstacle = entry->count == COUNT_ON_DEMAND ? "a key has only one worker"
+                                                           : surge_obstacle(name, entry->spec);
     if (obstacle != NULL) {
         return json_path_refuse_key(
             path, "start_first", reading->fault,

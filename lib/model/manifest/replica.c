@@ -6,10 +6,13 @@
 #include <string.h>
 
 #define HASH_DIGITS 8
+#define KEY_HASH_DIGITS 16
+#define KEY_BYTES_MAX 128
 
 bool count_is_valid(int32_t count)
 {
-    return count == COUNT_PER_NODE || (count >= 0 && count <= LIMIT_MANIFEST_CHILDREN);
+    return count == COUNT_PER_NODE || count == COUNT_ON_DEMAND ||
+           (count >= 0 && count <= LIMIT_MANIFEST_CHILDREN);
 }
 
 char *replica_name(const char *service, uint32_t index)
@@ -30,6 +33,34 @@ char *replica_name_on_node(const char *service, const char *node)
     if (strlen(whole) <= LIMIT_NAME_SIZE) return g_steal_pointer(&whole);
     return g_strdup_printf("%.*s%0*x", LIMIT_NAME_SIZE - HASH_DIGITS, whole, HASH_DIGITS,
                            (uint32_t)hash_string(HASH_INIT, node));
+}
+
+bool worker_key_check(const char *key, struct fault *fault)
+{
+    /* HTTP clients remove the segments "." and ".." from a path. */
+    bool is_valid = key[0] != '\0' && strlen(key) <= KEY_BYTES_MAX && strcmp(key, ".") != 0 &&
+                    strcmp(key, "..") != 0 && g_utf8_validate(key, -1, NULL);
+    for (const char *at = key; is_valid && *at != '\0'; at = g_utf8_next_char(at))
+        is_valid = !g_unichar_iscntrl(g_utf8_get_char(at));
+    return is_valid || fault_set(fault, FAULT_INVALID, "/key",
+                                 "a key must have 1 to %d bytes of UTF-8 without control "
+                                 "characters, and must not be '.' or '..'",
+                                 KEY_BYTES_MAX);
+}
+
+/* Keys come from an application's users, who must not be able to occupy the name of another key. */
+char *worker_name(const char *service, const char *key)
+{
+    g_autofree char *hash = g_compute_checksum_for_string(G_CHECKSUM_SHA256, key, -1);
+    return g_strdup_printf("%s-%.*s", service, KEY_HASH_DIGITS, hash);
+}
+
+char *worker_name_service(const char *name)
+{
+    const char *dash = strrchr(name, '-');
+    bool matches = dash != NULL && strspn(dash + 1, "0123456789abcdef") == KEY_HASH_DIGITS &&
+                   dash[1 + KEY_HASH_DIGITS] == '\0';
+    return matches ? g_strndup(name, (gsize)(dash - name)) : NULL;
 }
 
 int64_t replica_index(const char *service, const char *name)

@@ -1,10 +1,11 @@
 /* replica.h — the names of a service's replicas, and of surge replicas. Pure; any thread.
  *
  * A replica is named SERVICE-INDEX, with indexes from 0. A replica of a per-node service is named
- * SERVICE-NODE. */
+ * SERVICE-NODE. That of an on-demand service, a worker, is named SERVICE-HASH after its key. */
 #ifndef BROOD_MODEL_MANIFEST_REPLICA_H
 #define BROOD_MODEL_MANIFEST_REPLICA_H
 
+#include "lib/model/fault.h"
 #include "lib/model/schema/spec.pb-c.h"
 #include <stdbool.h>
 
@@ -15,7 +16,18 @@
 /* The longest name of a per-node service, which leaves room for a shortened node name. */
 #define PER_NODE_NAME_SIZE 48
 
-/* Is it COUNT_PER_NODE, or a number of replicas that a service may have? */
+/* In the place of a count: one worker for each key that has been requested. */
+#define COUNT_ON_DEMAND (-2)
+#define COUNT_ON_DEMAND_TEXT "on_demand"
+
+/* Returns false with a fault unless `key` is valid as the key of a worker. */
+bool worker_key_check(const char *key, struct fault *fault);
+/* The name of the worker with this key, for g_free. */
+char *worker_name(const char *service, const char *key);
+/* The service that could have a worker of this name, for g_free; NULL if it has another form. */
+char *worker_name_service(const char *name);
+
+/* Is it COUNT_PER_NODE, COUNT_ON_DEMAND, or a number of replicas that a service may have? */
 bool count_is_valid(int32_t count);
 
 /* Both return a string for g_free. A node's name that does not fit is shortened, and ends in a hash

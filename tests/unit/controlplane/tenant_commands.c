@@ -58,7 +58,8 @@ static void append_entry(const struct draw *draw, GString *text, const char *sup
         g_string_append(text, ",'placement':{'apart_from':['ledger','group:pay']}");
     if (one_in(draw, 6)) g_string_append(text, ",'start_first':true");
     if (is_service)
-        g_string_append_printf(text, ",'count':%s", ONE_OF(draw, "0", "0", "1", "2", "'per_node'"));
+        g_string_append_printf(text, ",'count':%s",
+                               ONE_OF(draw, "0", "0", "1", "2", "'per_node'", "'on_demand'"));
     else if (one_in(draw, 8))
         g_string_append(text, ",'restart':'temporary','schedule':{'every_ms':2000}");
     else if (one_in(draw, 16))
@@ -213,6 +214,22 @@ static Brood__Command *random_delete_name(const struct draw *draw)
     return delete_name(any_name(draw));
 }
 
+static bool find_on_demand(const struct service_record *service, void *name)
+{
+    if (service->count == COUNT_ON_DEMAND) *(const char **)name = service->name;
+    return true;
+}
+
+static Brood__Command *random_worker_request(const struct draw *draw)
+{
+    const char *service = any_name(draw);
+    if (!one_in(draw, 4)) state_each_service(draw->state, NULL, find_on_demand, &service);
+    Brood__Command *command = worker_request("key", one_in(draw, 4));
+    g_free(command->worker_request->service);
+    command->worker_request->service = g_strdup(service);
+    return command;
+}
+
 static Brood__Command *random_put_blob(const struct draw *draw)
 {
     g_autofree char *sum = g_strnfill(64, one_in(draw, 2) ? 'a' : 'b');
@@ -257,6 +274,7 @@ static const struct {
     {KIND(PUT_CHILD), 5, random_put_child},
     {KIND(CHILD_REQUEST), 2, random_child_request},
     {KIND(SERVICE_REQUEST), 8, random_service_request},
+    {KIND(WORKER_REQUEST), 2, random_worker_request},
     {KIND(DEPLOYMENT_REQUEST), 6, random_deployment_request},
     {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},
     {KIND(DELETE_SUPERVISOR), 1, random_delete_supervisor},

@@ -532,6 +532,8 @@ static bool names_victim(const Brood__Command *command)
 {
     if (command->kind_case == KIND(SERVICE_REQUEST))
         return is_victims(command->service_request->name);
+    if (command->kind_case == KIND(WORKER_REQUEST))
+        return is_victims(command->worker_request->service);
     if (command->kind_case != KIND(DEPLOYMENT_REQUEST)) return false;
     const Brood__DeploymentRequest *request = command->deployment_request;
     if (request->deployment == 0) return false; /* it selects among what the token may read */

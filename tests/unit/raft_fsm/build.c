@@ -110,6 +110,17 @@ Brood__Command *by_token(const char *id, Brood__Command *command)
     return command;
 }
 
+Brood__Command *worker_request(const char *key, bool removes)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_WORKER_REQUEST;
+    command->worker_request = message_new(&brood__worker_request__descriptor);
+    command->worker_request->service = g_strdup("web");
+    command->worker_request->key = g_strdup(key);
+    command->worker_request->remove = removes;
+    return command;
+}
+
 Brood__Command *put_member(const char *group, const char *name, bool leave)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_MEMBER);

@@ -29,6 +29,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/service_rig.c tests/unit/raft_fsm/service_rig.h \
 	tests/unit/raft_fsm/test_service_revisions.c \
 	tests/unit/raft_fsm/test_workloads.c \
+	tests/unit/raft_fsm/test_workers.c \
 	tests/unit/raft_fsm/test_services.c \
 	tests/unit/raft_fsm/test_sibling_restart.c \
 	tests/unit/raft_fsm/test_snapshot.c \

@@ -20,7 +20,14 @@ SPEAKER = [sys.executable, str(ROOT / "tests/system/e2e/speaker.py")]
 RUNNING = {"wait": "running", "stable_ms": 0}
 TOO_SOON = {"wait": "running", "stable_ms": 600000, "timeout_ms": 1}
 SUCCESS = (200, 201, 202, 204)
-ABSENT = {"name": "77", "group": "nobody", "id": "d-99999", "sha256": "0" * 64, "file": "none.js"}
+ABSENT = {
+    "name": "77",
+    "group": "nobody",
+    "id": "d-99999",
+    "sha256": "0" * 64,
+    "file": "none.js",
+    "key": "k",
+}
 # Described answers that the first scenario does not provoke, and what each would take. Any other
 # that it misses is a failure.
 NOT_PROVOKED = {
@@ -68,6 +75,8 @@ def furnish(api, cluster):
     api("callChild", 200)
     wait_until("it has output", lambda: "heard" in cluster.get("/v1/children/web/logs").text)
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
+    room = {"command": SPEAKER, "channel": True, "handoff_timeout_ms": 0, "count": "on_demand"}
+    api("putService", 200, room, name="room")
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
     api("putChild", 201, SLEEP | {"schedule": {"cron": "17 4 29 2 *"}}, name="nightly")
     api("joinGroup", 201)
@@ -291,6 +300,12 @@ def releases(api):
 
 
 def services(api):
+    exercise(api, "wakeWorker", 200)
+    api("wakeWorker", 202, **{"async": True})
+    exercise(api, "callWorker", 200)
+    exercise(api, "deleteWorker", 202)
+    for name in ("wakeWorker", "callWorker", "deleteWorker"):
+        api(name, 409, name="api")
     api("deleteChild", 409, name="api-0")
     api("putChild", 201, NOWHERE, name="api-2")
     api("scaleService", 409, {"count": 3})

@@ -18,12 +18,12 @@ SPEC = {
     "cwd": "/",
     "placement": {"require": ["planet == mars"]},
 }
-CALLERS = "none metrics backup read operate elsewhere here admin own other".split()
+CALLERS = "none call metrics backup read operate elsewhere here admin own other".split()
 # Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
 # `own` and `other` are nodes.
 ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
-    "metrics backup read operate elsewhere here admin own other": "GET tokens/self, GET routes",
+    " ".join(CALLERS[1:]): "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
         GET usage, GET export,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
@@ -41,10 +41,14 @@ ALLOWED = {
     "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
     "GET cluster/servers/{name}/outcome",
     "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
+    "call operate here admin": """
+        POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
+        POST groups/{group}/call, PUT services/{name}/workers/{key},
+        POST services/{name}/workers/{key}/call""",
     "operate here admin": """
-        POST names/{name}/messages, POST names/{name}/call, POST children/{name}/start,
+        DELETE services/{name}/workers/{key}, POST children/{name}/start,
         POST children/{name}/stop, POST children/{name}/restart, POST children/{name}/move,
-        POST children/{name}/signal, POST groups/{group}/messages, POST groups/{group}/call,
+        POST children/{name}/signal,
         POST children/{name}/trigger, POST children/{name}/pause, POST children/{name}/resume,
         POST children/{name}/reload, POST services/{name}/start, POST services/{name}/stop,
         POST services/{name}/restart, POST services/{name}/signal, POST services/{name}/reload,
@@ -144,6 +148,7 @@ def test_every_route_requires_its_documented_right(cluster):
     deployment = cluster.apply(entries, supervisor="shop")["deployment"]
     callers = {
         "none": bearer(None),
+        "call": holder(cluster, "call", "call supervisor:shop"),
         "metrics": holder(cluster, "metrics", "metrics all"),
         "backup": holder(cluster, "backup", "backup all"),
         "read": holder(cluster, "read", "read all"),
@@ -163,6 +168,7 @@ def test_every_route_requires_its_documented_right(cluster):
     names = {
         "children": "web",
         "services": "api",
+        "workers": "lobby",
         "names": "web",
         "members": "web",
         "supervisors": "shop",

@@ -1,0 +1,113 @@
+"""Services with `count: on_demand`: keys, sleep, limits and releases."""
+
+from urllib.parse import quote
+
+import pytest
+
+from tests.lib.harness import wait_until
+from tests.system.e2e.security.test_authorization import holder
+
+# Counts its calls. After the message "stay", it declines one hand-off.
+COUNTER = """
+import json, os
+count, stays = 0, False
+for line in filter(str.strip, open(3)):
+    message = json.loads(line)
+    if message["type"] == "end_handoff":
+        count = message["state"][0]
+        continue
+    if message["type"] == "message":
+        count, stays = count + 1, message["body"] == "stay"
+        reply = {"type": "reply", "body": [os.environ["BROOD_KEY"], os.environ["V"], count]}
+    else:
+        reply = {"type": "ignore"} if stays else {"type": "resume", "state": [count, "x" * 600]}
+        stays = False
+    os.write(3, json.dumps(reply | {"id": message["id"]}).encode() + b"\\n")
+"""
+
+
+def deploy(cluster, version="1", status=200, **fields):
+    entry = {
+        "count": "on_demand",
+        "command": ["/usr/bin/python3", "-Sc", COUNTER],
+        "channel": True,
+        "env": {"V": version},
+        "handoff_timeout_ms": 30000,
+    }
+    return cluster.api("PUT", "/v1/services/room", entry | fields, status)
+
+
+def path(key):
+    return "/v1/services/room/workers/" + quote(key, safe="")
+
+
+def call(cluster, key, status=200, body=b"1", **options):
+    return cluster.api("POST", path(key) + "/call?timeout_ms=30000", body, status, **options)
+
+
+def wait_asleep(cluster, count):
+    wait_until(
+        f"{count} workers sleep",
+        lambda: cluster.api("GET", "/v1/services/room")["sleeping"] == count,
+    )
+
+
+@pytest.mark.cluster(closed=True, agents=1)
+def test_a_worker_sleeps_and_wakes_with_its_state_in_the_current_release(cluster):
+    key = "Zoë/ann@example.com?"
+    caller = {
+        "headers": holder(cluster, "app", "call prefix:room"),
+        "server": cluster.wait_leader() % 3 + 1,
+    }
+    deploy(cluster, on_demand={"idle_ms": 200})
+    assert call(cluster, key, body=b'"stay"', **caller) == [key, "1", 1]
+    wait_asleep(cluster, 1)
+    assert "handoff_ignored" in [event["type"] for event in cluster.events()]
+    assert cluster.run("ps").stdout.splitlines()[1].endswith("on demand: 0 awake, 1 asleep")
+    deploy(cluster, "2")
+    assert call(cluster, key, **caller) == [key, "2", 2]
+    cluster.api("DELETE", path(key), status=403, **caller)
+    cluster.api("DELETE", path(key) + "?wait")
+    assert cluster.run("call", "room", "--worker", key, "1").stdout.strip().endswith("1]")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_each_limit_of_an_on_demand_service_is_named_in_its_refusal(cluster):
+    def expect_refusal(limit):
+        problem = call(cluster, "c", 429)
+        assert limit in problem["detail"] and problem["delivered"] == "no"
+
+    deploy(cluster, on_demand={"max_running": 2})
+    for key in "ab":
+        call(cluster, key)
+    expect_refusal("max_running")
+    deploy(cluster, on_demand={"max_workers": 2, "idle_ms": 200}, update={"stable_ms": 0})
+    wait_asleep(cluster, 2)
+    expect_refusal("max_workers")
+    deploy(cluster, on_demand={"max_state_bytes": 1024})
+    expect_refusal("max_state_bytes")
+    assert call(cluster, "a") == ["a", "1", 2]
+    problem = call(cluster, "x" * 129, 400)
+    assert (problem["field"], problem["delivered"]) == ("/key", "no")
+    deploy(cluster, status=409, count=1)
+    cluster.api("POST", "/v1/services/room/stop?wait")
+    assert "is stopped" in call(cluster, "b", 409)["detail"]
+    cluster.api("POST", "/v1/services/room/start?wait")
+    assert call(cluster, "b") == ["b", "1", 2]
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_worker_without_a_channel_sleeps_when_it_exits_successfully(cluster):
+    deploy(
+        cluster,
+        channel=False,
+        command=["/bin/sleep", "1000"],
+        ports={"http": 0},
+        success_signals=["SIGUSR1"],
+    )
+    first = cluster.api("PUT", path("a"))
+    assert first["address"] and first["ports"]["http"] > 0
+    assert cluster.api("PUT", path("a"))["fence"] == first["fence"]
+    cluster.api("POST", f"/v1/children/{first['name']}/signal", {"signal": "SIGUSR1"})
+    wait_asleep(cluster, 1)
+    assert cluster.api("PUT", path("a"))["fence"] > first["fence"]

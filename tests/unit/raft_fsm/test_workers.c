@@ -1,0 +1,161 @@
+/* The workers of an on-demand service, where they meet releases. */
+#include "lib/base/message.h"
+#include "raft_fsm/store/services.h"
+#include "tests/unit/raft_fsm/service_rig.h"
+
+#define ON_DEMAND "'count':'on_demand','channel':true"
+#define CANARY ON_DEMAND ",'update':{'canary':1}"
+
+static const char *name_of(const char *key)
+{
+    g_autofree char *name = worker_name("web", key);
+    return g_intern_string(name);
+}
+
+static const struct child_record *worker(const char *key)
+{
+    return state_child(state, name_of(key));
+}
+
+static void wake(const char *key)
+{
+    DO(worker_request(key, false));
+    bring_up(name_of(key));
+}
+
+static Brood__Command *report_idle(const char *key)
+{
+    Brood__Command *command = report(state, name_of(key), BROOD__CHILD_STATE__RUNNING, false);
+    MESSAGE_SET(command->report->report->children[0], idle, true);
+    return command;
+}
+
+static void hand_off_and_stop(const char *key)
+{
+    DO(report_handoff(state, name_of(key), BROOD__HANDOFF_RESPONSE__KIND__RESUME, "7"));
+    DO(report(state, name_of(key), BROOD__CHILD_STATE__STOPPED, true));
+}
+
+static void set_up_workers(void)
+{
+    set_up();
+    DO(WEB("'remove'"));
+    bring_up("web-0");
+    bring_up("web-1");
+    bring_up("web-2");
+    deploy(web_with(1, ON_DEMAND));
+    wake("a");
+    wake("b");
+    wake("c");
+    DO(report_idle("c"));
+    hand_off_and_stop("c");
+}
+
+START_TEST(a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields)
+{
+    ck_assert(child_is_asleep(worker("c")));
+    ck_assert_str_eq(handoff_state_text(worker("c")->handoff_state), "7");
+    DO(put_child("plain", "/bin/1"));
+    ck_assert_ptr_eq(worker("c")->rare, state_child(state, "plain")->rare);
+    REFUSED(CHILD(name_of("c"), START), CONFLICT);
+    REFUSED(put_child(name_of("d"), "/bin/1"), EXISTS);
+}
+END_TEST
+
+START_TEST(a_request_during_an_idle_stop_gives_the_worker_a_successor)
+{
+    DO(report_idle("a"));
+    DO(worker_request("a", false));
+    hand_off_and_stop("a");
+    ck_assert_int_eq(worker("a")->state, BROOD__CHILD_STATE__PENDING);
+}
+END_TEST
+
+START_TEST(a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion)
+{
+    DO(web_with(2, CANARY));
+    uint64_t deployment = current;
+    wake("c");
+    ck_assert_uint_eq(child_revision(worker("c")), 1);
+    current = deployment;
+    settle();
+    deploy(deployment_request(deployment, REQUEST(PROMOTE)));
+    ck_assert_uint_eq(child_revision(worker("c")), 2);
+}
+END_TEST
+
+START_TEST(a_release_neither_fails_for_deleted_workers_nor_creates_them_again)
+{
+    DO(web_with(2, ON_DEMAND));
+    uint64_t deployment = current;
+    DO(worker_request("a", true));
+    DO(worker_request("b", true));
+    bring_up(name_of("a"));
+    bring_up(name_of("b"));
+    ck_assert_int_eq(state_deployment(state, deployment)->head->state, DEPLOYMENT(SUCCEEDED));
+    ck_assert(worker("a") == NULL && worker("b") == NULL);
+}
+END_TEST
+
+START_TEST(a_restart_can_discard_the_states_of_sleeping_workers)
+{
+    DO(WEB("'restart','discard_state':true"));
+    ck_assert(child_is_asleep(worker("c")) && worker("c")->handoff_state == NULL);
+}
+END_TEST
+
+static Brood__Command *random_command(GRand *random)
+{
+    const char key[] = {(char)g_rand_int_range(random, 'a', 'e'), '\0'}, *name = name_of(key);
+    const struct change *change = state_change(state, "web");
+    int dice = g_rand_int_range(random, 0, 4);
+    switch (g_rand_int_range(random, 0, 13)) {
+    case 0:
+    case 1: return worker_request(key, dice == 0);
+    case 2: return web_with(dice, g_rand_boolean(random) ? CANARY : ON_DEMAND);
+    case 3: return dice == 0 ? WEB("'rollback'") : dice == 1 ? WEB("'restart'") : WEB("'start'");
+    case 4:
+        return dice > 0                 ? CHILD(name, STOP)
+               : g_rand_boolean(random) ? WEB("'remove'")
+                                        : WEB("'stop'");
+    case 5:
+        return deployment_request(change != NULL ? change->deployment->head->create_index : 0,
+                                  (Brood__DeploymentRequest__Kind)g_rand_int_range(random, 0, 5));
+    case 6: return report_handoff(state, name, (Brood__HandoffResponse__Kind)dice, "7");
+    case 7:
+        return report(state, name,
+                      dice == 0 ? BROOD__CHILD_STATE__FAILED : BROOD__CHILD_STATE__COMPLETED, true);
+    case 8:
+    case 9: return assign(state, name, "n1");
+    default: return report_idle(key);
+    }
+}
+
+/* The rig checks the invariants, and compares a restored state, after each command. */
+START_TEST(random_requests_and_releases_leave_sleeping_workers_on_the_newest_revision)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int step = 0; step < 200; step++) {
+        ask(random_command(random));
+        if (worker("c") != NULL && child_is_asleep(worker("c")))
+            ck_assert_uint_eq(child_revision(worker("c")), state_service(state, "web")->revision);
+    }
+}
+END_TEST
+
+Suite *suite_workers(void)
+{
+    Suite *suite = suite_create("workers");
+    TCase *tests = tcase_create("workers");
+    tcase_set_timeout(tests, 60);
+    tcase_add_checked_fixture(tests, set_up_workers, tear_down);
+    tcase_add_test(tests, a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields);
+    tcase_add_test(tests, a_request_during_an_idle_stop_gives_the_worker_a_successor);
+    tcase_add_test(tests, a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion);
+    tcase_add_test(tests, a_release_neither_fails_for_deleted_workers_nor_creates_them_again);
+    tcase_add_test(tests, a_restart_can_discard_the_states_of_sleeping_workers);
+    tcase_add_loop_test(
+        tests, random_requests_and_releases_leave_sleeping_workers_on_the_newest_revision, 0, 20);
+    suite_add_tcase(suite, tests);
+    return suite;
+}
