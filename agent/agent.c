@@ -481,6 +481,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);
     if (agent->http == NULL || !open_session(agent, error)) return false;
+    agent->outbound = outbound_open(&agent->loop, options, agent->session, agent->channels, error);
+    if (agent->outbound == NULL) return false;
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS / 60);
     open_checks(agent);
     open_status(agent);
@@ -498,6 +500,7 @@ void agent_close(struct agent *agent)
     job_pool_close(agent->owner_changes);
     artifact_needs_close(agent->artifacts);
     status_socket_close(agent->status);
+    outbound_close(agent->outbound);
     session_close(agent->session);
     agent_http_close(agent->http);
     usage_close(agent->usage);

@@ -12,6 +12,7 @@
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/handoff.h"
+#include "agent/messages/outbound.h"
 #include "agent/session/session.h"
 #include "agent/start/account.h"
 #include "agent/start/cleanups.h"
@@ -54,6 +55,7 @@ struct agent {
     struct handoffs *handoffs;
     struct agent_http *http;
     struct status_socket *status; /* NULL if it could not be created */
+    struct outbound *outbound;
     struct session *session;
     struct warden_link *link;
     struct deadline timer;       /* of the supervisor */

@@ -62,6 +62,7 @@ agent_libagent_a_SOURCES = \
 	agent/logs/logs.c agent/logs/logs.h \
 	agent/messages/channel.c agent/messages/channel.h \
 	agent/messages/handoff.c agent/messages/handoff.h \
+	agent/messages/outbound.c agent/messages/outbound.h \
 	agent/messages/message_request.c agent/messages/message_request.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/lease_holder.c agent/session/lease_holder.h \

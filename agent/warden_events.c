@@ -313,6 +313,12 @@ static void on_notify(const struct warden_notify *message, int socket, void *dat
     child_checks_attach(agent->checks, &message->identity, socket);
 }
 
+static void on_connected(const struct warden_notify *message, int socket, int peer, void *data)
+{
+    struct agent *agent = data;
+    channels_redirect(agent->channels, message->identity.name, socket, peer);
+}
+
 static void on_watchdog(const struct warden_watchdog *message, void *data)
 {
     struct agent *agent = data;
@@ -339,6 +345,7 @@ const struct warden_link_hooks agent_warden_hooks = {
     .unkillable = on_unkillable,
     .output_lost = on_output_lost,
     .notify = on_notify,
+    .connected = on_connected,
     .watchdog = on_watchdog,
     .lost = on_lost,
 };

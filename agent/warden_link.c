@@ -112,6 +112,7 @@ static size_t size_of(uint32_t kind)
     case WARDEN_EXITED:
     case WARDEN_EMPTY: return sizeof(struct warden_exited);
     case WARDEN_UNKILLABLE: return sizeof(struct warden_unkillable);
+    case WARDEN_CONNECTED:
     case WARDEN_NOTIFY: return sizeof(struct warden_notify);
     case WARDEN_LOST: return sizeof(struct warden_lost);
     case WARDEN_WATCHDOG: return sizeof(struct warden_watchdog);
@@ -145,6 +146,8 @@ static void dispatch(struct warden_link *link, const void *message,
         dispatch_notify(link, message, descriptors);
         return;
     } else {
+        if (kind == WARDEN_CONNECTED)
+            hooks->connected(message, descriptors[0], descriptors[1], hooks->data);
         close_all(descriptors, DESCRIPTORS_MAX);
     }
     switch (kind) {

@@ -24,6 +24,8 @@ struct warden_link_hooks {
     void (*fenced)(void *data);
     /* `socket` belongs to the callee; it is non-blocking, and its datagrams have credentials. */
     void (*notify)(const struct warden_notify *message, int socket, void *data);
+    /* See WARDEN_CONNECTED. These descriptors are only borrowed, and `peer` may be blocking. */
+    void (*connected)(const struct warden_notify *message, int socket, int peer, void *data);
     void (*output_lost)(const struct warden_lost *message, void *data);
     void (*unkillable)(const struct warden_unkillable *message, void *data);
     void (*watchdog)(const struct warden_watchdog *message, void *data);

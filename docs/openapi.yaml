@@ -158,6 +158,34 @@ paths:
           description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/calls:
+    post:
+      operationId: relayCall
+      tags: ["agents"]
+      summary: "Relay a call from one of a node’s children"
+      description: "The child `from` must be assigned to this node in `epoch`, and its `may_call` must list `to`. With `key`, `to` is an on-demand service. Other errors are as for callChild."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "from", "in": "query", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"name": "epoch", "in": "query", "required": true, "schema": {"type": "integer", "format": "int64", "minimum": 1}, "example": 812}
+        - {"name": "to", "in": "query", "required": true, "schema": {"type": "string"}, "example": "room"}
+        - {"name": "key", "in": "query", "schema": {"type": "string"}}
+        - {"name": "timeout_ms", "in": "query", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"description": "Any JSON, at most 64 KiB"}
+            example: {"type": "hello"}
+      responses:
+        "200":
+          description: "The reply’s body: any JSON"
+          content: {"application/json": {"schema": {"description": "The child’s reply"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/reports:
     post:
       operationId: reportChildren
@@ -3810,7 +3838,8 @@ components:
         env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, in the format of systemd's `EnvironmentFile=`. They override `env`. Put `-` before a path to ignore the file if it does not exist."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label to a port number, or to 0 for any free port. The child gets each number in `BROOD_PORT_<LABEL>`. A label has up to 32 characters from `a-z`, `0-9`, `_` and `-`."}
-        channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD`. Each line is one JSON object."}
+        may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
+        channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "How long a child with a channel has to hand off its state in a planned stop. Calls in progress first get the same time to finish. 0 disables hand-offs."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into the directory `BROOD_ARTIFACTS` before it starts the child."}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job. A job is started again only if it fails, and at most `retries` times."}
@@ -4969,7 +4998,7 @@ components:
       required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
       allOf: [{"$ref": "#/components/schemas/Backoff"}]
     StoredChildSpec:
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
       allOf:
         - $ref: "#/components/schemas/ChildSpec"
         - type: "object"

@@ -27,40 +27,41 @@ static long long now_ms(void)
     return (long long)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-static cJSON *on_call(const cJSON *body, void *data)
+/* Values are JSON text. A program with richer messages would use a JSON library. */
+static void on_message(const char *body, void *data)
 {
     struct worker *worker = data;
-    const char *type = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(body, "type"));
-    worker->crash = type != NULL && strcmp(type, "crash") == 0;
-    cJSON *reply = cJSON_CreateObject();
-    cJSON_AddStringToObject(reply, "name", worker->name);
-    cJSON_AddNumberToObject(reply, "pid", getpid());
-    cJSON_AddNumberToObject(reply, "delay_ms", worker->delay_ms);
-    if (worker->crash) cJSON_AddTrueToObject(reply, "crashing");
-    return reply;
+    worker->crash = strstr(body, "\"crash\"") != NULL;
 }
 
-static void on_message(const cJSON *body, void *data)
-{
-    cJSON_Delete(on_call(body, data));
-}
-
-static cJSON *on_begin_handoff(void *data)
+static char *on_call(const char *body, void *data)
 {
     const struct worker *worker = data;
-    printf("%s hands off its delay of %d ms\n", worker->name, worker->delay_ms);
-    cJSON *state = cJSON_CreateObject();
-    cJSON_AddNumberToObject(state, "delay_ms", worker->delay_ms);
-    return state;
+    char reply[256];
+    on_message(body, data);
+    snprintf(reply, sizeof reply, "{\"name\":\"%s\",\"pid\":%d,\"delay_ms\":%d%s}", worker->name,
+             (int)getpid(), worker->delay_ms, worker->crash ? ",\"crashing\":true" : "");
+    return strdup(reply);
 }
 
-static void on_end_handoff(const cJSON *state, void *data)
+static char *on_begin_handoff(const char *reason, void *data)
+{
+    const struct worker *worker = data;
+    char state[32];
+    (void)reason;
+    printf("%s hands off its delay of %d ms\n", worker->name, worker->delay_ms);
+    snprintf(state, sizeof state, "{\"delay_ms\":%d}", worker->delay_ms);
+    return strdup(state);
+}
+
+static void on_end_handoff(const char *state, void *data)
 {
     struct worker *worker = data;
-    const cJSON *delay = cJSON_GetObjectItemCaseSensitive(state, "delay_ms");
-    if (!cJSON_IsNumber(delay) || delay->valuedouble < 1 || delay->valuedouble > DELAY_MAX_MS)
+    int delay_ms;
+    if (sscanf(state, "{ \"delay_ms\" : %5d", &delay_ms) != 1 || delay_ms < 1 ||
+        delay_ms > DELAY_MAX_MS)
         return;
-    worker->delay_ms = delay->valueint;
+    worker->delay_ms = delay_ms;
     printf("%s continues with a delay of %d ms\n", worker->name, worker->delay_ms);
 }
 

@@ -4,7 +4,8 @@ const net = require('net');
 const readline = require('readline');
 
 const name = process.env.BROOD_NAME || 'nobody';
-const channel = new net.Socket({ fd: Number(process.env.BROOD_CHANNEL_FD), readable: true, writable: true });
+// The path, unlike BROOD_CHANNEL_FD, also works under `npm start`.
+const channel = net.connect(process.env.BROOD_CHANNEL_SOCKET);
 let delayMs = 1 + Math.floor(Math.random() * 5000);
 let timer = null;
 

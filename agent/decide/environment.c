@@ -115,6 +115,8 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     if (facts->gets_state) add(variables, PREFIX "HANDOFF=1");
     if (facts->artifacts != NULL) add(variables, PREFIX "ARTIFACTS=%s", facts->artifacts);
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
+    if (facts->channel_socket != NULL)
+        add(variables, PREFIX "CHANNEL_SOCKET=%s", facts->channel_socket);
     for (size_t i = 0; i < facts->port_count; i++)
         add_port(variables, facts->ports[i]);
     guint given = variables->len;

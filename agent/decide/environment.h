@@ -9,9 +9,10 @@
 
 struct environment_facts {
     const char *node;
-    const char *data_dir;  /* the child's own */
-    const char *artifacts; /* their directory; NULL: no artifacts */
-    const char *key;       /* of a worker; else NULL */
+    const char *key;            /* of a worker; else NULL */
+    const char *data_dir;       /* the child's own */
+    const char *channel_socket; /* its path; NULL: the child has no channel */
+    const char *artifacts;      /* their directory; NULL: no artifacts */
     uint64_t revision, epoch;
     uint32_t incarnation;
     bool gets_state;                /* its channel begins with end_handoff */

@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <linux/sockios.h>
 #include <string.h>
@@ -13,12 +14,17 @@
 #define LAST_WORDS_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
 
+#define OWN_CALLS_MAX 32 /* in progress from one child */
+#define RESULTS_MAX 1024 /* lines queued for a child, beyond which its calls get no result */
+
 struct channels {
     uv_loop_t *loop;
     GHashTable *connections; /* name → struct connection */
     GHashTable *paused;      /* set of struct connection */
     GSequence *due;          /* struct channel_call, by due_ms */
     struct deadline timer;
+    channel_relay relay;
+    void *relay_data;
     uint64_t last_id;
     bool (*gate_is_open)(const char *name, void *data);
     void *gate_data;
@@ -35,6 +41,7 @@ struct connection {
     uint32_t incarnation;
     int fd;
     bool closing;
+    unsigned own_calls; /* made by the child, and in progress */
     bool warned;
     GQueue outgoing; /* struct outgoing */
     size_t waiting_bytes;
@@ -215,6 +222,20 @@ static void warn_once(struct connection *connection, const char *what)
               connection->epoch, what);
 }
 
+static void relay_call(struct connection *connection, const struct channel_line *line)
+{
+    if (line->id == 0 || connection->outgoing.length >= RESULTS_MAX) {
+        warn_once(connection, "a call has no id, or the child does not read its results");
+        return;
+    }
+    struct channel_origin origin = {
+        .epoch = connection->epoch, .id = line->id, .incarnation = connection->incarnation};
+    g_strlcpy(origin.name, connection->name, sizeof origin.name);
+    bool busy = ++connection->own_calls > OWN_CALLS_MAX ||
+                connection->waiting_bytes > 2 * CHANNEL_QUEUE_BYTES;
+    connection->channels->relay(&origin, line, busy, connection->channels->relay_data);
+}
+
 static bool handle_line(const char *text, size_t size, void *data)
 {
     struct connection *connection = data;
@@ -224,6 +245,8 @@ static bool handle_line(const char *text, size_t size, void *data)
         warn_once(connection, fault.detail);
         return true;
     }
+    if (strcmp(line.type, "call") == 0 && connection->channels->relay != NULL)
+        relay_call(connection, &line);
     for (GList *link = connection->calls.head; link != NULL; link = link->next) {
         if (!is_response(link->data, &line)) continue;
         call_finish(link->data, CHANNEL_DONE, &line);
@@ -466,7 +489,7 @@ bool channel_take_idle(struct channels *channels, const char *name, uint64_t idl
 {
     struct connection *connection = g_hash_table_lookup(channels->connections, name);
     uint64_t now_ms = clock_boot_ms();
-    if (connection == NULL || connection->calls.length > 0 ||
+    if (connection == NULL || connection->calls.length > 0 || connection->own_calls > 0 ||
         now_ms < connection->active_ms + idle_ms)
         return false;
     connection->active_ms = now_ms;
@@ -480,6 +503,45 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++)
         if (read_once(connection) != GOT_BYTES) break;
     connection_close(connection);
+}
+
+void channels_redirect(struct channels *channels, const char *name, int socket, int peer)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    int unread = 0, capacity = INT_MAX; /* the kernel's maximum, so that all unread bytes fit */
+    if (connection == NULL) return;
+    bool good = ioctl(peer, FIONREAD, &unread) == 0;
+    if (unread > 0) {
+        g_autofree char *bytes = g_malloc((size_t)unread);
+        setsockopt(socket, SOL_SOCKET, SO_SNDBUF, &capacity, sizeof capacity);
+        good = recv(peer, bytes, (size_t)unread, MSG_DONTWAIT) == unread &&
+               send(socket, bytes, (size_t)unread, MSG_DONTWAIT | MSG_NOSIGNAL) == unread;
+    }
+    uv_poll_stop(&connection->poll); /* the handle stays, because the descriptor's number does */
+    if (good && dup3(socket, connection->fd, O_CLOEXEC) >= 0) {
+        watch(connection);
+        return;
+    }
+    g_warning("cannot move the channel to its socket path name=%s", name);
+    shutdown(socket, SHUT_RDWR);
+    connection_close(connection);
+}
+
+void channels_set_relay(struct channels *channels, channel_relay relay, void *data)
+{
+    channels->relay = relay;
+    channels->relay_data = data;
+}
+
+void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,
+                    struct json_text value)
+{
+    struct connection *connection =
+        connection_of(channels, origin->name, origin->epoch, origin->incarnation);
+    if (connection == NULL) return;
+    connection->own_calls -= 1;
+    connection->active_ms = clock_boot_ms();
+    enqueue(connection, channel_line_make("result", origin->id, key, value));
 }
 
 struct channels *channels_open(uv_loop_t *loop)

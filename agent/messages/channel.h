@@ -33,6 +33,9 @@ void channels_set_gate(struct channels *channels, bool (*is_open)(const char *na
  * channel of that name. `adopted`: the process was started before this agent. */
 void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
                      uint32_t incarnation, int fd, bool adopted);
+/* The child has connected to the socket path: continues its channel on `socket`, beginning with
+ * what is unread in `peer`, the child's end of the original socket. Borrows both descriptors. */
+void channels_redirect(struct channels *channels, const char *name, int socket, int peer);
 /* The process has ended: reads what is left, then ends its calls. */
 void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
@@ -98,5 +101,20 @@ bool channel_take_idle(struct channels *channels, const char *name, uint64_t idl
 
 /* Drops the line unless it is partly written. `done` is not called. */
 void channel_cancel(struct channel_call *call);
+
+/* Identifies a call that a child has made. */
+struct channel_origin {
+    char name[LIMIT_NAME_SIZE + 1];
+    uint64_t epoch, id;
+    uint32_t incarnation;
+};
+/* Receives each line of type "call", and must lead to one channel_return. If `busy`, the child has
+ * exceeded a limit, and the call must be refused. The arguments are borrowed. */
+typedef void (*channel_relay)(const struct channel_origin *origin, const struct channel_line *line,
+                              bool busy, void *data);
+void channels_set_relay(struct channels *channels, channel_relay relay, void *data);
+/* Queues the call's result, unless its process has ended. `key` is "body" or "error". */
+void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,
+                    struct json_text value);
 
 #endif

@@ -229,6 +229,7 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
         /* A hook often runs the daemon's own program, which must not send READY=1 for it. */
         g_hash_table_remove(context->variables, "NOTIFY_SOCKET");
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_FD");
+        g_hash_table_remove(context->variables, "BROOD_CHANNEL_SOCKET");
     }
     g_auto(GStrv) variables = list_variables(context->variables);
     g_auto(GStrv) arguments = list_arguments(context, &spec, variables);

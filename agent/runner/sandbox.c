@@ -166,6 +166,9 @@ static bool add_all(GArray *places, const struct exec_context *context,
     for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
         good = add_private(places, &context->tmps[i], failure);
     if (!good || !sandbox->private_tmp) return good;
+    const char *socket = g_hash_table_lookup(context->variables, "BROOD_CHANNEL_SOCKET");
+    g_autofree char *directory = socket != NULL ? g_path_get_dirname(socket) : NULL;
+    if (directory != NULL && !add(places, directory, OWN_READ_ONLY, failure)) return false;
     const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
     return artifacts == NULL || add(places, artifacts, OWN_READ_ONLY, failure);
 }

@@ -383,9 +383,12 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     g_autofree char *artifacts =
         folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)
                        : NULL;
+    g_autofree char *channel_socket =
+        spec->channel ? g_build_filename(launch->data_dir, WARDEN_CHANNEL_SOCKET, NULL) : NULL;
     struct environment_facts facts = {
         .node = launch->node,
         .data_dir = data_dir,
+        .channel_socket = channel_socket,
         .artifacts = artifacts,
         .revision = assignment->revision,
         .epoch = assignment->epoch,

@@ -98,7 +98,14 @@ void files_directory_id(char id[static 13])
     snprintf(id, 13, "%012llx", (unsigned long long)(hash >> 16));
 }
 
-int files_listen(const char *name)
+bool files_make_public_directory(const char *name)
+{
+    char path[PATH_MAX];
+    return join(path, data_dir, name) && (mkdir(path, 0755) == 0 || errno == EEXIST) &&
+           chmod(path, 0755) == 0;
+}
+
+int files_listen(const char *name, mode_t mode)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int directory = open(data_dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -109,7 +116,7 @@ int files_listen(const char *name)
     int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     bool listens = listener >= 0 &&
                    bind(listener, (struct sockaddr *)&address, sizeof address) == 0 &&
-                   fchmodat(directory, name, 0600, 0) == 0 && listen(listener, SOMAXCONN) == 0;
+                   fchmodat(directory, name, mode, 0) == 0 && listen(listener, SOMAXCONN) == 0;
     int saved = errno;
     close(directory);
     if (!listens && listener >= 0) close(listener);

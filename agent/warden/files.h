@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <sys/types.h>
 
 enum files_opened { FILES_OPEN, FILES_LOCKED, FILES_FAILED };
 /* Creates the directory if it is missing, locks it for the lifetime of this process, and writes the
@@ -13,9 +14,10 @@ enum files_opened { FILES_OPEN, FILES_LOCKED, FILES_FAILED };
 enum files_opened files_open(const char *directory, const char *pid_file);
 /* The default id of the directory: 12 hexadecimal digits and a NUL. */
 void files_directory_id(char id[static 13]);
-/* A non-blocking stream socket that listens at `name` in the directory, for its owner alone. -1
- * with errno. */
-int files_listen(const char *name);
+/* Ensures that the subdirectory `name` exists and that all users can enter it. False with errno. */
+bool files_make_public_directory(const char *name);
+/* A non-blocking stream socket that listens at `name` in the directory. -1 with errno. */
+int files_listen(const char *name, mode_t mode);
 /* Removes the pid file, but not the lock. */
 void files_close(void);
 

@@ -86,7 +86,7 @@ static bool send_child(struct process *process)
     };
     memcpy(message.limits, process->limits, sizeof process->limits);
     if (!send_message(&message, sizeof message, process)) return false;
-    process->unsent &= (uint8_t)~(UNSENT_CHILD | UNSENT_STARTED);
+    process->unsent &= (uint16_t)~(UNSENT_CHILD | UNSENT_STARTED);
     return true;
 }
 
@@ -153,6 +153,16 @@ static bool send_notify(const struct process *process)
     return process->notify < 0 || send_with(&message, sizeof message, &process->notify, 1);
 }
 
+static bool send_connected(const struct process *process)
+{
+    struct warden_notify message = {
+        .header = warden_header(WARDEN_CONNECTED, sizeof message),
+        .identity = process->identity,
+    };
+    const int descriptors[2] = {process->connection, process->channel_peer};
+    return process->connection < 0 || send_with(&message, sizeof message, descriptors, 2);
+}
+
 static bool send_lost(struct process *process)
 {
     struct warden_lost message = {
@@ -169,21 +179,23 @@ static bool send_lost(struct process *process)
 static bool send_unsent(struct process *process)
 {
     if (process->unsent & UNSENT_STARTED && !send_started(process)) return false;
-    process->unsent &= (uint8_t)~UNSENT_STARTED;
+    process->unsent &= (uint16_t)~UNSENT_STARTED;
+    if (process->unsent & UNSENT_CONNECTED && !send_connected(process)) return false;
+    process->unsent &= (uint16_t)~UNSENT_CONNECTED;
     if (process->unsent & UNSENT_NOTIFY && !send_notify(process)) return false;
-    process->unsent &= (uint8_t)~UNSENT_NOTIFY;
+    process->unsent &= (uint16_t)~UNSENT_NOTIFY;
     /* Report lost output before the exit: afterwards the agent may ignore it. */
     bool is_due = process->end->lost > 0 && process->unsent & (UNSENT_LOST | UNSENT_EXITED);
     if (is_due && !send_lost(process)) return false;
-    process->unsent &= (uint8_t)~UNSENT_LOST;
+    process->unsent &= (uint16_t)~UNSENT_LOST;
     if (process->unsent & UNSENT_NOT_STARTED && !send_not_started(process)) return false;
-    process->unsent &= (uint8_t)~UNSENT_NOT_STARTED;
+    process->unsent &= (uint16_t)~UNSENT_NOT_STARTED;
     if (process->unsent & UNSENT_EXITED && !send_exited(process, WARDEN_EXITED)) return false;
-    process->unsent &= (uint8_t)~UNSENT_EXITED;
+    process->unsent &= (uint16_t)~UNSENT_EXITED;
     if (process->unsent & UNSENT_UNKILLABLE && !send_unkillable(process)) return false;
-    process->unsent &= (uint8_t)~UNSENT_UNKILLABLE;
+    process->unsent &= (uint16_t)~UNSENT_UNKILLABLE;
     if (process->unsent & UNSENT_EMPTY && !send_exited(process, WARDEN_EMPTY)) return false;
-    process->unsent &= (uint8_t)~UNSENT_EMPTY;
+    process->unsent &= (uint16_t)~UNSENT_EMPTY;
     return true;
 }
 
@@ -259,6 +271,7 @@ void link_open(int descriptor, unsigned agent_starts, const struct warden_lease 
         process->unsent = UNSENT_CHILD;
         if (process->end->lost > 0) process->unsent |= UNSENT_LOST;
         if (process->notify >= 0 && process->exec_done) process->unsent |= UNSENT_NOTIFY;
+        if (process->connection >= 0 && process->exec_done) process->unsent |= UNSENT_CONNECTED;
         if (process->failed_step != 0) {
             if (process->state == PROCESS_ENDED) process->unsent |= UNSENT_NOT_STARTED;
             continue;
@@ -291,7 +304,7 @@ bool link_is_blocked(void)
 void link_notify(struct process *process, enum process_message message)
 {
     if (agent.socket < 0) return; /* link_open works out what the next agent must receive */
-    process->unsent |= (uint8_t)message;
+    process->unsent |= (uint16_t)message;
     if (!agent.blocked && agent.phase == PHASE_EVENTS) send_unsent(process);
 }
 

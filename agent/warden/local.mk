@@ -2,6 +2,7 @@
 pkglibexec_PROGRAMS += brood-warden
 brood_warden_SOURCES = $(WARDEN_SOURCES)
 WARDEN_SOURCES = lib/base/log/log_format.c lib/base/log/trace.c lib/libbrood/notify.c lib/libbrood/brood.h \
+	agent/warden/channel_socket.c agent/warden/channel_socket.h \
 	agent/warden/dispatch.c agent/warden/dispatch.h \
 	agent/warden/fence.c agent/warden/fence.h \
 	agent/warden/files.c agent/warden/files.h \

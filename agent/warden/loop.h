@@ -13,6 +13,7 @@ enum loop_source {
     SOURCE_AGENT,
     SOURCE_LEASE,
     SOURCE_RELOAD,
+    SOURCE_CHANNEL,
     SOURCE_OUTCOME,
     SOURCE_EVENTS
 };

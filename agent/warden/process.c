@@ -25,12 +25,19 @@ void process_close_one(int *descriptor)
     *descriptor = -1;
 }
 
+static void close_sockets(struct process *process)
+{
+    process_close_one(&process->notify);
+    process_close_one(&process->channel);
+    process_close_one(&process->channel_peer);
+    process_close_one(&process->connection);
+}
+
 void process_close(struct process *process)
 {
     process_close_one(&process->output[0]);
     process_close_one(&process->output[1]);
-    process_close_one(&process->notify);
-    process_close_one(&process->channel);
+    close_sockets(process);
     process_close_one(&process->outcome);
     start_close_given(process);
     process_close_one(&process->events);
@@ -148,8 +155,7 @@ bool process_on_end(pid_t pid, int code, int signal)
     start_close_given(process); /* a dead process shares nothing any more */
     start_on_outcome(process, true);
     table_unset_pid(process);
-    process_close_one(&process->notify);
-    process_close_one(&process->channel); /* the agent's copy can still be read */
+    close_sockets(process); /* the agent's copies can still be read */
     process->end->code = code;
     process->end->signal = signal;
     process->end->ended_ms = clock_boot_ms();

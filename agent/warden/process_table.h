@@ -26,6 +26,7 @@ enum process_message {
     UNSENT_UNKILLABLE = 32,
     UNSENT_NOTIFY = 64,
     UNSENT_LOST = 128,
+    UNSENT_CONNECTED = 256,
 };
 
 #define NEVER_MS UINT64_MAX
@@ -50,14 +51,16 @@ struct process_end {
 struct process {
     struct warden_identity identity; /* its slot is set */
     pid_t pid;                       /* of the main process; not valid for signals once EXITED */
-    int output[2];                   /* read ends: stdout, stderr. -1: none, as for the next four */
+    int output[2];                   /* read ends: stdout, stderr. -1: none, as for the next six */
     int notify;                      /* its sd_notify socket */
     int channel;                     /* our end, until its main process has ended */
+    int channel_peer;                /* the child's end, from which unread lines can be recovered */
+    int connection;                  /* accepted at the socket path; it supersedes `channel` */
     int outcome;                     /* read end: struct spawn_outcome, or EOF on exec */
     int events;                      /* cgroup.events, while waiting for the cgroup to empty */
     uint8_t given[4];         /* the child's pipe ends, until it has unshared descriptors; or 0 */
+    uint16_t unsent;          /* enum process_message */
     uint8_t state;            /* enum process_state */
-    uint8_t unsent;           /* enum process_message */
     bool ends_with_lease : 1; /* its policy */
     bool fenced : 1;          /* it was stopped or killed because the lease ended */
     bool outlived_lease : 1;  /* it should have ended with a lease, and lived at its end */

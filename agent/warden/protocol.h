@@ -30,6 +30,9 @@
 #define WARDEN_NOTE_SIZE 2560
 #define WARDEN_LEFT_SIZE 96
 #define WARDEN_CHANNEL_FD 3 /* in a child that has a channel: its end of it */
+/* In the data directory. The socket has its own directory, which a sandbox can mount. */
+#define WARDEN_CHANNEL_DIRECTORY "channel"
+#define WARDEN_CHANNEL_SOCKET WARDEN_CHANNEL_DIRECTORY "/node.sock"
 
 /* Before a reload the warden runs the agent's command line with this option added, and without its
  * sockets. The program must change nothing, and exit with the code below if it could take the
@@ -96,6 +99,9 @@ enum warden_message_kind {
     /* agent → warden */
     WARDEN_GRANTED, /* struct warden_header: the agent has registered, and a leader has granted the
                        preceding WARDEN_LEASE. Once in each session */
+    /* warden → agent */
+    WARDEN_CONNECTED, /* struct warden_notify + the child's connection to WARDEN_CHANNEL_SOCKET and
+                         the child's end of its original channel. Ordered like WARDEN_NOTIFY */
 };
 
 /* A runner (agent/runner/) stands between the warden and a program. Instead of the program's

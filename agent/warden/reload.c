@@ -203,7 +203,7 @@ bool reload_is_replacing(void)
 /* Edge-triggered, because clients wait in the socket's queue while a reload is under way. */
 void reload_open(void)
 {
-    reload.listener = files_listen(WARDEN_RELOAD_SOCKET);
+    reload.listener = files_listen(WARDEN_RELOAD_SOCKET, 0600);
     if (reload.listener < 0 || !loop_add(reload.listener, EPOLLIN | EPOLLET, SOURCE_RELOAD, 0))
         log_warning("'brood agent reload' will not work: %s", log_why(errno));
 }

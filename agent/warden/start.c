@@ -193,6 +193,8 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
     process->output[1] = raised(pipes->error[0]);
     process->outcome = raised(pipes->outcome[0]);
     process->channel = raised(pipes->channel[0]);
+    if (start->channel)
+        process->channel_peer = fcntl(spawn.channel, F_DUPFD_CLOEXEC, SPAWN_LOW_DESCRIPTORS);
     pipes->output[0] = pipes->error[0] = pipes->outcome[0] = pipes->channel[0] = -1;
     if (spawn.shared) { /* closed once the process reports that it has unshared */
         process->given[0] = (uint8_t)spawn.output;
@@ -277,4 +279,5 @@ void start_on_outcome(struct process *process, bool dead)
     log_about(LOG_LEVEL_INFO, &process->identity, "started, pid %d", process->pid);
     link_notify(process, UNSENT_STARTED);
     if (process->notify >= 0) link_notify(process, UNSENT_NOTIFY);
+    if (process->connection >= 0) link_notify(process, UNSENT_CONNECTED);
 }

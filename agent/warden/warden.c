@@ -19,6 +19,7 @@
  * seconds and any delay that the agent has announced, or if the agent dies, the warden stops the
  * rest itself, each with its own time limit. SIGUSR1 replaces the agent by the program now
  * installed, and touches no child (reload.c). */
+#include "agent/warden/channel_socket.h"
 #include "agent/warden/dispatch.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/files.h"
@@ -320,6 +321,7 @@ static void on_event(const struct epoll_event *event)
         reload_on_lease();
         break;
     case SOURCE_RELOAD: reload_on_client(); break;
+    case SOURCE_CHANNEL: channel_socket_on_client(); break;
     case SOURCE_OUTCOME:
         if (process != NULL) start_on_outcome(process, false);
         break;
@@ -458,6 +460,7 @@ int main(int argc, char **argv)
     worker_open(options.worker);
     guardian_open(argv);
     reload_open();
+    channel_socket_open();
     worker_start();
     run();
     guardian_close();

@@ -1,6 +1,8 @@
 /* agents.c — the routes for agents: registration, lease renewal, assignments and status reports. */
 #include "controlplane/decide/agent_responses.h"
 #include "http/api/handlers.h"
+#include "http/api/messages.h"
+#include "http/api/workers.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
@@ -14,6 +16,7 @@
 #include "lib/model/message_check.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
@@ -282,4 +285,32 @@ void agents_report(struct request *request)
         request_write(request, COMMAND(REPORT, .report = &report), report_done);
     }
     message_free(report.report);
+}
+
+/* ------------------------------------------------------------------ calls from children */
+
+void agents_call(struct request *request)
+{
+    const char *from = request_parameter(request, "from"), *to = request_parameter(request, "to");
+    const char *key = request_parameter(request, "key");
+    struct fault fault = {.code = FAULT_NONE};
+    uint64_t epoch = 0;
+    if (!request_number(request, "epoch", 1, INT64_MAX, &epoch)) return;
+    if (from == NULL || to == NULL || epoch == 0) {
+        response_problem(request, FAULT_INVALID, "", "'from', 'epoch' and 'to' are required");
+        return;
+    }
+    const struct state *state = request_read_lock(request);
+    const struct child_record *caller = state_child(state, from);
+    if (epoch > state_revision(state))
+        fault_set(&fault, FAULT_UNAVAILABLE, "", "this server does not know the caller yet");
+    else if (caller == NULL || caller->epoch != epoch ||
+             g_strcmp0(caller->node, request->arguments[0]) != 0)
+        fault_set(&fault, FAULT_CONFLICT, "", "the caller is no longer assigned to this node");
+    else access_callee(state, caller, to, key != NULL, &fault);
+    request_read_unlock(request);
+
+    if (fault.code != FAULT_NONE) response_fault(request, &fault);
+    else if (key != NULL) workers_deliver(request, true, to, key);
+    else messages_deliver(request, true, &(struct message_target){.name = to});
 }

@@ -72,7 +72,7 @@ route_interest tokens_interest;
 /* events.c */
 route_handler events_get, children_events;
 /* agents.c */
-route_handler agents_register, agents_lease, agents_assignments, agents_report;
+route_handler agents_register, agents_lease, agents_assignments, agents_report, agents_call;
 route_interest agents_assignments_interest;
 /* usage.c */
 route_handler usage_get;

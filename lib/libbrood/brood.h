@@ -2,12 +2,12 @@
  * is moved, and report readiness. A thin layer over a socket that carries one line of JSON per
  * message. Build with: cc worker.c $(pkg-config --cflags --libs brood)
  *
- * The child's spec must say "channel": true. One thread at a time may use a `struct brood`. JSON
- * values are cJSON's: a const pointer is borrowed; any other passes ownership. */
+ * The child's spec must say "channel": true. One thread at a time may use a `struct brood`. Values
+ * are JSON text, which the library does not interpret: use any JSON library. A const pointer is
+ * borrowed; any other comes from malloc and passes ownership. */
 #ifndef BROOD_H
 #define BROOD_H
 
-#include <cjson/cJSON.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -18,8 +18,9 @@ extern "C" {
 #define BROOD_BODY_MAX (64 * 1024) /* bytes of a body, or of a state, as JSON */
 
 struct brood;
-/* Opens the channel named by BROOD_CHANNEL_FD. Subprocesses do not inherit it. Returns NULL and
- * sets errno on failure; ENOENT means that brood has not given this process a channel. */
+/* Opens the channel: BROOD_CHANNEL_FD, or BROOD_CHANNEL_SOCKET if that descriptor was not passed
+ * on. Subprocesses inherit neither. Returns NULL and sets errno on failure; ENOENT means that brood
+ * has not given this process a channel. */
 struct brood *brood_open(void);
 /* Accepts NULL. */
 void brood_close(struct brood *brood);
@@ -29,18 +30,20 @@ int brood_fd(const struct brood *brood);
 /* ---- one event at a time */
 
 enum brood_kind {
-    BROOD_MESSAGE,          /* value: its body */
-    BROOD_CALL,             /* value: its body; respond with brood_reply */
-    BROOD_BEGIN_HANDOFF,    /* this process is about to be moved or replaced; respond with
-                               brood_resume, brood_restart or brood_ignore */
-    BROOD_END_HANDOFF,      /* value: the state that the former process of this name handed over */
+    BROOD_MESSAGE,       /* value: its body */
+    BROOD_CALL,          /* value: its body; respond with brood_reply */
+    BROOD_BEGIN_HANDOFF, /* this process is about to be stopped; value: the reason, a JSON string.
+                            Respond with brood_resume, brood_restart or brood_ignore */
+    BROOD_END_HANDOFF,   /* value: the state that the former process of this name handed over */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
+    BROOD_RESULT,           /* value: the reply to the brood_call with this id */
+    BROOD_FAILURE,            /* that call has failed; value: {"code", "detail", "delivered"} */
     BROOD_OTHER,            /* from a later release; ignore it */
 };
 struct brood_event {
     enum brood_kind kind;
     uint64_t id;
-    cJSON *value; /* NULL: none */
+    char *value; /* NULL: none */
 };
 /* Waits up to `timeout_ms` (-1: forever) for the next event. Returns 1 if `event` was filled
  * (release it with brood_event_clear), 0 if no event arrived, or -1 with errno if the channel is
@@ -48,24 +51,33 @@ struct brood_event {
 int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms);
 void brood_event_clear(struct brood_event *event);
 
-/* Each returns 0, or -1 with errno: EMSGSIZE when the value is larger than BROOD_BODY_MAX. `body`
- * and `state` may be NULL, which stands for JSON's null. */
-int brood_reply(struct brood *brood, const struct brood_event *call, const cJSON *body);
-int brood_resume(struct brood *brood, const struct brood_event *handoff, const cJSON *state);
+/* Each returns 0, or -1 with errno. EMSGSIZE means that the value is larger than BROOD_BODY_MAX:
+ * the call or hand-off then fails at once, and the channel stays usable. `body` and `state` must be
+ * valid JSON, or NULL for null. */
+int brood_reply(struct brood *brood, const struct brood_event *call, const char *body);
+int brood_resume(struct brood *brood, const struct brood_event *handoff, const char *state);
 int brood_restart(struct brood *brood, const struct brood_event *handoff);
 int brood_ignore(struct brood *brood, const struct brood_event *handoff);
+
+/* Calls the child `to`, or, if `key` is not NULL, that worker of the on-demand service `to`. Both
+ * are plain strings. Does not wait: BROOD_RESULT or BROOD_FAILURE follows with `id`, which the caller
+ * chooses from 1 to 2^53 - 1. If the agent crashes, neither may follow. Returns as above. */
+int brood_call(struct brood *brood, uint64_t id, const char *to, const char *key, const char *body,
+               unsigned timeout_ms);
 
 /* ---- or a loop with callbacks, each of which may be NULL */
 
 struct brood_callbacks {
     void *data;
-    void (*message)(const cJSON *body, void *data);
-    cJSON *(*call)(const cJSON *body, void *data); /* returns the reply, which the library frees */
+    void (*message)(const char *body, void *data);
+    char *(*call)(const char *body, void *data); /* returns the reply, which the library frees */
     /* Returns the state for the next process, which the library frees. With NULL, or without this
-     * callback, the next process starts fresh. */
-    cJSON *(*begin_handoff)(void *data);
-    void (*end_handoff)(const cJSON *state, void *data);
-    void (*resolve_conflict)(const cJSON *state, void *data);
+     * callback, the next process starts fresh. `reason` is a JSON string, or NULL. */
+    char *(*begin_handoff)(const char *reason, void *data);
+    void (*end_handoff)(const char *state, void *data);
+    void (*resolve_conflict)(const char *state, void *data);
+    /* The outcome of a brood_call: `value` is the reply if `ok`, and otherwise the error. */
+    void (*result)(uint64_t id, bool ok, const char *value, void *data);
 };
 /* Waits at most `timeout_ms` for an event and handles it; returns as brood_receive. A program's
  * whole loop may be: while (brood_step(brood, &callbacks, -1) >= 0) {} */

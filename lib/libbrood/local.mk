@@ -1,11 +1,11 @@
-# libbrood: for the programs that brood runs. Of the tree it uses nothing, of others libc and cJSON.
+# libbrood: for the programs that brood runs. It depends only on libc.
 LIBBROOD_SOURCES = lib/libbrood/brood.c lib/libbrood/brood.h lib/libbrood/notify.c
 lib_LIBRARIES += lib/libbrood/libbrood.a
 lib_libbrood_libbrood_a_SOURCES = $(LIBBROOD_SOURCES)
 include_HEADERS += lib/libbrood/brood.h
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = lib/libbrood/brood.pc
-LIBBROOD_LIBS = lib/libbrood/libbrood.a $(CJSON_LIBS)
+LIBBROOD_LIBS = lib/libbrood/libbrood.a
 
 # The shared one, of the same three files. To the linker it is a program, which spares libtool for all the others. Its number changes
 # when a program that was built before could break; new functions get a node of their own in libbrood.map.
@@ -16,7 +16,6 @@ lib_libbrood_libbrood_so_1_SOURCES = $(LIBBROOD_SOURCES)
 lib_libbrood_libbrood_so_1_CFLAGS = $(AM_CFLAGS) -fPIC
 lib_libbrood_libbrood_so_1_LDFLAGS = $(AM_LDFLAGS) -shared -Wl,-soname,$(LIBBROOD_SO) \
 	-Wl,--version-script=$(srcdir)/lib/libbrood/libbrood.map
-lib_libbrood_libbrood_so_1_LDADD = $(CJSON_LIBS)
 EXTRA_lib_libbrood_libbrood_so_1_DEPENDENCIES = lib/libbrood/libbrood.map
 EXTRA_DIST += lib/libbrood/libbrood.map
 

@@ -1,4 +1,4 @@
-/* notify.c — the function of brood.h that needs libc alone: brood's own programs use it, too. */
+/* notify.c — brood_notify, which brood's own programs use too. */
 #include "lib/libbrood/brood.h"
 #include <errno.h>
 #include <stddef.h>

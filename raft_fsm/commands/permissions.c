@@ -5,6 +5,7 @@
 
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -211,6 +212,22 @@ static bool may_follow(struct trial *trial, const Brood__ChildSpec *spec,
            token_lacks(trial->token, OPERATE, "the child", target, trial->fault);
 }
 
+/* The token must be allowed to call whatever has a listed name under the listed supervisor, now or
+ * later. The current state is therefore irrelevant. */
+static bool may_delegate_calls(struct trial *trial, const Brood__ChildSpec *spec)
+{
+    for (size_t i = 0; i < spec->n_may_call; i++) {
+        g_autofree char *supervisor = NULL;
+        const char *name = spec_callee(spec, i, &supervisor);
+        struct subject callee = {.name = name, .supervisor = supervisor};
+        if (strcmp(name, spec->name) == 0 && strcmp(supervisor, spec->supervisor) == 0) continue;
+        if (!token_allows(trial->token, BROOD__RULE__RIGHT__CALL, &callee))
+            return token_lacks(trial->token, BROOD__RULE__RIGHT__CALL,
+                               "the supervisor or a prefix of", spec->may_call[i], trial->fault);
+    }
+    return true;
+}
+
 /* The service or child must be in scope both as it is and as it would be. */
 static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
 {
@@ -244,6 +261,7 @@ static bool may_put(struct trial *trial, const Brood__ChildSpec *spec)
     }
     if (!may_follow(trial, spec, exists ? old.newest.spec : NULL))
         return blame(trial, "/placement/same_node_as");
+    if (!may_delegate_calls(trial, spec)) return blame(trial, "/may_call");
     /* The replicas of a service are found in the group of its name. */
     if (spec->service != NULL && state_service(trial->state, spec->name) == NULL &&
         !may_enter(trial, spec->name))

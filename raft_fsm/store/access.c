@@ -1,4 +1,6 @@
 #include "raft_fsm/store/access.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 #include <string.h>
 
 #define READ BROOD__RULE__RIGHT__READ
@@ -50,6 +52,29 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
     const struct child_record *child = state_child(state, name);
     if (child != NULL) return access_child(token, right, child, fault);
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
+}
+
+bool access_callee(const struct state *state, const struct child_record *caller, const char *name,
+                   bool is_service, struct fault *fault)
+{
+    const struct service_record *service = is_service ? state_service(state, name) : NULL;
+    const struct child_record *child = is_service ? NULL : state_child(state, name);
+    if (service == NULL && child == NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "/to", "%s '%s' not found",
+                         is_service ? "service" : "child", name);
+    const struct spec *callee = service != NULL ? service->spec : child->spec;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(caller->spec);
+    for (size_t i = 0; i < spec->n_may_call; i++) {
+        g_autofree char *supervisor = NULL;
+        const char *listed = spec_callee(spec, i, &supervisor);
+        if (strcmp(supervisor, callee->supervisor) == 0 &&
+            (strcmp(listed, name) == 0 || g_strcmp0(listed, callee->service) == 0))
+            return true;
+    }
+    return fault_set(fault, FAULT_FORBIDDEN, "/to",
+                     "permission denied: 'may_call' of '%s' does not list '%s' (under another "
+                     "supervisor, list it as SUPERVISOR/NAME)",
+                     caller->name, name);
 }
 
 /* All tokens share the supervisor "default", so a prefix that happens to match does not cover

@@ -32,6 +32,10 @@ bool access_supervised(const struct state *state, const Brood__Token *token,
 /* Checks a registered name, which need not exist. */
 bool access_registered(const Brood__Token *token, Brood__Rule__Right right, const char *name,
                        struct fault *fault);
+/* Checks a child's own call to a child or service against its `may_call`. Fails with `not_found` if
+ * there is no such callee. */
+bool access_callee(const struct state *state, const struct child_record *caller, const char *name,
+                   bool is_service, struct fault *fault);
 /* What a token's rules are matched against; it borrows from the arguments. It includes the groups
  * that `member` has joined, unless that is NULL. */
 struct subject access_subject(const char *name, const struct spec *spec,

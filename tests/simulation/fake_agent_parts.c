@@ -136,6 +136,24 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     (void)incarnation;
 }
 
+void channels_redirect(struct channels *channels, const char *name, int socket, int peer)
+{
+    (void)channels, (void)name, (void)socket, (void)peer;
+}
+
+struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
+                               const struct session *session, struct channels *channels,
+                               GError **error)
+{
+    (void)loop, (void)options, (void)session, (void)channels, (void)error;
+    return (struct outbound *)&nothing;
+}
+
+void outbound_close(struct outbound *outbound)
+{
+    (void)outbound;
+}
+
 struct usage *usage_open(uv_loop_t *loop, const char *node, const struct supervisor *supervisor)
 {
     (void)loop;

@@ -18,7 +18,7 @@ static bool read_value(struct json_text whole, const char *key, struct json_text
 bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
                         struct fault *fault)
 {
-    *line = (struct channel_line){.id = 0};
+    *line = (struct channel_line){.whole = {text, size}};
     cJSON *tree = json_parse_within(text, size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, fault);
     if (tree == NULL) return false;
     const char *type = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "type"));

@@ -20,6 +20,7 @@
 
 /* A line from a child. `body` and `state` point into the parsed text. */
 struct channel_line {
+    struct json_text whole;
     char type[CHANNEL_TYPE_SIZE];
     uint64_t id;            /* 0: it names none */
     struct json_text body;  /* size 0: there is none */

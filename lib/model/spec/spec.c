@@ -403,6 +403,28 @@ static bool check_groups(const Brood__ChildSpec *spec, const struct json_path *a
     return true;
 }
 
+const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **supervisor)
+{
+    const char *entry = spec->may_call[i], *slash = strchr(entry, '/');
+    *supervisor =
+        slash != NULL ? g_strndup(entry, (gsize)(slash - entry)) : g_strdup(spec->supervisor);
+    return slash != NULL ? slash + 1 : entry;
+}
+
+static bool check_callees(const Brood__ChildSpec *spec, const struct json_path *at,
+                          struct fault *fault)
+{
+    struct json_path list = json_path_key(at, "may_call");
+    for (size_t i = 0; i < spec->n_may_call; i++) {
+        struct json_path item = json_path_index(&list, i);
+        g_autofree char *supervisor = NULL;
+        const char *name = spec_callee(spec, i, &supervisor);
+        if (!check_name(name, &item, fault) || !check_name(supervisor, &item, fault)) return false;
+    }
+    return spec->n_may_call == 0 || spec->channel ||
+           json_path_refuse(&list, fault, "'may_call' requires 'channel'");
+}
+
 static bool check_meta(const Brood__ChildSpec *spec, const struct json_path *at,
                        struct fault *fault)
 {
@@ -510,8 +532,9 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
         !check_name(spec->supervisor, &supervisor, fault) ||
         !field_rules_check(child_spec_rules, &spec->base, &path, fault) ||
         !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
-        !check_life(spec, &path, fault) || !check_daemon(spec, &path, fault) ||
-        !check_schedule(spec, &path, fault) || !check_place(spec, &path, fault)) {
+        !check_callees(spec, &path, fault) || !check_life(spec, &path, fault) ||
+        !check_daemon(spec, &path, fault) || !check_schedule(spec, &path, fault) ||
+        !check_place(spec, &path, fault)) {
         return false;
     }
     size_t size = brood__child_spec__get_packed_size(spec);

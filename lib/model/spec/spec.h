@@ -41,6 +41,8 @@ void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
 
 /* Whether the child reports readiness or health through NOTIFY_SOCKET. */
 bool spec_uses_notify(const Brood__ChildSpec *spec);
+/* Returns the name in entry `i` of `may_call`, borrowed, and sets `*supervisor`, for g_free. */
+const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **supervisor);
 /* Is the child killed when its node's lease ends (partition policy `fence`)? */
 bool spec_ends_with_lease(const Brood__ChildSpec *spec);
 

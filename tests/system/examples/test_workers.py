@@ -8,6 +8,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import tempfile
 
 import pytest
 
@@ -26,9 +27,11 @@ COMMANDS = {
 class Worker:
     def __init__(self, command):
         self.channel, theirs = socket.socketpair()
-        self.channel.settimeout(PATIENCE_S)
-        self.lines = self.channel.makefile("rb")
         environment = {"PATH": os.environ["PATH"], "BROOD_NAME": "w", "BROOD_CHANNEL_FD": "3"}
+        directory = tempfile.TemporaryDirectory()
+        path = environment["BROOD_CHANNEL_SOCKET"] = f"{directory.name}/channel"
+        listener = socket.create_server(path, family=socket.AF_UNIX)
+        listener.settimeout(PATIENCE_S)
 
         def give_channel():
             if theirs.fileno() != 3:
@@ -47,6 +50,12 @@ class Worker:
             start_new_session=True,
         )
         theirs.close()
+        with directory, listener:
+            if command[0] == "node":  # it uses the path
+                self.channel.close()
+                self.channel, _ = listener.accept()
+        self.channel.settimeout(PATIENCE_S)
+        self.lines = self.channel.makefile("rb")
 
     def __enter__(self):
         return self

@@ -139,6 +139,7 @@ def run_page(page, machines, environment):
 # The cluster that ./quickstart starts. test_quickstart.py tests that script itself.
 QUICKSTART = f"""
 ln -s "$BROOD_BUILD" build
+ln -s {ROOT}/examples examples
 brood dev --servers 3 --agents 3 --data-dir "$PWD/.brood" >/var/log/dev.log 2>&1 &
 until [ "$(brood nodes 2>/dev/null | grep -c ' ready ')" = 3 ]; do kill -0 $!; sleep 0.1; done
 trap "kill -CONT \\$(cat .brood/server-*.pid); kill $!; wait" EXIT
@@ -190,6 +191,7 @@ def try_operating(page, machines, environment):
 PAGES = {
     "README.md": try_after_quickstart,
     "docs/tutorials/getting-started.md": try_after_quickstart,
+    "docs/tutorials/workers.md": try_after_quickstart,
     "docs/guides/cluster-setup.md": try_cluster_setup,
     "docs/guides/operating.md": try_operating,
 }
@@ -237,7 +239,7 @@ def try_page(build, name, scratch):
 
 
 @pytest.mark.root
-@pytest.mark.needs("nsenter", "ip")
+@pytest.mark.needs("nsenter", "ip", "curl")
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "page",

@@ -72,7 +72,7 @@ ALLOWED = {
         DELETE blobs/{sha256}, POST secrets/reseal, GET blobs/{sha256}/content""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
-        "POST agents/{name}/reports, GET agents/{name}/blobs/{sha256}"
+        "POST agents/{name}/reports, POST agents/{name}/calls, GET agents/{name}/blobs/{sha256}"
     ),
     "": (
         "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "

@@ -53,10 +53,7 @@ static void expect_event(enum brood_kind kind, uint64_t id, const char *value)
     ck_assert_int_eq(brood_receive(brood, &event, 10000), 1);
     ck_assert_int_eq(event.kind, kind);
     ck_assert_uint_eq(event.id, id);
-    char *text = event.value == NULL ? NULL : cJSON_PrintUnformatted(event.value);
-    if (value == NULL) ck_assert_ptr_null(text);
-    else ck_assert_str_eq(text, value);
-    cJSON_free(text);
+    ck_assert_pstr_eq(event.value, value);
     brood_event_clear(&event);
 }
 
@@ -100,19 +97,17 @@ END_TEST
 START_TEST(replies_are_written_as_json_lines)
 {
     struct brood_event event = {.id = 8};
-    cJSON *value = cJSON_Parse("{\"delay\":1234}");
+    const char *value = "{\"delay\":1234}";
     ck_assert_int_eq(brood_reply(brood, &event, value), 0);
     expect_answer("{\"type\":\"reply\",\"id\":8,\"body\":{\"delay\":1234}}\n");
     ck_assert_int_eq(brood_reply(brood, &event, NULL), 0);
     expect_answer("{\"type\":\"reply\",\"id\":8,\"body\":null}\n");
     ck_assert_int_eq(brood_resume(brood, &event, value), 0);
     expect_answer("{\"type\":\"resume\",\"id\":8,\"state\":{\"delay\":1234}}\n");
-    event.id = 0;
     ck_assert_int_eq(brood_restart(brood, &event), 0);
-    expect_answer("{\"type\":\"restart\"}\n");
+    expect_answer("{\"type\":\"restart\",\"id\":8}\n");
     ck_assert_int_eq(brood_ignore(brood, &event), 0);
-    expect_answer("{\"type\":\"ignore\"}\n");
-    cJSON_Delete(value);
+    expect_answer("{\"type\":\"ignore\",\"id\":8}\n");
 }
 END_TEST
 
@@ -121,10 +116,8 @@ START_TEST(oversized_replies_fail_and_oversized_messages_are_skipped)
     static char large[80 * 1024];
     struct brood_event event = {.id = 1};
     memset(large, 'x', sizeof large - 1);
-    cJSON *value = cJSON_CreateString(large);
-    ck_assert_int_eq(brood_reply(brood, &event, value), -1);
+    ck_assert_int_eq(brood_reply(brood, &event, large), -1);
     ck_assert_int_eq(errno, EMSGSIZE);
-    cJSON_Delete(value);
     say("{\"type\":\"message\",\"body\":\"");
     say(large); /* the socket holds it all */
     say("\"}\n{\"type\":\"message\",\"body\":1}\n");
@@ -146,32 +139,31 @@ START_TEST(a_closed_channel_fails_receives_and_replies)
 }
 END_TEST
 
-static void note(const char *what, const cJSON *value)
+static void note(const char *what, const char *text)
 {
-    char *text = cJSON_PrintUnformatted(value);
     size_t size = strlen(heard);
     snprintf(heard + size, sizeof heard - size, "%s %s;", what, text);
-    cJSON_free(text);
 }
 
-static void on_message(const cJSON *body, void *data)
+static void on_message(const char *body, void *data)
 {
     note(data, body);
 }
 
-static cJSON *on_call(const cJSON *body, void *data)
+static char *on_call(const char *body, void *data)
 {
     (void)data;
-    return cJSON_Duplicate(body, 1);
+    return strdup(body);
 }
 
-static cJSON *on_begin(void *data)
+static char *on_begin(const char *reason, void *data)
 {
+    (void)reason;
     (void)data;
-    return cJSON_CreateNumber(7);
+    return strdup("7");
 }
 
-static void on_end(const cJSON *state, void *data)
+static void on_end(const char *state, void *data)
 {
     (void)data;
     note("state", state);
@@ -196,6 +188,38 @@ START_TEST(the_callback_loop_sends_replies_automatically)
     expect_answer("{\"type\":\"reply\",\"id\":3,\"body\":\"x\"}\n");
     expect_answer("{\"type\":\"resume\",\"id\":4,\"state\":7}\n");
     expect_answer("{\"type\":\"resume\",\"id\":9,\"state\":7}\n");
+}
+END_TEST
+
+#define OPAQUE "{\"id\":9007199254740993,\"id\":[1e999,\"\\u0000\\\"},\\\\\"]}"
+
+START_TEST(values_pass_unchanged_and_truncated_lines_are_skipped)
+{
+    say("{\"type\":\"message\",\"id\":2,\"body\":{\"a\":1}\n");
+    say("{\"type\":\"message\",\"id\":3,\"body\":" OPAQUE "}\n");
+    ck_assert_int_eq(brood_step(brood, &(struct brood_callbacks){.call = on_call}, 10000), 1);
+    expect_answer("{\"type\":\"reply\",\"id\":3,\"body\":" OPAQUE "}\n");
+    say("{\"type\":\"begin_handoff\",\"id\":4,\"reason\":\"idle\"}\n");
+    expect_event(BROOD_BEGIN_HANDOFF, 4, "\"idle\"");
+}
+END_TEST
+
+START_TEST(an_oversized_reply_does_not_end_the_callback_loop)
+{
+    dprintf(agent, "{\"type\":\"message\",\"id\":3,\"body\":\"%*s\"}\n", BROOD_BODY_MAX, "");
+    ck_assert_int_eq(brood_step(brood, &(struct brood_callbacks){.call = on_call}, 10000), 1);
+}
+END_TEST
+
+START_TEST(a_call_is_one_line_and_has_a_result_or_an_error)
+{
+    ck_assert_int_eq(brood_call(brood, 1, "room", "a\"b", "[1,\n2]", 50), 0);
+    expect_answer("{\"type\":\"call\",\"id\":1,\"to\":\"room\",\"key\":\"a\\u0022b\","
+                  "\"timeout_ms\":50,\"body\":[1, 2]}\n");
+    say("{\"type\":\"result\",\"id\":1,\"body\":{\"error\":1}}\n");
+    expect_event(BROOD_RESULT, 1, "{\"error\":1}");
+    say("{\"type\":\"result\",\"id\":2,\"error\":{}}\n");
+    expect_event(BROOD_FAILURE, 2, "{}");
 }
 END_TEST
 
@@ -252,6 +276,9 @@ int main(void)
     tcase_add_test(tests, the_callback_loop_sends_replies_automatically);
     tcase_add_test(tests, without_callbacks_every_question_has_an_answer);
     tcase_add_test(tests, notify_writes_to_the_notify_socket_if_it_is_set);
+    tcase_add_test(tests, values_pass_unchanged_and_truncated_lines_are_skipped);
+    tcase_add_test(tests, an_oversized_reply_does_not_end_the_callback_loop);
+    tcase_add_test(tests, a_call_is_one_line_and_has_a_result_or_an_error);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_NORMAL);

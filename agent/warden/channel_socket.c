@@ -1,0 +1,69 @@
+#include "agent/warden/channel_socket.h"
+#include "agent/warden/files.h"
+#include "agent/warden/kernel/kernel_files.h"
+#include "agent/warden/kernel/spawn.h"
+#include "agent/warden/link.h"
+#include "agent/warden/loop.h"
+#include "agent/warden/warden_log.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define ANCESTORS_MAX 32
+
+static int listener = -1;
+
+void channel_socket_open(void)
+{
+    if (files_make_public_directory(WARDEN_CHANNEL_DIRECTORY))
+        listener = files_listen(WARDEN_CHANNEL_SOCKET, 0666);
+    if (listener < 0 || !loop_add(listener, EPOLLIN | EPOLLET, SOURCE_CHANNEL, 0))
+        log_warning("BROOD_CHANNEL_SOCKET will not work: %s", log_why(errno));
+}
+
+/* Returns the number after `label` in /proc/PID/status, or -1. Unlike /proc/PID/stat, this file
+ * does not block while the process is in exec. */
+static long long read_status(pid_t pid, const char *label)
+{
+    char path[32], text[512];
+    snprintf(path, sizeof path, "/proc/%d/status", pid);
+    const char *at =
+        kernel_file_read(AT_FDCWD, path, text, sizeof text) ? strstr(text, label) : NULL;
+    return at != NULL ? strtoll(at + strlen(label), NULL, 10) : -1;
+}
+
+/* Returns the entry from whose session the client descends, or NULL. */
+static struct process *find_owner(int client)
+{
+    struct ucred peer;
+    if (getsockopt(client, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) != 0)
+        return NULL;
+    /* Another user's process may have connected and exited, and left its pid to a child. */
+    if (peer.uid != 0 && read_status(peer.pid, "\nUid:") != peer.uid) return NULL;
+    pid_t pid = peer.pid;
+    for (unsigned i = 0; i < ANCESTORS_MAX && pid > 1; i++) {
+        pid_t session = getsid(pid);
+        struct process *process = session > 0 ? table_find_pid(session) : NULL;
+        if (process != NULL) return process;
+        pid = (pid_t)read_status(pid, "\nPPid:");
+    }
+    return NULL;
+}
+
+void channel_socket_on_client(void)
+{
+    int client = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    if (client < 0) return;
+    /* Rearmed only after a success: the loop must not spin while it is out of descriptors. */
+    loop_change(listener, EPOLLIN | EPOLLET, SOURCE_CHANNEL, 0);
+    struct process *process = find_owner(client);
+    if (process != NULL && process->channel_peer >= 0 && process->connection < 0) {
+        process->connection = fcntl(client, F_DUPFD_CLOEXEC, SPAWN_LOW_DESCRIPTORS);
+        if (process->exec_done) link_notify(process, UNSENT_CONNECTED);
+    }
+    close(client);
+}

@@ -1,0 +1,132 @@
+"""The channel's socket path, and calls from one child to another."""
+
+import json
+import os
+import signal
+import socket
+import sys
+
+import pytest
+
+from tests.lib.harness import ROOT, expect_equal, wait_until
+from tests.system.e2e.children.test_messages import call, speaker
+
+COUNTER = (ROOT / "examples/counter.py").read_text()
+# Like npm, this stays the program's parent and does not pass descriptor 3 on.
+LAUNCHER = ["/bin/sh", "-c", 'exec 3<&-; "$@"; exit', "launcher"]
+# Connects only when a line is waiting in the descriptor.
+LATE_COUNTER = "import select; select.select([3], [], [])\n" + COUNTER
+# Makes the call that a message describes, and replies with the result.
+RELAY = """
+import json, os
+for text in filter(str.strip, open(3)):
+    line = json.loads(text)
+    if line["type"] == "message":
+        out = {"type": "call", "id": line["id"], **line["body"]}
+        if "size" in out: out["body"] = "x" * out.pop("size")
+    else:
+        out = {"type": "reply" if line["type"] == "result" else "restart", "id": line["id"]}
+        out["body"] = line
+    os.write(3, json.dumps(out).encode() + b"\\n")
+"""
+
+
+def python(name, source, launcher=(), **fields):
+    command = [*launcher, sys.executable, "-c", source]
+    return {"name": name, "command": command, "channel": True, **fields}
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_socket_path_admits_only_the_child_and_outlives_the_agent(cluster):
+    cluster.put(python("late", LATE_COUNTER))
+    cluster.put(python("launched", COUNTER, LAUNCHER))
+    cluster.put(speaker("in-c", command=[*LAUNCHER, f"{cluster.build}/examples/hello"]))
+    with socket.socket(socket.AF_UNIX) as stranger:
+        stranger.settimeout(30)
+        stranger.connect(f"{cluster.data}/agent-n1/channel/node.sock")
+        expect_equal(stranger.recv(1), b"", "what another process reads")
+
+    def expect_totals(total):
+        expect_equal(
+            [call(cluster, name, 1) for name in ("late", "launched")], [total] * 2, "totals"
+        )
+        expect_equal(call(cluster, "in-c", 1)["name"], "in-c", "the reply through libbrood")
+
+    expect_totals(1)
+    for total, (unit, number) in enumerate(
+        [("warden-n1", signal.SIGHUP), ("agent-n1", signal.SIGKILL)], 2
+    ):
+        former = cluster.pid("agent-n1")
+        cluster.kill(unit, number)
+        wait_until("a new agent runs", lambda: cluster.pid("agent-n1") not in (None, former))
+        expect_totals(total)
+
+
+@pytest.mark.root
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_socket_path_works_for_another_user_and_in_a_sandbox(cluster):
+    for directory in (cluster.directory, cluster.data):
+        os.chmod(directory, 0o755)
+    sandbox = {"private_tmp": True, "read_only": ["/"]}
+    for name, fields in (("plain", {}), ("confined", {"sandbox": sandbox})):
+        cluster.put(python(name, COUNTER, LAUNCHER, user="nobody", **fields))
+        expect_equal(call(cluster, name, 7), 7, f"the reply of {name}")
+
+
+@pytest.mark.cluster(servers=1, agents=1, closed=True)
+def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
+    for supervisor in ("shop", "bank"):
+        cluster.api("PUT", f"/v1/supervisors/{supervisor}", {}, (201,))
+    cluster.api(
+        "PUT",
+        "/v1/services/room",
+        python("room", COUNTER, count="on_demand", supervisor="shop"),
+        (200, 201, 202),
+    )
+    cluster.put(python("ledger", COUNTER, supervisor="bank"))
+
+    rule = {"right": "deploy", "scope": "supervisor:shop", "users": ["root"]}
+    token = cluster.api("POST", "/v1/tokens", {"name": "shop", "rules": [rule]}, (201,))
+    as_shop = {"Authorization": f"Bearer {token['secret']}"}
+
+    def relay(*names):
+        return python("relay", RELAY, supervisor="shop", may_call=names)
+
+    for name in ("bank/ledger", "bank/unused"):
+        problem = cluster.put(relay(name), status=(403,), headers=as_shop)
+        expect_equal(problem["field"], "/may_call", "the refused field")
+    cluster.put(relay("a/b/c"), status=(400,))
+    cluster.put(dict(relay("room"), channel=False), status=(400,))
+    cluster.put(relay("room", "ledger"), headers=as_shop)
+
+    def result(**line):
+        found = call(cluster, "relay", {"timeout_ms": 60000, "body": 1, **line})
+        return found.get("body") or (found["error"]["code"], found["error"]["delivered"])
+
+    large = 2**53 + 1
+    expect_equal(result(to="room", key="a&b é", body=large), large, "the first reply")
+    expect_equal(result(to="room", key="a&b é"), large + 1, "the second reply")
+    expect_equal(result(to="room", key="a"), 1, "the reply for another key")
+    for line, code in (
+        ({"to": "ledger"}, "forbidden"),  # the entry means shop/ledger
+        ({"to": "relay"}, "forbidden"),
+        ({"to": "nobody"}, "not_found"),
+        ({}, "invalid"),
+        ({"to": "room", "key": 1}, "invalid"),
+        ({"to": "room", "key": "a", "timeout_ms": -1}, "invalid"),
+        ({"to": "room", "key": "a", "size": 65536}, "too_large"),
+        ({"to": "room", "key": "a", "size": 100000}, "too_large"),
+    ):
+        expect_equal(result(**line), (code, "no"), json.dumps(line))
+    cluster.put(relay("bank/ledger"))
+    expect_equal(result(to="ledger"), 1, "the reply from another supervisor")
+    expect_equal(result(to="room", key="a"), ("forbidden", "no"), "a name that was removed")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_node_relays_calls_only_for_its_current_assignments(cluster):
+    cluster.put(python("own", COUNTER, may_call=["own"]))
+    now = cluster.child("own")["epoch"]
+    for node, epoch, status in (("n1", now, 200), ("n2", now, 409), ("n1", now - 1, 409)):
+        query = f"from=own&to=own&epoch={epoch}&timeout_ms=60000"
+        cluster.api("POST", f"/v1/agents/{node}/calls?{query}", "1", (status,))
