@@ -161,6 +161,7 @@ paths:
   /v1/agents/{name}/calls:
     post:
       operationId: relayCall
+      x-try-query: "from=web&epoch=1&to=room"
       tags: ["agents"]
       summary: "Relay a call from one of a node’s children"
       description: "The child `from` must be assigned to this node in `epoch`, and its `may_call` must list `to`. With `key`, `to` is an on-demand service. Other errors are as for callChild."
@@ -185,6 +186,9 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "409":
+          description: "The caller is no longer assigned to this node, or the callee has no channel"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/reports:
     post:

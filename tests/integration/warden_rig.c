@@ -187,6 +187,8 @@ void rig_free(struct rig *rig)
     rig_leave(rig);
     close(rig->listener);
     DIR *directory = opendir(rig->directory);
+    unlinkat(dirfd(directory), WARDEN_CHANNEL_SOCKET, 0);
+    unlinkat(dirfd(directory), WARDEN_CHANNEL_DIRECTORY, AT_REMOVEDIR);
     for (struct dirent *entry; (entry = readdir(directory)) != NULL;)
         if (entry->d_name[0] != '.') unlinkat(dirfd(directory), entry->d_name, 0);
     closedir(directory);
