@@ -158,7 +158,7 @@ paths:
           description: "Too many transfers are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/agents/{name}/calls:
+  /v1/agents/{name}/call:
     post:
       operationId: relayCall
       x-try-query: "from=web&epoch=1&to=room"

@@ -255,7 +255,7 @@ const struct route routes[] = {
           .handle = agents_blob),
     ROUTE(POST, "/v1/agents/{name}/reports", AGENT, NONE, .where = ON_LEADER,
           .handle = agents_report),
-    ROUTE(POST, "/v1/agents/{name}/calls", AGENT, NONE, .where = HERE, .handle = agents_call,
+    ROUTE(POST, "/v1/agents/{name}/call", AGENT, NONE, .where = HERE, .handle = agents_call,
           .body_max = LIMIT_MESSAGE_BYTES,
           .parameters = {"from", "epoch", "to", "key", "timeout_ms"}),
 

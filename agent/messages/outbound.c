@@ -139,8 +139,8 @@ static bool read_call(struct relay *relay, const struct channel_line *line, stru
         return fault_set(fault, FAULT_INVALID, "", "'to' and 'body' are required");
     relay->end_ms = clock_boot_ms() + timeout_ms;
     relay->body = g_strndup(line->body.text, line->body.size);
-    g_string_printf(relay->path, "/v1/agents/%s/calls?from=%s&epoch=%" PRIu64,
-                    relay->outbound->node, relay->origin.name, relay->origin.epoch);
+    g_string_printf(relay->path, "/v1/agents/%s/call?from=%s&epoch=%" PRIu64, relay->outbound->node,
+                    relay->origin.name, relay->origin.epoch);
     return copy_string(relay, line->whole, "to", fault) &&
            copy_string(relay, line->whole, "key", fault);
 }

@@ -295,9 +295,13 @@ void agents_call(struct request *request)
     const char *key = request_parameter(request, "key");
     struct fault fault = {.code = FAULT_NONE};
     uint64_t epoch = 0;
-    if (!request_number(request, "epoch", 1, INT64_MAX, &epoch)) return;
-    if (from == NULL || to == NULL || epoch == 0) {
-        response_problem(request, FAULT_INVALID, "", "'from', 'epoch' and 'to' are required");
+    if (!check_name(request) || !request_number(request, "epoch", 1, INT64_MAX, &epoch)) return;
+    const char *missing = from == NULL ? "/from"
+                          : to == NULL ? "/to"
+                          : epoch == 0 ? "/epoch"
+                                       : NULL;
+    if (missing != NULL) {
+        response_problem(request, FAULT_INVALID, missing, "'%s' is required", missing + 1);
         return;
     }
     const struct state *state = request_read_lock(request);

@@ -65,6 +65,7 @@ def furnish(api, cluster):
             "command": SPEAKER,
             "channel": True,
             "handoff_timeout_ms": 0,
+            "may_call": ["web"],
             "groups": ["web"],
             "reload": {"signal": "SIGCONT"},
             "artifacts": [{"blob": blob, "to": "hello"}],
@@ -89,6 +90,7 @@ def furnish(api, cluster):
     }
     for operation in api.operations.values():
         operation.usual = {name: ids.get(value, value) for name, value in operation.usual.items()}
+    api.operations["relayCall"].usual.update(to="web", epoch=cluster.child("web")["epoch"])
     api.operations["joinNode"].usual_headers["Authorization"] = (
         "Bearer " + api("createToken", 201, {"name": "n1", "kind": "join"}).json["secret"]
     )
@@ -222,6 +224,8 @@ def messages(api):
         ("callGroup", 200),
     ):
         exercise(api, name, status)
+    api("relayCall", 200)
+    api("relayCall", 409, epoch=1)
     api("callChild", 504, {"do": "silent"}, timeout_ms=1)
     api("callGroup", 200, {"do": "silent"}, timeout_ms=1)
     api("putChild", 201, NOWHERE | {"channel": True, "groups": ["web"]}, name="absent")

@@ -129,4 +129,4 @@ def test_a_node_relays_calls_only_for_its_current_assignments(cluster):
     now = cluster.child("own")["epoch"]
     for node, epoch, status in (("n1", now, 200), ("n2", now, 409), ("n1", now - 1, 409)):
         query = f"from=own&to=own&epoch={epoch}&timeout_ms=60000"
-        cluster.api("POST", f"/v1/agents/{node}/calls?{query}", "1", (status,))
+        cluster.api("POST", f"/v1/agents/{node}/call?{query}", "1", (status,))

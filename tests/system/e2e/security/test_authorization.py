@@ -72,7 +72,7 @@ ALLOWED = {
         DELETE blobs/{sha256}, POST secrets/reseal, GET blobs/{sha256}/content""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
-        "POST agents/{name}/reports, POST agents/{name}/calls, GET agents/{name}/blobs/{sha256}"
+        "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}"
     ),
     "": (
         "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
@@ -201,6 +201,8 @@ def test_every_route_requires_its_documented_right(cluster):
         route = routes[key]
         operation = paths[route["path"]][route["method"].lower()]
         path, body = example(route, operation, names)
+        if "x-try-query" in operation and "?" not in path:
+            path += "?" + operation["x-try-query"]
         tried = caller in allowed[key] and "parameters/dry_run" in json.dumps(operation)
         answer = send_request(
             connection, route["method"], path + "?dry_run" * tried, body, callers[caller]
