@@ -148,5 +148,6 @@ void workers_deliver(struct request *request, bool call, const char *service, co
 
 void workers_call(struct request *request)
 {
-    workers_deliver(request, true, request->arguments[0], request->arguments[1]);
+    if (request_flag(request, "stale", &request->stale))
+        workers_deliver(request, true, request->arguments[0], request->arguments[1]);
 }

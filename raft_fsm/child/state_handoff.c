@@ -99,12 +99,13 @@ static const char *find_failure(const Brood__HandoffResponse *response)
 }
 
 static void apply_response(struct state *state, struct child_record *next,
-                           const Brood__HandoffResponse *response)
+                           const Brood__ChildStatus *status)
 {
+    const Brood__HandoffResponse *response = status->handoff;
     const char *failure = find_failure(response);
     if (failure != NULL) {
         bool declined = response->kind == RESPONSE(IGNORE);
-        if (next->want_down) lose_state(state, next, failure);
+        if (next->want_down || status->ended) lose_state(state, next, failure);
         else cancel_stop(state, next, declined ? "handoff_ignored" : "handoff_failed", failure);
         return;
     }
@@ -153,7 +154,7 @@ void handoff_apply_status(struct state *state, struct child_record *next,
         string_set(&next->rare->handoff_error, status->handoff_trouble);
         state_note_child(state, next, "handoff_failed", status->handoff_trouble);
     }
-    if (is_response(next, status)) apply_response(state, next, status->handoff);
+    if (is_response(next, status)) apply_response(state, next, status);
 }
 
 void handoff_apply_end(struct state *state, struct child_record *next,
