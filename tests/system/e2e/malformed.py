@@ -100,7 +100,8 @@ def requests(operation):
     yield example._replace(method="PROPFIND"), (404, 405), ""
     yield operation.request(unheard_of=1), (400,), "/unheard_of"
     for name in operation.arguments:
-        for bad in ("Not So!", "x" * 300, "../x", '"', b"\xff", b"a\0b"):
+        texts = ("a\nb", "..") if name == "key" else ("Not So!", "../x", '"')
+        for bad in (*texts, "x" * 300, b"\xff", b"a\0b"):
             # Its token is for one name.
             yield operation.request(**{name: bad}), (403, 400) if operation.id == "joinNode" else (
                 400,
