@@ -28,6 +28,11 @@
 #define PRUNE_MS (UINT64_C(3600) * 1000)
 /* A service manager may signal all our processes at once: wait for the warden's order to leave. */
 #define RESTART_MS 500
+/* Before a restart the agent waits for a moment without calls. If none comes, it holds new calls
+ * back, but for less than their default timeout. The warden's limit is longer (reload.c). */
+#define DRAIN_REFUSE_MS 5000
+#define DRAIN_END_MS 8000
+#define DRAIN_POLL_MS 5
 #define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* for children that have left this node */
 
 /* ---------------------------------------------------------------- the registration */
@@ -257,7 +262,11 @@ static void on_data_found(const char *name, void *data)
 static void on_exit_soon(void *data)
 {
     struct agent *agent = data;
-    uv_stop(&agent->loop);
+    uint64_t now_ms = clock_boot_ms(), waited_ms = now_ms - agent->restarting_since_ms;
+    if (agent->restarting && waited_ms < DRAIN_END_MS &&
+        !agent_http_drain(agent->http, waited_ms >= DRAIN_REFUSE_MS))
+        deadline_set(&agent->exit_soon, now_ms + DRAIN_POLL_MS);
+    else uv_stop(&agent->loop);
 }
 
 /* Only a signal from the warden makes the node leave. A signal from any other sender terminates
@@ -272,6 +281,7 @@ static void on_stop_signal(bool from_warden, void *data)
                   "keep running; to stop the children too, signal the warden (pid %d)",
                   (int)getppid());
         agent->restarting = true;
+        agent->restarting_since_ms = clock_boot_ms();
         deadline_set(&agent->exit_soon, clock_boot_ms() + RESTART_MS);
     }
 }
@@ -610,7 +620,8 @@ int agent_main(const struct agent_options *options)
         g_warning("cannot start the agent: %s", error->message);
     }
     if (agent.restarting && !agent.warden_lost) {
-        logs_close(agent.logs); /* flushes; the next agent takes over the rest */
+        agent_http_close(agent.http); /* tells the servers which messages to send again */
+        logs_close(agent.logs);       /* flushes; the next agent takes over the rest */
         log_flush();
         _exit(0);
     }

@@ -1,10 +1,11 @@
 #include "agent/agent_http.h"
 #include "agent/logs/log_request.h"
-#include "agent/messages/message_request.h"
+#include "agent/messages/server_link.h"
 #include "lib/base/message.h"
 #include "lib/base/origin.h"
 #include "lib/httpd/connections.h"
 #include "lib/httpd/driver.h"
+#include "lib/httpd/link.h"
 #include "lib/httpd/listener.h"
 #include "lib/httpd/problem.h"
 #include "lib/model/json/json.h"
@@ -13,12 +14,10 @@
 #include <string.h>
 
 #define CONNECTIONS_MAX 1024u
-#define MESSAGE_REQUESTS_MAX 512u /* the rest is for logs and idle connections */
 #define CONNECTION_BYTES ((size_t)32 * 1024)
 #define TICK_MS 1000
 #define PATH_BEGIN "/v1/children/"
 #define PATH_END "/logs"
-#define PATH_MESSAGES "/v1/messages"
 #define PATH_USAGE "/v1/usage"
 #define PATH_METRICS "/metrics"
 #define METRICS_CLIENT "metrics" /* the client whose certificate may read PATH_METRICS */
@@ -30,15 +29,15 @@ struct agent_http {
     struct logs *logs;
     struct agent_http_hooks hooks;
     GHashTable *requests; /* set of struct pending */
-    unsigned message_requests;
+    struct server_links links;
     bool closing;
 };
 
-/* The request in progress on a connection: `log` or `message`. */
+/* The request in progress on a connection: `log` or `link`. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
-    struct message_request *message;
+    struct server_link *link;
 };
 
 /* ---------------------------------------------------------------- responses */
@@ -125,32 +124,17 @@ static enum MHD_Result begin_logs(struct agent_http *http, struct MHD_Connection
     return MHD_YES; /* a worker thread is reading */
 }
 
-static enum MHD_Result begin_messages(struct agent_http *http, struct MHD_Connection *connection,
-                                      void **slot)
+static enum MHD_Result begin_link(struct agent_http *http, struct MHD_Connection *connection,
+                                  void **slot)
 {
-    struct message_request_hooks hooks = {http->hooks.channels, http, runs, wake};
-    if (http->message_requests >= MESSAGE_REQUESTS_MAX)
-        return respond_problem(connection, FAULT_THROTTLED, "",
-                               "too many message requests are in progress");
-    http->message_requests += 1;
-    *slot = pending_open(http, connection,
-                         (struct pending){.message = message_request_open(connection, &hooks)});
-    return MHD_YES; /* the body follows */
-}
-
-static enum MHD_Result continue_messages(struct message_request *request,
-                                         struct MHD_Connection *connection, const char *body,
-                                         size_t *body_size)
-{
-    struct fault fault = {.code = FAULT_NONE};
-    if (*body_size > 0) {
-        message_request_append(request, body, *body_size);
-        *body_size = 0;
-        return MHD_YES;
-    }
-    if (!message_request_has_begun(request) && !message_request_begin(request, &fault))
-        return respond_fault(connection, &fault);
-    return message_request_is_ready(request) ? message_request_respond(request) : MHD_YES;
+    if (g_strcmp0(MHD_lookup_connection_value(connection, MHD_HEADER_KIND, "Upgrade"),
+                  LINK_PROTOCOL) != 0)
+        return respond_problem(connection, FAULT_INVALID, "",
+                               "the Upgrade header must be " LINK_PROTOCOL);
+    struct server_link *link = server_link_open(&http->links, connection);
+    if (link == NULL) return MHD_NO;
+    *slot = pending_open(http, connection, (struct pending){.link = link});
+    return MHD_YES;
 }
 
 /* A request that is not ready here was resumed because the daemon is closing. */
@@ -213,28 +197,21 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
                      METRICS_CLIENT);
 }
 
-static bool has_begun(const struct pending *pending)
-{
-    return pending != NULL && (pending->log != NULL || message_request_has_begun(pending->message));
-}
-
 static enum MHD_Result on_request(void *data, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *body,
                                   size_t *body_size, void **slot)
 {
     struct agent_http *http = data;
     struct pending *pending = *slot;
-    (void)version;
-    if (http->closing && !has_begun(pending)) return MHD_NO; /* it would suspend the connection */
-    if (pending != NULL && pending->message != NULL)
-        return continue_messages(pending->message, connection, body, body_size);
+    (void)version, (void)body;
+    if (http->closing && pending == NULL) return MHD_NO; /* it would suspend the connection */
+    if (pending != NULL && pending->link != NULL) return MHD_NO; /* the link has ended */
     if (pending != NULL) return continue_logs(pending, connection);
     struct fault fault;
     if (!check_sender(http, connection, path, &fault)) return respond_fault(connection, &fault);
-    bool is_post = strcmp(method, MHD_HTTP_METHOD_POST) == 0;
-    if (strcmp(path, PATH_MESSAGES) == 0 && is_post) return begin_messages(http, connection, slot);
+    if (strcmp(path, LINK_PATH) == 0) return begin_link(http, connection, slot);
     if (*body_size > 0) {
-        *body_size = 0; /* no other route accepts a body */
+        *body_size = 0; /* no route accepts a body */
         return MHD_YES;
     }
     bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
@@ -261,10 +238,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     connections_find(connection)->request = NULL;
     g_hash_table_remove(http->requests, pending);
     if (pending->log != NULL) log_request_close(pending->log);
-    if (pending->message != NULL) {
-        message_request_close(pending->message);
-        http->message_requests -= 1;
-    }
+    else server_link_free(pending->link);
     g_free(pending);
     *slot = NULL;
 }
@@ -273,8 +247,7 @@ static bool on_disconnect(void *data)
 {
     const struct pending *pending = data;
     if (pending->log != NULL) log_request_disconnected(pending->log);
-    else message_request_end(pending->message);
-    return has_begun(pending);
+    return true; /* a link notices it by itself */
 }
 
 static void on_tick(void *data)
@@ -329,6 +302,8 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
     http->loop = loop;
     http->logs = logs;
     http->hooks = *hooks;
+    http->links = (struct server_links){
+        .loop = loop, .channels = hooks->channels, .data = http, .runs = runs, .wake = wake};
     http->address = with_port(address, port);
     http->requests = g_hash_table_new(NULL, NULL);
     struct http_driver_options options = {
@@ -360,6 +335,12 @@ const char *agent_http_address(const struct agent_http *http)
     return http->address;
 }
 
+bool agent_http_drain(struct agent_http *http, bool refuse)
+{
+    http->links.refusing = refuse || !channels_are_busy(http->hooks.channels);
+    return !channels_are_busy(http->hooks.channels);
+}
+
 void agent_http_close(struct agent_http *http)
 {
     if (http == NULL) return;
@@ -368,7 +349,7 @@ void agent_http_close(struct agent_http *http)
     for (GList *link = requests; link != NULL; link = link->next) {
         const struct pending *pending = link->data; /* a suspended one cannot be closed */
         if (pending->log != NULL) log_request_end(pending->log);
-        if (pending->message != NULL) message_request_end(pending->message);
+        else server_link_end(pending->link);
     }
     http_driver_close(http->driver);
     free_http(http);

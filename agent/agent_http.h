@@ -3,7 +3,7 @@
  * libmicrohttpd without a thread, driven by the loop. Loop thread only.
  *
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
- *     POST /v1/messages, see message_request.h
+ *     GET /v1/messages, which upgrades the connection: see server_link.h
  *     GET /v1/usage?name=CHILD&history=0|1
  *     GET /metrics
  *     GET /livez
@@ -43,6 +43,9 @@ struct agent_http *agent_http_open(uv_loop_t *loop, const char *address, struct 
 const char *agent_http_address(const struct agent_http *http);
 /* Returns the digest of the TLS key, for the registration; NULL without TLS. */
 const char *agent_http_key(const struct agent_http *http);
+/* Before the agent restarts: returns whether all calls have finished. If so, or with `refuse`, new
+ * messages are refused, and their servers keep them for the next agent. */
+bool agent_http_drain(struct agent_http *http, bool refuse);
 /* Ends all requests and frees it. The loop must run once more to close its handles. Accepts NULL.
  */
 void agent_http_close(struct agent_http *http);

@@ -81,6 +81,7 @@ struct agent {
     bool leaving;                    /* a clean leave has been requested */
     bool stops_all, reporting_leave; /* later stages of the leave: stops, final report */
     bool restarting;                 /* only the agent exits; the warden starts another */
+    uint64_t restarting_since_ms;
     bool warden_lost, finished;
 };
 

@@ -63,7 +63,7 @@ agent_libagent_a_SOURCES = \
 	agent/messages/channel.c agent/messages/channel.h \
 	agent/messages/handoff.c agent/messages/handoff.h \
 	agent/messages/outbound.c agent/messages/outbound.h \
-	agent/messages/message_request.c agent/messages/message_request.h \
+	agent/messages/server_link.c agent/messages/server_link.h \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/lease_holder.c agent/session/lease_holder.h \
 	agent/session/witness_socket.c agent/session/witness_socket.h \

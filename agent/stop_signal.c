@@ -11,9 +11,8 @@ static volatile sig_atomic_t from_warden, from_others;
 
 static void on_signal(int number, siginfo_t *info, void *context)
 {
-    (void)number;
     (void)context;
-    if (info->si_pid == getppid()) from_warden = 1;
+    if (info->si_pid == getppid() && number != SIGUSR1) from_warden = 1;
     else from_others = 1;
     uv_async_send(&waker.async);
 }
@@ -43,6 +42,7 @@ static void listen_to(void (*handler)(int, siginfo_t *, void *))
     }
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
+    sigaction(SIGUSR1, &action, NULL);
 }
 
 void stop_signal_open(uv_loop_t *loop, stop_signal_function *received, void *data)

@@ -7,7 +7,7 @@
 #include <uv.h>
 
 /* Called in the loop. A signal from the warden requests a leave; any other terminates only this
- * process. */
+ * process. So does SIGUSR1, which the warden sends for a reload. */
 typedef void stop_signal_function(bool from_warden, void *data);
 void stop_signal_open(uv_loop_t *loop, stop_signal_function *received, void *data);
 void stop_signal_close(void);

@@ -337,7 +337,6 @@ paths:
           description: "Timeout for the whole group"
           schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -349,7 +348,6 @@ paths:
         "202":
           description: "The number of members that received the message"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Published"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -371,7 +369,6 @@ paths:
           description: "Timeout for the whole group"
           schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -383,7 +380,6 @@ paths:
         "200":
           description: "Each member’s result, successful or not"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Replies"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
@@ -1871,10 +1867,9 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: timeout_ms
           in: query
-          description: "How long to wait for space in the child’s socket"
+          description: "How long to wait for the child, and for space in its socket"
           schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -1886,20 +1881,19 @@ paths:
         "202":
           description: "Written to the child’s socket"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/SendResponse"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The child’s spec has no channel, or the child has closed it"
+          description: "The child’s spec has no channel, the child has closed it, or the child is stopped, completed or failed"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
         "429":
           description: "Too many messages are already pending for the child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503":
-          description: "The child is not running, or its agent is unreachable; nothing was delivered"
+          description: "The child did not become ready and reachable within the timeout; nothing was delivered"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504":
           description: "timeout: the child is not reading; unknown_outcome: its process exited during the request"
@@ -1915,10 +1909,9 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - name: timeout_ms
           in: query
-          description: "How long to wait for the reply"
+          description: "How long to wait for the child and its reply"
           schema: {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}
         - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: true
@@ -1930,20 +1923,19 @@ paths:
         "200":
           description: "The reply’s body: any JSON"
           content: {"application/json": {"schema": {"description": "The child’s reply"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The child’s spec has no channel, or the child has closed it"
+          description: "The child’s spec has no channel, the child has closed it, or the child is stopped, completed or failed"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
         "429":
           description: "Too many messages are already pending for the child"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503":
-          description: "The child is not running, or its agent is unreachable; nothing was delivered"
+          description: "The child did not become ready and reachable within the timeout; nothing was delivered"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "504":
           description: "timeout: the child did not reply in time, but may still act on the call; unknown_outcome: its process exited during the request"

@@ -1,5 +1,6 @@
 #include "http/http_thread.h"
 
+#include "http/agent_links.h"
 #include "http/forward.h"
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
@@ -14,6 +15,8 @@
 #define DESCRIPTORS_KEPT 256u                /* for the log, snapshots and other servers */
 #define CONNECTION_BYTES ((size_t)16 * 1024) /* wiped after each request */
 #define TICK_MS 2000
+#define CLOSE_MS 10000 /* for the calls in progress */
+#define CLOSE_POLL_MS 10
 #define EVENTS_AT_ONCE 256
 
 /* ------------------------------------------------------------------ waiting requests */
@@ -254,7 +257,7 @@ static struct http_driver *open_driver(struct http_thread *thread, int listen_fd
     struct http_driver_options options = {
         .listen_fd = listen_fd,
         .tls = thread->server->options.tls,
-        .connections_max = connections_max(thread->server->options.threads),
+        .connections_max = thread->connections_max,
         .connection_bytes = CONNECTION_BYTES,
         .tick_ms = TICK_MS,
         .data = thread,
@@ -272,7 +275,10 @@ static struct http_driver *open_driver(struct http_thread *thread, int listen_fd
 static void *thread_main(void *data)
 {
     struct http_thread *thread = data;
+    thread->links = agent_links_open(&thread->loop, thread->server->options.tls);
+    thread->backlogs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     uv_run(&thread->loop, UV_RUN_DEFAULT);
+    g_hash_table_unref(thread->backlogs);
     return NULL;
 }
 
@@ -300,22 +306,34 @@ static void client_closed(void *data)
     uv_walk(&thread->loop, close_handle, NULL);
 }
 
-/* In the thread: responds to all waiting requests, flushes the responses, and closes the handles so
- * that the loop ends. */
+/* Responds to all waiting requests, except for calls that a child may be working on. Once there are
+ * none, flushes the responses and closes the handles, so that the loop ends. */
+static void continue_closing(uv_timer_t *timer)
+{
+    struct http_thread *thread = timer->data;
+    bool has_time = http_thread_now_ms(thread) < thread->close_by_ms, has_calls = false;
+    for (struct request *request = thread->requests; request != NULL; request = request->next)
+        if (has_time && request->maybe_delivered > 0) has_calls = true;
+        else request_abort(request);
+    if (has_calls) return;
+    uv_timer_stop(timer);
+    http_driver_close(thread->driver);
+    thread->driver = NULL;
+    agent_links_close(thread->links);
+    client_close(thread->client, client_closed, thread);
+}
+
 static void close_thread(struct http_thread *thread)
 {
     thread->closing = true;
     g_mutex_lock(&thread->mutex);
     thread->closed = true; /* operations that finish from now on are discarded */
     g_mutex_unlock(&thread->mutex);
-    for (struct request *request = thread->requests, *next = NULL; request != NULL;
-         request = next) {
-        next = request->next;
-        request_abort(request);
-    }
-    http_driver_close(thread->driver);
-    thread->driver = NULL;
-    client_close(thread->client, client_closed, thread);
+    thread->close_by_ms = http_thread_now_ms(thread) + CLOSE_MS;
+    uv_timer_init(&thread->loop, &thread->close_timer);
+    thread->close_timer.data = thread;
+    uv_timer_start(&thread->close_timer, continue_closing, CLOSE_POLL_MS, CLOSE_POLL_MS);
+    continue_closing(&thread->close_timer);
 }
 
 bool http_thread_open(struct http_thread *thread, struct http_server *server, unsigned number,
@@ -323,6 +341,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
 {
     thread->server = server;
     thread->plane = server->plane;
+    thread->connections_max = connections_max(server->options.threads);
     g_snprintf(thread->request_prefix, sizeof thread->request_prefix, "%" G_GINT64_MODIFIER "x-%u-",
                server->opened_ms, number);
     thread->request_prefix_size = strlen(thread->request_prefix);

@@ -22,7 +22,6 @@ struct pending_operation {
     struct http_thread *thread;
     struct request *request; /* NULL: nobody waits for it any more */
     void (*finished)(struct request *request, struct operation *operation);
-    uint64_t linger_until_ms;       /* of the loop; 0: the request does not linger */
     struct pending_operation *next; /* in the queue of those that are done */
 };
 
@@ -37,6 +36,8 @@ struct http_thread {
     uv_async_t async;
     struct http_driver *driver; /* NULL: it has been closed */
     struct client *client;
+    struct agent_links *links;
+    unsigned connections_max;
 
     struct waiters *waiters;
     uint64_t events_position;         /* in the ring: up to where waiters have been notified */
@@ -45,6 +46,8 @@ struct http_thread {
     struct request *requests;                              /* all that exist */
     unsigned open_count, suspended_count, lingering_count; /* of these */
     bool closing;
+    uv_timer_t close_timer; /* while it is closing, and calls are in progress */
+    uint64_t close_by_ms;
 
     struct server_status status;
     uint64_t status_at_ms; /* when it was read, in the loop's time */
@@ -56,6 +59,7 @@ struct http_thread {
     size_t request_prefix_size;
 
     unsigned deliveries;    /* messages to children that are in progress */
+    GHashTable *backlogs;   /* name → unsigned: how many of these go to that name */
     unsigned usage_surveys; /* requests for resource usage that wait for agents */
     unsigned event_streams;
     struct response_budget assignment_budget;
@@ -84,7 +88,8 @@ struct http_server {
 /* Takes ownership of the listening socket, also when it fails. */
 bool http_thread_open(struct http_thread *thread, struct http_server *server, unsigned number,
                       int listen_fd, GError **error);
-/* Ends all requests and joins. The struct stays, for operations that come back late. */
+/* Lets calls finish, ends all other requests, and joins. The struct stays, for operations that come
+ * back late. */
 void http_thread_close(struct http_thread *thread);
 void http_thread_clear(struct http_thread *thread);
 /* From the control plane's loop: the state, the leadership or the failure has changed. */

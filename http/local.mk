@@ -1,6 +1,7 @@
 # http: the REST API; api/ has one file for each resource.
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
+	http/agent_links.c http/agent_links.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
 	http/http_thread.c http/http_thread.h \

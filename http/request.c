@@ -279,8 +279,8 @@ static void set_suspended(struct request *request, bool suspended, bool lingers)
 
 static bool may_linger(const struct request *request)
 {
-    return http_driver_may_linger(request->thread->driver) && request->pending != NULL &&
-           http_thread_now_ms(request->thread) < request->pending->linger_until_ms;
+    return http_driver_may_linger(request->thread->driver) &&
+           http_thread_now_ms(request->thread) < request->linger_until_ms;
 }
 
 enum MHD_Result request_handle(void *cls, struct MHD_Connection *connection, const char *url,
@@ -512,7 +512,7 @@ struct operation *request_start_operation(struct request *request, operation_fin
 void request_barrier(struct request *request, operation_finished finished)
 {
     struct operation *operation = request_start_operation(request, finished);
-    request->pending->linger_until_ms = http_thread_now_ms(request->thread) + HTTP_LINGER_MS;
+    request->linger_until_ms = http_thread_now_ms(request->thread) + HTTP_LINGER_MS;
     proposals_barrier(request->thread->plane->proposals, operation);
 }
 
@@ -697,7 +697,8 @@ void request_abort(struct request *request)
     /* A pending write may yet be applied, and one that waits for its child already was. */
     bool begun = request->pending != NULL || request->call != NULL || request->woken != NULL ||
                  request->cancel != NULL;
-    bool unknown = begun && request->begun && request->method != HTTP_GET;
+    bool unknown = begun && request->begun && request->method != HTTP_GET &&
+                   (!request->route->delivers || request->maybe_delivered > 0);
 
     request_stop_waiting(request);
     if (request->streaming) {

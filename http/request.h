@@ -68,11 +68,13 @@ struct request {
     bool streaming;
 
     /* Progress. */
-    bool examined;  /* it has passed the gate, or was refused */
-    bool refused;   /* the response is a refusal that waits for the rest of the body */
-    bool begun;     /* the body is complete, the handler has been called */
-    bool suspended; /* it waits for request_resume */
-    bool lingers;   /* suspended, but libmicrohttpd is not told and keeps calling */
+    bool examined;            /* it has passed the gate, or was refused */
+    bool refused;             /* the response is a refusal that waits for the rest of the body */
+    bool begun;               /* the body is complete, the handler has been called */
+    bool suspended;           /* it waits for request_resume */
+    bool lingers;             /* suspended, but libmicrohttpd is not told and keeps calling */
+    uint64_t linger_until_ms; /* of the loop; 0: the request does not linger */
+    unsigned maybe_delivered; /* children that may have received its message */
     bool waited;
     bool disconnected; /* a stream ends when its content reader is called next */
     struct waiter waiter;

@@ -179,6 +179,10 @@ void response_problem_document(struct request *request, Brood__Problem problem)
 {
     size_t size = 0;
     problem.request_id = request->id;
+    const char *answer = request->maybe_delivered > 0 ? "\"unknown\"" : "\"no\"";
+    Brood__JsonValue *delivered = JSON_VALUE(answer, strlen(answer));
+    if (request->route != NULL && request->route->delivers) problem.delivered = delivered;
+    if (request->maybe_delivered > 0) problem.retryable = false;
     char *text = json_encode_text(&problem.base, &size);
     text = indent_if_pretty(request, text, &size);
     response_text(request, problem.status, PROBLEM_CONTENT_TYPE, text, size);

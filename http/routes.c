@@ -19,6 +19,7 @@
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
 #define WAITS_STABLE(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "stable_ms"}
+#define DELIVERS .where = HERE, .delivers = true, .body_max = LIMIT_MESSAGE_BYTES
 #define PAGES "limit", "cursor"
 
 /* Right and scope are pasted into names, so a row without them does not compile. */
@@ -40,10 +41,10 @@ const struct route routes[] = {
           .goal = GOAL_RUNNING,
           .parameters = {WAIT, "stable_ms", "since", "revision", "run", "after_epoch"}),
     ROUTE(POST, NAME "/check", READ, CHILD, .where = ON_LEADER, .handle = names_check),
-    ROUTE(POST, NAME "/messages", CALL, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_send,
-          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
-    ROUTE(POST, NAME "/call", CALL, CHILD, .where = ON_LEADER_OR_STALE, .handle = names_call,
-          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
+    ROUTE(POST, NAME "/messages", CALL, CHILD, DELIVERS, .handle = names_send,
+          .parameters = {"timeout_ms"}),
+    ROUTE(POST, NAME "/call", CALL, CHILD, DELIVERS, .handle = names_call,
+          .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/children", READ, EACH, .where = ON_LEADER_OR_STALE, .handle = children_list,
           .interest = children_interest,
@@ -114,8 +115,8 @@ const struct route routes[] = {
           .goal = GOAL_READY, .parameters = {"timeout_ms", "async"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, .where = ON_LEADER, .handle = workers_delete,
           WAITS(REMOVED)),
-    ROUTE(POST, WORKER "/call", CALL, CHILD, .where = HERE, .handle = workers_call,
-          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
+    ROUTE(POST, WORKER "/call", CALL, CHILD, DELIVERS, .handle = workers_call,
+          .parameters = {"timeout_ms"}),
 
     ROUTE(GET, "/v1/supervisors", READ, EACH, .where = ON_LEADER_OR_STALE,
           .handle = supervisors_list, .interest = supervisors_interest, .parameters = {PAGES}),
@@ -135,10 +136,10 @@ const struct route routes[] = {
     ROUTE(DELETE, GROUP "/members/{name}", DEPLOY, EACH, .where = ON_LEADER,
           .handle = groups_leave),
 
-    ROUTE(POST, GROUP "/messages", CALL, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_send,
-          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
-    ROUTE(POST, GROUP "/call", CALL, GROUP, .where = ON_LEADER_OR_STALE, .handle = groups_call,
-          .body_max = LIMIT_MESSAGE_BYTES, .parameters = {"timeout_ms"}),
+    ROUTE(POST, GROUP "/messages", CALL, GROUP, DELIVERS, .handle = groups_send,
+          .parameters = {"timeout_ms"}),
+    ROUTE(POST, GROUP "/call", CALL, GROUP, DELIVERS, .handle = groups_call,
+          .parameters = {"timeout_ms"}),
 
     ROUTE(POST, "/v1/apply", DEPLOY, EACH, .readers_may_try = true, .where = ON_LEADER,
           .handle = manifests_apply, .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
@@ -255,8 +256,7 @@ const struct route routes[] = {
           .handle = agents_blob),
     ROUTE(POST, "/v1/agents/{name}/reports", AGENT, NONE, .where = ON_LEADER,
           .handle = agents_report),
-    ROUTE(POST, "/v1/agents/{name}/call", AGENT, NONE, .where = HERE, .handle = agents_call,
-          .body_max = LIMIT_MESSAGE_BYTES,
+    ROUTE(POST, "/v1/agents/{name}/call", AGENT, NONE, DELIVERS, .handle = agents_call,
           .parameters = {"from", "epoch", "to", "key", "timeout_ms"}),
 
     ROUTE(GET, "/livez", PUBLIC, NONE, .where = HERE, .handle = health_live),
@@ -347,14 +347,14 @@ const char *const *routes_common_parameters(const struct route *route)
     static const char *const read[] = {"pretty", "stale",     "consistent", "redirect",
                                        "index",  "min_index", "wait_ms",    NULL};
     static const char *const whole[] = {"pretty", "stale", "min_index", "wait_ms", NULL};
-    static const char *const message[] = {"pretty", "stale", "redirect", NULL};
+    static const char *const stale[] = {"pretty", "stale", "redirect", NULL};
     static const char *const write[] = {"pretty", "dry_run", "redirect", NULL};
     if (route->interest != NULL) return read;
     switch (route->where) {
     case HERE: return local;
     case HERE_CAUGHT_UP: return whole;
     case ON_LEADER: return write;
-    case ON_LEADER_OR_STALE: return message;
+    case ON_LEADER_OR_STALE: return stale;
     }
     g_assert_not_reached();
 }

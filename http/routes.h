@@ -65,6 +65,7 @@ struct route {
     enum route_scope scope;
     bool servers_too;     /* a server may call it without the right */
     bool readers_may_try; /* with ?dry_run, `read` is enough: see access_dry_run */
+    bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
     enum route_where where;
     bool leader_knows_more; /* needs the leader's own data, so ?consistent is forwarded too */
     /* Responds now or later. For a read, the state is as recent as the request requires. */

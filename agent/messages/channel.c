@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #define READ_BYTES (64u * 1024) /* from one child in one turn of the loop */
+#define WRITE_LINES 64          /* in one system call */
 #define LAST_WORDS_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
 
@@ -23,13 +24,15 @@ struct channels {
     GHashTable *paused;      /* set of struct connection */
     GSequence *due;          /* struct channel_call, by due_ms */
     struct deadline timer;
+    GQueue unflushed; /* struct connection: lines were queued in this turn of the loop */
+    uv_idle_t flush;
     channel_relay relay;
     void *relay_data;
     uint64_t last_id;
     bool (*gate_is_open)(const char *name, void *data);
     void *gate_data;
     size_t waiting_bytes;
-    unsigned handles; /* open ones: the timer's, and one for each connection */
+    unsigned handles; /* open ones: the timer, `flush`, and one for each connection */
     bool closing;
 };
 
@@ -43,7 +46,11 @@ struct connection {
     bool closing;
     unsigned own_calls; /* made by the child, and in progress */
     bool warned;
-    GQueue outgoing; /* struct outgoing */
+    int events;   /* that `poll` watches */
+    bool blocked; /* the socket is full */
+    uint64_t written_bytes;
+    uint64_t unread_bytes; /* at least so many of the last ones will never be read */
+    GQueue outgoing;       /* struct outgoing */
     size_t waiting_bytes;
     GQueue calls; /* struct channel_call, in the order of their ids */
     struct channel_reader reader;
@@ -65,6 +72,7 @@ struct channel_call {
     uint64_t due_ms;
     struct outgoing *outgoing; /* NULL: written */
     uint64_t id;               /* 0: done when written */
+    uint64_t end_offset;       /* `written_bytes` after its line was written */
     const char *const *responses;
     channel_done done;
     void *data;
@@ -124,7 +132,8 @@ static void wake_again(struct channels *channels)
     g_hash_table_iter_init(&iterator, channels->paused);
     while (g_hash_table_iter_next(&iterator, &key, NULL))
         due_ms = MIN(due_ms, ((struct connection *)key)->window_ms + CHANNEL_READ_MS);
-    deadline_set(&channels->timer, due_ms);
+    if (due_ms < channels->timer.due_ms)
+        deadline_set(&channels->timer, due_ms); /* early is harmless */
 }
 
 static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
@@ -198,8 +207,14 @@ static void connection_close(struct connection *connection)
     uv_poll_stop(&connection->poll);
     g_hash_table_remove(channels->paused, connection);
     g_hash_table_remove(channels->connections, connection->name);
-    while (!g_queue_is_empty(&connection->calls))
-        call_finish(g_queue_peek_head(&connection->calls), CHANNEL_ENDED, NULL);
+    g_queue_remove_all(&channels->unflushed, connection);
+    while (!g_queue_is_empty(&connection->calls)) {
+        struct channel_call *call = g_queue_peek_head(&connection->calls);
+        bool unread = call->outgoing != NULL
+                          ? call->outgoing->written == 0 || connection->unread_bytes > 0
+                          : connection->written_bytes - call->end_offset < connection->unread_bytes;
+        call_finish(call, unread ? CHANNEL_CLOSED : CHANNEL_ENDED, NULL);
+    }
     while (!g_queue_is_empty(&connection->outgoing))
         outgoing_drop(connection, g_queue_peek_head(&connection->outgoing));
     uv_close((uv_handle_t *)&connection->poll, on_connection_closed);
@@ -245,11 +260,15 @@ static bool handle_line(const char *text, size_t size, void *data)
         warn_once(connection, fault.detail);
         return true;
     }
+    line.too_large |= connection->reader.too_long;
+    /* The warden writes this line after the process has exited: see WARDEN_UNREAD_LINE. */
+    if (strcmp(line.type, "unread") == 0) connection->unread_bytes = line.id;
     if (strcmp(line.type, "call") == 0 && connection->channels->relay != NULL)
         relay_call(connection, &line);
     for (GList *link = connection->calls.head; link != NULL; link = link->next) {
         if (!is_response(link->data, &line)) continue;
-        call_finish(link->data, CHANNEL_DONE, &line);
+        if (line.too_large) call_finish(link->data, CHANNEL_TOO_LARGE, NULL);
+        else call_finish(link->data, CHANNEL_DONE, &line);
         break;
     }
     return !connection->closing;
@@ -262,12 +281,13 @@ static enum got read_once(struct connection *connection)
     static char buffer[READ_BYTES];
     ssize_t size = recv(connection->fd, buffer, sizeof buffer, MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return GOT_NOTHING;
+    /* The other end was closed with unread data. The kernel does not say how much. */
+    if (size < 0 && errno == ECONNRESET)
+        connection->unread_bytes = MAX(connection->unread_bytes, 1);
     if (size <= 0) return GOT_END;
-    uint64_t skipped = connection->reader.skipped;
     connection->active_ms = clock_boot_ms();
     connection->window_bytes += (size_t)size;
     channel_reader_feed(&connection->reader, buffer, (size_t)size, handle_line, connection);
-    if (connection->reader.skipped > skipped) warn_once(connection, "the line is too long");
     return GOT_BYTES;
 }
 
@@ -287,34 +307,75 @@ static void limit_rate(struct connection *connection)
 
 /* ---------------------------------------------------------------- writing */
 
-/* False: the other end is gone. */
-static bool write_some(struct connection *connection)
+/* Removes `size` written bytes from the queue. */
+static void mark_written(struct connection *connection, size_t size)
 {
-    while (!g_queue_is_empty(&connection->outgoing)) {
+    while (size > 0) {
         struct outgoing *outgoing = g_queue_peek_head(&connection->outgoing);
-        size_t size;
-        const char *line = g_bytes_get_data(outgoing->line, &size);
-        ssize_t written = send(connection->fd, line + outgoing->written, size - outgoing->written,
-                               MSG_DONTWAIT | MSG_NOSIGNAL);
-        if (written < 0) return errno == EAGAIN || errno == EINTR || errno == ENOBUFS;
-        outgoing->written += (size_t)written;
-        if (outgoing->written < size) continue;
+        size_t left = g_bytes_get_size(outgoing->line) - outgoing->written, part = MIN(size, left);
+        outgoing->written += part;
+        connection->written_bytes += part;
+        size -= part;
+        if (part < left) return;
         struct channel_call *call = outgoing->call;
         outgoing_drop(connection, outgoing);
         if (call == NULL) continue;
         call->outgoing = NULL;
+        call->end_offset = connection->written_bytes;
         if (call->id == 0) call_finish(call, CHANNEL_DONE, NULL);
-        if (connection->closing) return true;
     }
-    return true;
+}
+
+/* An error does not close the connection: the child's last replies have yet to be read. */
+static void write_some(struct connection *connection)
+{
+    connection->blocked = false;
+    while (!connection->closing && !g_queue_is_empty(&connection->outgoing)) {
+        struct iovec parts[WRITE_LINES];
+        struct msghdr message = {.msg_iov = parts};
+        for (GList *link = connection->outgoing.head;
+             link != NULL && message.msg_iovlen < WRITE_LINES; link = link->next) {
+            const struct outgoing *outgoing = link->data;
+            size_t size;
+            char *line = (char *)g_bytes_get_data(outgoing->line, &size);
+            parts[message.msg_iovlen++] =
+                (struct iovec){line + outgoing->written, size - outgoing->written};
+            /* Its callback may change the queue, so it must be the last of this write. */
+            if (outgoing->call != NULL && outgoing->call->id == 0) break;
+        }
+        ssize_t written = sendmsg(connection->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+        if (written < 0) {
+            connection->blocked = errno != EPIPE;
+            return;
+        }
+        mark_written(connection, (size_t)written);
+    }
+}
+
+static void on_flush(uv_idle_t *idle)
+{
+    struct channels *channels = idle->data;
+    while (!g_queue_is_empty(&channels->unflushed)) {
+        struct connection *connection = g_queue_pop_head(&channels->unflushed);
+        write_some(connection);
+        watch(connection);
+    }
+    uv_idle_stop(idle);
+}
+
+static void read_rest(struct connection *connection)
+{
+    for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++)
+        if (read_once(connection) != GOT_BYTES) break;
 }
 
 static void on_poll(uv_poll_t *poll, int status, int events)
 {
     struct connection *connection = poll->data;
     bool open = status == 0;
+    if (!open) read_rest(connection);
     if (open && events & UV_READABLE) open = read_once(connection) != GOT_END;
-    if (open && !connection->closing && events & UV_WRITABLE) open = write_some(connection);
+    if (open && events & UV_WRITABLE) write_some(connection);
     if (connection->closing) return;
     if (!open) {
         g_message("channel name=%s epoch=%" PRIu64 " closed", connection->name, connection->epoch);
@@ -329,8 +390,9 @@ static void watch(struct connection *connection)
 {
     if (connection->closing) return;
     bool paused = g_hash_table_contains(connection->channels->paused, connection);
-    int events =
-        (paused ? 0 : UV_READABLE) | (g_queue_is_empty(&connection->outgoing) ? 0 : UV_WRITABLE);
+    int events = (paused ? 0 : UV_READABLE) | (connection->blocked ? UV_WRITABLE : 0);
+    if (events == connection->events) return; /* a restart takes two system calls */
+    connection->events = events;
     if (events == 0) uv_poll_stop(&connection->poll);
     else uv_poll_start(&connection->poll, events, on_poll);
 }
@@ -342,7 +404,12 @@ static struct outgoing *enqueue(struct connection *connection, GBytes *line)
     connection->waiting_bytes += g_bytes_get_size(line);
     connection->channels->waiting_bytes += g_bytes_get_size(line);
     g_queue_push_tail(&connection->outgoing, outgoing);
-    watch(connection); /* written later, so `done` cannot run before the caller returns */
+    /* It is written later, so `done` cannot run before the caller returns, and lines share a write.
+     */
+    if (connection->outgoing.length == 1) {
+        g_queue_push_tail(&connection->channels->unflushed, connection);
+        uv_idle_start(&connection->channels->flush, on_flush);
+    }
     return outgoing;
 }
 
@@ -363,7 +430,8 @@ static struct connection *find(struct channels *channels, const struct channel_o
     *refusal = CHANNEL_BUSY;
     if (connection->calls.length >= CHANNEL_CALLS_MAX ||
         connection->waiting_bytes + order->value.size > CHANNEL_QUEUE_BYTES ||
-        channels->waiting_bytes + order->value.size > CHANNEL_QUEUES_BYTES) {
+        (connection->blocked &&
+         channels->waiting_bytes + order->value.size > CHANNEL_QUEUES_BYTES)) {
         return NULL;
     }
     return connection;
@@ -421,6 +489,18 @@ bool channel_has_calls(struct channels *channels, const char *name)
 {
     const struct connection *connection = g_hash_table_lookup(channels->connections, name);
     return connection != NULL && connection->calls.length > 0;
+}
+
+static gboolean has_own_calls(void *name, void *connection, void *data)
+{
+    (void)name, (void)data;
+    return ((const struct connection *)connection)->own_calls > 0;
+}
+
+bool channels_are_busy(const struct channels *channels)
+{
+    return channels->waiting_bytes > 0 || !g_sequence_is_empty(channels->due) ||
+           g_hash_table_find(channels->connections, has_own_calls, NULL) != NULL;
 }
 
 void channel_expire_calls(struct channels *channels, const char *name)
@@ -500,8 +580,7 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
 {
     struct connection *connection = connection_of(channels, name, epoch, incarnation);
     if (connection == NULL) return;
-    for (unsigned i = 0; i < LAST_WORDS_READS && !connection->closing; i++)
-        if (read_once(connection) != GOT_BYTES) break;
+    read_rest(connection);
     connection_close(connection);
 }
 
@@ -518,6 +597,7 @@ void channels_redirect(struct channels *channels, const char *name, int socket, 
                send(socket, bytes, (size_t)unread, MSG_DONTWAIT | MSG_NOSIGNAL) == unread;
     }
     uv_poll_stop(&connection->poll); /* the handle stays, because the descriptor's number does */
+    connection->events = 0;
     if (good && dup3(socket, connection->fd, O_CLOEXEC) >= 0) {
         watch(connection);
         return;
@@ -552,7 +632,9 @@ struct channels *channels_open(uv_loop_t *loop)
     channels->paused = g_hash_table_new(NULL, NULL);
     channels->due = g_sequence_new(NULL);
     channels->last_id = clock_boot_ms() << IDS_PER_MS_BITS;
-    channels->handles = 1;
+    channels->handles = 2;
+    uv_idle_init(loop, &channels->flush);
+    channels->flush.data = channels;
     deadline_open(&channels->timer, loop, on_timer, channels);
     return channels;
 }
@@ -560,6 +642,11 @@ struct channels *channels_open(uv_loop_t *loop)
 static void on_timer_closed(uv_handle_t *handle)
 {
     release_handle(((struct deadline *)handle->data)->data);
+}
+
+static void on_flush_closed(uv_handle_t *handle)
+{
+    release_handle(handle->data);
 }
 
 void channels_close(struct channels *channels)
@@ -570,5 +657,6 @@ void channels_close(struct channels *channels)
     for (GList *link = connections; link != NULL; link = link->next)
         connection_close(link->data);
     deadline_set(&channels->timer, UINT64_MAX);
+    uv_close((uv_handle_t *)&channels->flush, on_flush_closed);
     uv_close((uv_handle_t *)&channels->timer.timer, on_timer_closed);
 }

@@ -21,7 +21,7 @@
 
 struct channels;
 struct channels *channels_open(uv_loop_t *loop);
-/* Ends all pending calls with CHANNEL_ENDED. Freed in a later loop iteration. Accepts NULL. */
+/* Ends all pending calls. Freed in a later loop iteration. Accepts NULL. */
 void channels_close(struct channels *channels);
 
 /* Sets the function that tells whether a child's gate is open. At a closed gate, calls and messages
@@ -41,13 +41,13 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
 
 enum channel_outcome {
-    CHANNEL_DONE,      /* the message was written, or the response has arrived */
-    CHANNEL_TIMEOUT,   /* it does not read, or does not respond */
-    CHANNEL_ENDED,     /* its process has ended, or closed the channel, before that */
-    CHANNEL_NONE,      /* there is no open channel of that name and epoch */
-    CHANNEL_CLOSED,    /* not delivered: the process does not take calls at present */
-    CHANNEL_BUSY,      /* too much is queued for the child */
-    CHANNEL_TOO_LARGE, /* the value is larger than LIMIT_MESSAGE_BYTES */
+    CHANNEL_DONE,    /* the message was written, or the response has arrived */
+    CHANNEL_TIMEOUT, /* it does not read, or does not respond */
+    CHANNEL_ENDED,   /* its process has ended, or closed the channel, before that */
+    CHANNEL_NONE,    /* there is no open channel of that name and epoch */
+    CHANNEL_CLOSED, /* not delivered: the gate is closed, or the process ended without reading it */
+    CHANNEL_BUSY,   /* too much is queued for the child */
+    CHANNEL_TOO_LARGE, /* the value or the response is larger than LIMIT_MESSAGE_BYTES */
 };
 
 /* `line` is the response (CHANNEL_DONE of a request or a call; otherwise NULL), borrowed for the
@@ -98,6 +98,9 @@ enum channel_unread channel_unread(struct channels *channels, const char *name, 
 /* Whether the child's channel is open, has no call in progress, and has been unused for `idle_ms`.
  * If so, the next such period begins. */
 bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms);
+
+/* Whether any line is queued, or any call to or from a child is in progress. */
+bool channels_are_busy(const struct channels *channels);
 
 /* Drops the line unless it is partly written. `done` is not called. */
 void channel_cancel(struct channel_call *call);

@@ -10,6 +10,8 @@
 #include "lib/base/log/trace.h"
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define SESSION_POLL_MS 10 /* how often a session without a cgroup is polled until it is empty */
@@ -25,8 +27,22 @@ void process_close_one(int *descriptor)
     *descriptor = -1;
 }
 
+/* Tells the agent which calls can safely go to the next process. The bytes are taken out, because a
+ * leftover process could still read them, and in one read, so that they are surely the last ones.
+ */
+static void report_unread(int peer)
+{
+    static char bytes[256 * 1024]; /* more than a socket holds by default */
+    if (shutdown(peer, SHUT_RD) != 0) return;
+    ssize_t unread = recv(peer, bytes, sizeof bytes, MSG_DONTWAIT);
+    if (unread <= 0 || (size_t)unread == sizeof bytes) return;
+    int size = snprintf(bytes, sizeof bytes, WARDEN_UNREAD_LINE, (int)unread);
+    send(peer, bytes, (size_t)size, MSG_DONTWAIT | MSG_NOSIGNAL);
+}
+
 static void close_sockets(struct process *process)
 {
+    if (process->channel_peer >= 0 && process->connection < 0) report_unread(process->channel_peer);
     process_close_one(&process->notify);
     process_close_one(&process->channel);
     process_close_one(&process->channel_peer);

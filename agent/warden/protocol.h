@@ -30,6 +30,9 @@
 #define WARDEN_NOTE_SIZE 2560
 #define WARDEN_LEFT_SIZE 96
 #define WARDEN_CHANNEL_FD 3 /* in a child that has a channel: its end of it */
+/* The warden writes this to the agent in place of a child that has exited. The number is how many
+ * bytes of its channel the child has left unread. */
+#define WARDEN_UNREAD_LINE "\n{\"type\":\"unread\",\"id\":%d}\n"
 /* In the data directory. The socket has its own directory, which a sandbox can mount. */
 #define WARDEN_CHANNEL_DIRECTORY "channel"
 #define WARDEN_CHANNEL_SOCKET WARDEN_CHANNEL_DIRECTORY "/node.sock"

@@ -15,6 +15,8 @@
 #include <unistd.h>
 
 #define CHECK_MS 15000
+#define DRAIN_MS 10000 /* for the old agent to finish its calls and exit */
+#define DRAIN_POLL_MS 20
 #define RENEW_MIN_MS 500
 #define RENEW_MAX_MS 15000
 #define REASON_SIZE 400 /* fits a line of the log */
@@ -25,10 +27,12 @@ enum stage { IDLE, CHECKING, REPLACING, CLOSED };
 
 static struct {
     enum stage stage;
-    int listener, client;           /* -1: there is none */
-    bool signalled;                 /* a request by signal waits */
-    pid_t check;                    /* while CHECKING */
-    int output;                     /* likewise: the read end of its stdout and stderr */
+    int listener, client; /* -1: there is none */
+    bool signalled;       /* a request by signal waits */
+    pid_t check;          /* while CHECKING */
+    int output;           /* likewise: the read end of its stdout and stderr */
+    uint64_t start_ms;    /* how long a new agent may need until it has renewed the lease */
+    bool draining;        /* while REPLACING: the old agent has not ended or been killed yet */
     uint64_t began_ms, deadline_ms; /* of the stage */
 } reload = {.listener = -1, .client = -1};
 
@@ -125,12 +129,28 @@ static void replace_agent(void)
              (unsigned long long)took_ms, (unsigned long long)left_ms);
         return;
     }
-    /* The previous program may need the other half; but do not kill an agent that is only slow. */
-    uint64_t limit_ms = left_ms / 2;
-    if (limit_ms < RENEW_MIN_MS + 2 * took_ms) limit_ms = RENEW_MIN_MS + 2 * took_ms;
     log_info("reload: replacing the agent");
+    reload.start_ms = RENEW_MIN_MS + 2 * took_ms;
+    reload.draining = true;
+    enter(REPLACING, DRAIN_MS);
+    worker_restart(WORKER_INSTALLED, SIGUSR1);
+    loop_wake_at(now_ms);
+}
+
+/* The old agent keeps renewing the lease while it finishes its calls. If it cannot, it is killed
+ * while there is time to start the new program, and then the previous one. */
+static void await_old_agent(uint64_t now_ms)
+{
+    uint64_t limit_ms = time_left_ms(now_ms) / 2;
+    if (worker_is_restarting() && now_ms < reload.deadline_ms && limit_ms > reload.start_ms) {
+        loop_wake_at(now_ms + DRAIN_POLL_MS);
+        return;
+    }
+    if (worker_is_restarting()) worker_signal(SIGKILL); /* the agent is built to survive a crash */
+    if (limit_ms < reload.start_ms)
+        limit_ms = reload.start_ms; /* do not kill one that is only slow */
+    reload.draining = false;
     enter(REPLACING, limit_ms < RENEW_MAX_MS ? limit_ms : RENEW_MAX_MS);
-    worker_restart(WORKER_INSTALLED);
 }
 
 bool reload_on_end(pid_t pid, int code, int signal)
@@ -171,13 +191,15 @@ void reload_on_tick(uint64_t now_ms)
 {
     if (reload.stage == IDLE || reload.stage == CLOSED) {
         begin_next();
+    } else if (reload.stage == REPLACING && reload.draining) {
+        await_old_agent(now_ms);
     } else if (now_ms < reload.deadline_ms) {
         loop_wake_at(reload.deadline_ms);
     } else if (reload.stage == CHECKING) {
         abandon_check();
         fail(KEPT ": the check of the installed program timed out after %ds", CHECK_MS / 1000);
     } else {
-        worker_restart(WORKER_KEPT);
+        worker_restart(WORKER_KEPT, SIGKILL);
         fail(RESTORED ": the new agent did not renew the lease in time");
     }
 }

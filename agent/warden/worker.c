@@ -239,13 +239,18 @@ void worker_on_serving(void)
     worker.served = true;
 }
 
-void worker_restart(enum worker_program program)
+void worker_restart(enum worker_program program, int signal)
 {
     worker.program = program;
     worker.delay_ms = DELAY_MIN_MS;
     worker.restarting = worker_is_alive();
-    if (worker.restarting) worker_signal(SIGKILL); /* the agent is built to survive a crash */
+    if (worker.restarting) worker_signal(signal);
     else worker_start();
+}
+
+bool worker_is_restarting(void)
+{
+    return worker.restarting;
 }
 
 bool worker_has_renewed(void)

@@ -29,8 +29,10 @@ bool worker_is_alive(void);
 void worker_signal(int number);
 
 enum worker_program { WORKER_KEPT, WORKER_INSTALLED };
-/* Kills it, and starts `program` as soon as it has ended. */
-void worker_restart(enum worker_program program);
+/* Sends it the signal, and starts `program` as soon as it has ended. */
+void worker_restart(enum worker_program program, int signal);
+/* Whether the agent that worker_restart has signalled is still alive. */
+bool worker_is_restarting(void);
 /* Whether a leader has renewed the lease for the present agent, and that agent is not being
  * restarted. An extension by witnesses does not count: it needs no registration. */
 bool worker_has_renewed(void);

@@ -3,6 +3,8 @@ noinst_LIBRARIES += lib/httpd/libhttpd.a
 lib_httpd_libhttpd_a_SOURCES = \
 	lib/httpd/connections.c lib/httpd/connections.h \
 	lib/httpd/driver.c lib/httpd/driver.h \
+	lib/httpd/link.c lib/httpd/link.h \
+	lib/httpd/link_frame.c lib/httpd/link_frame.h \
 	lib/httpd/listener.c lib/httpd/listener.h \
 	lib/httpd/problem.c lib/httpd/problem.h \
 	lib/httpd/tls_port.c lib/httpd/tls_port.h

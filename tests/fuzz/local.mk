@@ -74,6 +74,12 @@ tests_fuzz_fuzz_channel_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_channel_LDADD = agent/libagent.a $(MODEL_LIBS) $(UV_LIBS)
 tests_fuzz_fuzz_channel_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_link
+tests_fuzz_fuzz_link_SOURCES = tests/fuzz/fuzz_link.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_link_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_link_LDADD = $(HTTPD_LIBS)
+tests_fuzz_fuzz_link_DEPENDENCIES = lib/httpd/libhttpd.a lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_witness
 tests_fuzz_fuzz_witness_SOURCES = tests/fuzz/fuzz_witness.c tests/lib/terms.c tests/lib/terms.h $(FUZZ_DRIVER)
 tests_fuzz_fuzz_witness_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000

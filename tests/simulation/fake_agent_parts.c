@@ -199,6 +199,12 @@ const char *agent_http_address(const struct agent_http *http)
     return "10.0.1.1:4800";
 }
 
+bool agent_http_drain(struct agent_http *http, bool refuse)
+{
+    (void)http, (void)refuse;
+    return true;
+}
+
 void agent_http_close(struct agent_http *http)
 {
     (void)http;

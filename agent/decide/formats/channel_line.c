@@ -2,45 +2,45 @@
 #include "lib/model/json/json.h"
 #include <string.h>
 
-#define ENVELOPE_DEPTH 1
 #define ID_MAX 9007199254740992.0 /* 2^53: exact in every JSON parser */
+#define TOKEN_BYTES 32            /* of a string or number in an outline */
 
-static bool read_value(struct json_text whole, const char *key, struct json_text *value,
-                       struct fault *fault)
+/* Some libraries write every number with a fraction or an exponent. */
+static uint64_t read_id(struct json_text whole)
 {
-    *value = (struct json_text){NULL, 0};
-    if (!json_text_member(whole, key, value)) return true;
-    if (value->size <= LIMIT_MESSAGE_BYTES) return true;
-    return fault_set(fault, FAULT_TOO_LARGE, "", "'%s' exceeds the limit of %u bytes", key,
-                     LIMIT_MESSAGE_BYTES);
+    struct json_text text;
+    char digits[TOKEN_BYTES] = "";
+    if (!json_text_member(whole, "id", &text) || text.size >= sizeof digits) return 0;
+    double id = g_ascii_strtod(memcpy(digits, text.text, text.size), NULL);
+    return id >= 1 && id < ID_MAX ? (uint64_t)id : 0;
 }
 
 bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
                         struct fault *fault)
 {
-    *line = (struct channel_line){.whole = {text, size}};
-    cJSON *tree = json_parse_within(text, size, LIMIT_JSON_DEPTH + ENVELOPE_DEPTH, fault);
-    if (tree == NULL) return false;
-    const char *type = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(tree, "type"));
-    const cJSON *id = cJSON_GetObjectItemCaseSensitive(tree, "id");
-    bool good = cJSON_IsObject(tree) && type != NULL && strlen(type) < sizeof line->type;
-    if (good) g_strlcpy(line->type, type, sizeof line->type);
-    if (cJSON_IsNumber(id) && id->valuedouble >= 1 && id->valuedouble < ID_MAX)
-        line->id = (uint64_t)id->valuedouble;
-    cJSON_Delete(tree);
-    if (!good)
+    struct json_text whole = {text, size}, type;
+    *line = (struct channel_line){.whole = whole};
+    if (!json_check(text, size, fault)) return false;
+    if (!json_text_member(whole, "type", &type) || !json_text_plain_string(type, &type) ||
+        type.size >= sizeof line->type)
         return fault_set(fault, FAULT_INVALID, "/type",
                          "expected a JSON object with a 'type' field");
-    struct json_text whole = {text, size};
-    return read_value(whole, "body", &line->body, fault) &&
-           read_value(whole, "state", &line->state, fault);
+    memcpy(line->type, type.text, type.size);
+    line->id = read_id(whole);
+    json_text_member(whole, "body", &line->body);
+    json_text_member(whole, "state", &line->state);
+    line->too_large = MAX(line->body.size, line->state.size) > LIMIT_MESSAGE_BYTES;
+    return true;
 }
 
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value)
 {
     GString *line = g_string_sized_new(value.size + 96);
-    g_string_append_printf(line, "{\"type\":\"%s\"", type);
-    if (id != 0) g_string_append_printf(line, ",\"id\":%" G_GUINT64_FORMAT, id);
+    char member[32] = "\"";
+    if (id != 0) g_snprintf(member, sizeof member, "\",\"id\":%" G_GUINT64_FORMAT, id);
+    g_string_append(line, "{\"type\":\"");
+    g_string_append(line, type);
+    g_string_append(line, member);
     if (key != NULL) {
         g_string_append_printf(line, ",\"%s\":", key);
         g_string_append_len(line, value.text, (gssize)value.size);
@@ -60,17 +60,33 @@ void channel_reader_close(struct channel_reader *reader)
     reader->rest = NULL;
 }
 
+static void add_to_outline(struct channel_reader *reader, const char *bytes, size_t size)
+{
+    for (size_t i = 0; i < size && reader->rest->len < CHANNEL_LINE_BYTES; i++) {
+        char c = bytes[i];
+        bool in_escape = reader->escaped || c == '\\';
+        reader->escaped = !reader->escaped && c == '\\';
+        if (in_escape || !g_ascii_isgraph(c)) continue;
+        if (c == '"') reader->quoted = !reader->quoted;
+        bool delimits = c == '"' || (!reader->quoted && strchr("{}[]:,", c) != NULL);
+        reader->token_size = delimits ? 0 : reader->token_size + 1;
+        if (delimits && (c == '}' || c == ']')) reader->depth--;
+        if (reader->depth <= 1 && reader->token_size <= TOKEN_BYTES)
+            g_string_append_c(reader->rest, c);
+        if (delimits && (c == '{' || c == '[')) reader->depth++;
+    }
+}
+
 /* Part of a line, without its end. */
 static void keep(struct channel_reader *reader, const char *bytes, size_t size)
 {
-    if (reader->skipping) return;
-    if (reader->rest->len + size <= CHANNEL_LINE_BYTES) {
-        g_string_append_len(reader->rest, bytes, (gssize)size);
-        return;
+    if (!reader->too_long && reader->rest->len + size > CHANNEL_LINE_BYTES) {
+        g_autoptr(GString) begun = reader->rest;
+        *reader = (struct channel_reader){.rest = g_string_new(NULL), .too_long = true};
+        add_to_outline(reader, begun->str, begun->len);
     }
-    reader->skipping = true;
-    reader->skipped += 1;
-    g_string_truncate(reader->rest, 0);
+    if (reader->too_long) add_to_outline(reader, bytes, size);
+    else g_string_append_len(reader->rest, bytes, (gssize)size);
 }
 
 void channel_reader_feed(struct channel_reader *reader, const char *bytes, size_t size,
@@ -82,9 +98,9 @@ void channel_reader_feed(struct channel_reader *reader, const char *bytes, size_
         keep(reader, bytes, (size_t)((newline != NULL ? newline : end) - bytes));
         if (newline == NULL) return;
         bytes = newline + 1;
-        bool wanted = !reader->skipping && reader->rest->len > 0;
-        reader->skipping = false;
-        bool may_continue = !wanted || handle_line(reader->rest->str, reader->rest->len, data);
+        bool may_continue =
+            reader->rest->len == 0 || handle_line(reader->rest->str, reader->rest->len, data);
+        reader->too_long = false;
         g_string_truncate(reader->rest, 0);
         if (!may_continue) return;
     }

@@ -25,22 +25,23 @@ struct channel_line {
     uint64_t id;            /* 0: it names none */
     struct json_text body;  /* size 0: there is none */
     struct json_text state; /* likewise */
-    bool too_large;         /* the line or its value exceeds the limit; both values are empty */
+    bool too_large;         /* the line or its value exceeds the limit; do not use the values */
 };
-/* Returns false with `fault` if the line is malformed, or if its body or state exceeds
- * LIMIT_MESSAGE_BYTES. */
+/* Returns false with `fault` if the line is malformed. */
 bool channel_line_parse(const char *text, size_t size, struct channel_line *line,
                         struct fault *fault);
 
 /* A line with its newline. `id` 0: none; `key` NULL: no value. `value` is one line of JSON. */
 GBytes *channel_line_make(const char *type, uint64_t id, const char *key, struct json_text value);
 
-/* Splits a byte stream into lines, skipping those longer than CHANNEL_LINE_BYTES. Calls
- * `handle_line` for each line until it returns false. */
+/* Splits a byte stream into lines, and calls `handle_line` for each until it returns false. A line
+ * longer than CHANNEL_LINE_BYTES is reduced to its outline, in which nested values are empty and
+ * strings are shortened. That still has the type and the id, wherever they are in the line. */
 struct channel_reader {
     GString *rest;
-    bool skipping; /* the current line is too long */
-    uint64_t skipped;
+    bool too_long; /* the current line is an outline; the following fields track its syntax */
+    bool quoted, escaped;
+    size_t depth, token_size;
 };
 void channel_reader_open(struct channel_reader *reader);
 void channel_reader_close(struct channel_reader *reader);

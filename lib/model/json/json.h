@@ -20,8 +20,9 @@
  * NULL with `fault` set (FAULT_INVALID; field "" or where it is known). */
 cJSON *json_parse(const char *text, size_t size, struct fault *fault);
 
-/* The same with another depth limit, for documents that wrap another document. */
-cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, struct fault *fault);
+/* Checks only the grammar of RFC 8259, for a value that is passed on as text: it may have any
+ * depth, repeated keys, U+0000, and numbers of any length. `fault` may be NULL. */
+bool json_check(const char *text, size_t size, struct fault *fault);
 
 /* Creates a message from a JSON object. `null` leaves a field unset. Refuses a wrong type, a number
  * with a fraction or out of the field's range, an unknown enum value (naming the known ones), an

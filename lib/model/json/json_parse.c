@@ -12,7 +12,8 @@
 struct scan {
     const char *text;
     size_t size, position;
-    unsigned depth, depth_max;
+    unsigned depth;
+    bool opaque; /* for json_check: the limits of cJSON do not apply */
     struct fault *fault;
 };
 
@@ -46,12 +47,15 @@ static bool scan_escape(struct scan *scan)
 {
     scan->position++;
     char kind = scan_peek(scan);
-    if (kind == 'u' && scan->size - scan->position > 4 &&
-        memcmp(scan->text + scan->position + 1, "0000", 4) == 0) {
-        return scan_refuse(scan, "U+0000 is not allowed in a string");
-    }
-    /* cJSON validates the escape itself. */
-    if (scan->position < scan->size) scan->position++;
+    if (kind == '\0' || strchr("\"\\/bfnrtu", kind) == NULL)
+        return scan_refuse(scan, "invalid escape sequence");
+    const char *digits = scan->text + ++scan->position;
+    if (kind != 'u') return true;
+    for (int i = 0; i < 4; i++, scan->position++)
+        if (!g_ascii_isxdigit(scan_peek(scan))) return scan_refuse(scan, "invalid escape sequence");
+    if (!scan->opaque && memcmp(digits, "0000", 4) == 0)
+        return refuse_at(scan->text, scan->position - 5, scan->fault,
+                         "U+0000 is not allowed in a string");
     return true;
 }
 
@@ -105,7 +109,8 @@ static bool scan_number(struct scan *scan)
         if (scan_peek(scan) == '+' || scan_peek(scan) == '-') scan->position++;
         if (scan_digits(scan) == 0) return scan_refuse(scan, "expected a digit");
     }
-    if (scan->position - start > NUMBER_SIZE_MAX) return scan_refuse(scan, "a number is too long");
+    if (!scan->opaque && scan->position - start > NUMBER_SIZE_MAX)
+        return scan_refuse(scan, "a number is too long");
     return true;
 }
 
@@ -119,7 +124,7 @@ static bool scan_all(struct scan *scan)
             break;
         case '{':
         case '[':
-            if (++scan->depth > scan->depth_max) return scan_refuse(scan, "nested too deeply");
+            if (++scan->depth > LIMIT_JSON_DEPTH) return scan_refuse(scan, "nested too deeply");
             scan->position++;
             break;
         case '}':
@@ -205,18 +210,64 @@ static size_t skip_white_space(const char *text, size_t position, size_t size)
     return position;
 }
 
-cJSON *json_parse(const char *text, size_t size, struct fault *fault)
+/* Skips white space, and then `c` if it is next. */
+static bool scan_take(struct scan *scan, char c)
 {
-    return json_parse_within(text, size, LIMIT_JSON_DEPTH, fault);
+    scan->position = skip_white_space(scan->text, scan->position, scan->size);
+    if (scan_peek(scan) != c) return false;
+    scan->position++;
+    return true;
 }
 
-cJSON *json_parse_within(const char *text, size_t size, unsigned depth_max, struct fault *fault)
+static bool scan_scalar(struct scan *scan)
+{
+    char c = scan_peek(scan);
+    if (c == '"') return scan_string(scan);
+    if (c == '-' || g_ascii_isdigit(c)) return scan_number(scan);
+    for (const char *word = c == 't'   ? "true"
+                            : c == 'f' ? "false"
+                                       : "null";
+         *word != '\0'; word++, scan->position++)
+        if (scan_peek(scan) != *word) return scan_refuse(scan, "expected a value");
+    return true;
+}
+
+static bool scan_key(struct scan *scan)
+{
+    scan->position = skip_white_space(scan->text, scan->position, scan->size);
+    if (scan_peek(scan) != '"') return scan_refuse(scan, "expected a key");
+    return scan_string(scan) && (scan_take(scan, ':') || scan_refuse(scan, "expected ':'"));
+}
+
+bool json_check(const char *text, size_t size, struct fault *fault)
+{
+    struct scan scan = {.text = text, .size = size, .opaque = true, .fault = fault};
+    g_autofree char *closers = g_malloc(size + 1); /* a stack of the brackets that are due */
+    size_t depth = 0;
+    for (;;) {
+        if (depth > 0 && closers[depth - 1] == '}' && !scan_key(&scan)) return false;
+        char closer = scan_take(&scan, '{') ? '}' : scan_take(&scan, '[') ? ']' : '\0';
+        if (closer == '\0' && !scan_scalar(&scan)) return false;
+        if (closer != '\0' && !scan_take(&scan, closer)) {
+            closers[depth++] = closer;
+            continue;
+        }
+        while (depth > 0 && scan_take(&scan, closers[depth - 1]))
+            depth--;
+        if (depth == 0) break;
+        if (!scan_take(&scan, ',')) return scan_refuse(&scan, "expected ',' or a closing bracket");
+    }
+    return skip_white_space(text, scan.position, size) == size ||
+           scan_refuse(&scan, "unexpected data after the document");
+}
+
+cJSON *json_parse(const char *text, size_t size, struct fault *fault)
 {
     if (skip_white_space(text, 0, size) == size) {
         fault_set(fault, FAULT_INVALID, "", "expected a JSON document, but the input is empty");
         return NULL;
     }
-    struct scan scan = {.text = text, .size = size, .depth_max = depth_max, .fault = fault};
+    struct scan scan = {.text = text, .size = size, .fault = fault};
     if (!scan_all(&scan)) return NULL;
     const char *end = NULL;
     cJSON *tree = cJSON_ParseWithLengthOpts(text, size, &end, 0);

@@ -1,4 +1,5 @@
 #include "lib/model/json/json_text.h"
+#include "lib/model/limits.h"
 #include <glib.h>
 #include <string.h>
 
@@ -99,20 +100,6 @@ bool json_text_member(struct json_text object, const char *key, struct json_text
     return false;
 }
 
-bool json_text_element(struct json_text array, size_t *position, struct json_text *element)
-{
-    size_t at = *position > 0 ? *position : open_bracket(array, '[');
-    if (at == 0) return false;
-    at = skip_blanks(array, at);
-    if (at >= array.size || array.text[at] == ']') return false;
-    size_t end = skip_value(array, at);
-    if (end <= at) return false;
-    *element = (struct json_text){array.text + at, end - at};
-    end = skip_blanks(array, end);
-    *position = end < array.size && array.text[end] == ',' ? end + 1 : array.size;
-    return true;
-}
-
 bool json_text_plain_string(struct json_text value, struct json_text *string)
 {
     if (value.size < 2 || value.text[0] != '"' || value.text[value.size - 1] != '"') return false;
@@ -124,7 +111,7 @@ bool json_text_plain_string(struct json_text value, struct json_text *string)
 static void new_line(GString *out, size_t depth)
 {
     g_string_append_c(out, '\n');
-    for (size_t i = 0; i < depth; i++)
+    for (size_t i = 0; i < MIN(depth, LIMIT_JSON_DEPTH); i++) /* or the size would be quadratic */
         g_string_append(out, "  ");
 }
 

@@ -1,5 +1,5 @@
 /* json_text.h — slices JSON text without building a tree, for values that are passed on verbatim:
- * numbers keep their digits, objects their order. The text must have passed json_parse. Pure; any
+ * numbers keep their digits, objects their order. The text must have passed json_check. Pure; any
  * thread. */
 #ifndef BROOD_MODEL_JSON_JSON_TEXT_H
 #define BROOD_MODEL_JSON_JSON_TEXT_H
@@ -23,9 +23,6 @@ char *json_text_indent(const char *text, size_t size, size_t *indented_size);
 /* The value of the key `key` (which needs no escapes) of an object, in the text. Returns false if
  * it is not an object, or has no such key. */
 bool json_text_member(struct json_text object, const char *key, struct json_text *value);
-
-/* The elements of an array one after the other: `*position` is 0 at first. False: no more. */
-bool json_text_element(struct json_text array, size_t *position, struct json_text *element);
 
 /* A string that has no escapes, without its quotes. */
 bool json_text_plain_string(struct json_text value, struct json_text *string);

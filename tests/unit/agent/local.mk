@@ -18,7 +18,6 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/test_lease_holder.c \
 	tests/unit/agent/test_logs.c \
 	tests/unit/agent/test_main.c \
-	tests/unit/agent/test_message_request.c \
 	tests/unit/agent/test_port_owner.c \
 	tests/unit/agent/test_process_owner.c \
 	tests/unit/agent/test_session.c \

@@ -41,7 +41,6 @@ Suite *suite_witness_packet(void);
 Suite *suite_agent_http(void);
 Suite *suite_channel_line(void);
 Suite *suite_channel(void);
-Suite *suite_message_request(void);
 Suite *suite_stop_signal(void);
 
 #endif

@@ -41,7 +41,6 @@ int main(void)
         suite_agent_http,
         suite_channel_line,
         suite_channel,
-        suite_message_request,
         suite_stop_signal,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);

@@ -1,5 +1,6 @@
 /* Messages to children, where the agent of their node is one that the test plays: what it receives,
- * and what becomes of responds that make no sense. */
+ * and what becomes of responses that make no sense. */
+#include "lib/httpd/link.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
@@ -16,51 +17,38 @@
     "{\"command\":[\"/bin/sleep\",\"1000\"],\"channel\":true,\"groups\":[\"team\"],"               \
     "\"restart_limit\":{\"max\":5}}"
 
-/* The agent's HTTP, in a thread: responds to each request with `response` and keeps its body. */
+/* The agent's port, in a thread. */
 static struct {
     pthread_t thread;
     int fd;
     unsigned port;
     gboolean ends;
-    GMutex mutex;
-    char *response; /* NULL: closes the connection instead */
-    char *heard;
+    int received; /* messages; atomic */
 } agent;
 
 static uint64_t session;
 
-static char *read_request(int fd)
-{
-    GString *text = g_string_new(NULL);
-    char buffer[4096];
-    for (;;) {
-        const char *end = strstr(text->str, "\r\n\r\n");
-        const char *length = strstr(text->str, "Content-Length: ");
-        if (end != NULL && length != NULL &&
-            text->len >= (size_t)(end + 4 - text->str) + strtoul(length + 16, NULL, 10)) {
-            char *body = g_strdup(end + 4);
-            g_string_free(text, TRUE);
-            return body;
-        }
-        ssize_t size = read(fd, buffer, sizeof buffer);
-        if (size <= 0) break;
-        g_string_append_len(text, buffer, size);
-    }
-    g_string_free(text, TRUE);
-    return NULL;
-}
-
+/* The body of a message is the kind of frame to respond with; a negative number: hang up. */
 static void serve(int fd)
 {
-    char *body = read_request(fd);
-    g_autofree char *response = NULL;
-
-    g_mutex_lock(&agent.mutex);
-    g_free(agent.heard);
-    agent.heard = body;
-    response = g_strdup(agent.response);
-    g_mutex_unlock(&agent.mutex);
-    if (response != NULL && write(fd, response, strlen(response)) < 0) return;
+    static const char upgraded[] =
+        "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " LINK_PROTOCOL
+        "\r\n\r\n";
+    char bytes[4096] = "";
+    struct link_frame frame;
+    if (read(fd, bytes, sizeof bytes) <= 0) return;
+    send(fd, upgraded, strlen(upgraded), MSG_NOSIGNAL);
+    ssize_t size = read(fd, bytes, sizeof bytes - 1);
+    if (size <= 0 || link_frame_decode(bytes, (size_t)size, &frame) <= 0) return;
+    bytes[size] = '\0';
+    int kind = atoi(frame.body.text);
+    bool is_repeated = g_atomic_int_add(&agent.received, 1) > 0;
+    if (kind < 0) return;
+    g_autoptr(GString) output = g_string_new(NULL);
+    frame.kind = is_repeated ? FRAME_DONE : (enum frame_kind)kind;
+    link_frame_append(output, &frame);
+    link_frame_append(output, &(struct link_frame){.kind = FRAME_GOODBYE});
+    send(fd, output->str, output->len, MSG_NOSIGNAL);
 }
 
 static void *run_agent(void *data)
@@ -75,17 +63,6 @@ static void *run_agent(void *data)
         close(fd);
     }
     return NULL;
-}
-
-static void respond_with(unsigned status, const char *body)
-{
-    g_mutex_lock(&agent.mutex);
-    g_free(agent.response);
-    agent.response = body == NULL ? NULL
-                                  : g_strdup_printf("HTTP/1.1 %u X\r\nContent-Length: %zu\r\n"
-                                                    "Connection: close\r\n\r\n%s",
-                                                    status, strlen(body), body);
-    g_mutex_unlock(&agent.mutex);
 }
 
 static void open_agent(void)
@@ -140,85 +117,33 @@ static void tear_down(void)
     g_atomic_int_set(&agent.ends, 1);
     pthread_join(agent.thread, NULL);
     close(agent.fd);
-    g_clear_pointer(&agent.heard, g_free);
-    g_clear_pointer(&agent.response, g_free);
 }
 
-START_TEST(an_agent_gets_one_request_for_all_of_its_children_with_their_epochs)
-{
-    double a = start_talker("a"), b = start_talker("b");
-    g_autofree char *wanted = g_strdup_printf(
-        "{\"call\":true,\"timeout_ms\":70000,\"to\":[{\"name\":\"a\",\"epoch\":%.0f},"
-        "{\"name\":\"b\",\"epoch\":%.0f}],\"body\":{\"n\":1.50}}",
-        a, b);
-    struct response *response = NULL;
-
-    respond_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"
-                      "{\"name\":\"b\",\"status\":\"timeout\",\"code\":\"timeout\",\"detail\":\"\","
-                      "\"ms\":700}]}");
-    response = expect(200, "POST", "/v1/groups/team/call?timeout_ms=70000", "{ \"n\" : 1.50 }");
-    ck_assert_str_eq(agent.heard, wanted);
-    ck_assert_str_eq(response->body,
-                     "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\": [1e2] ,\"ms\":1},"
-                     "{\"name\":\"b\",\"status\":\"timeout\",\"code\":\"timeout\",\"detail\":\"\","
-                     "\"ms\":700}]}");
-    response = expect(202, "POST", "/v1/groups/team/messages", "1");
-    ck_assert(strstr(agent.heard, "\"call\":false,\"timeout_ms\":5000,") != NULL);
-    ck_assert_double_eq(number_of(response->json, "count"), 1);
-    ck_assert_str_eq(text_of(response->json, "failed/0/name"), "b");
-}
-END_TEST
-
-START_TEST(the_agents_result_for_a_child_is_the_response)
+START_TEST(only_a_message_that_was_not_delivered_is_sent_again)
 {
     static const struct {
-        const char *code;
+        int kind;
         unsigned status;
-    } codes[] = {{"timeout", 504},   {"unavailable", 503},     {"conflict", 409},
-                 {"throttled", 429}, {"unknown_outcome", 504}, {"nonsense", 500}};
-    start_talker("a");
-    for (size_t i = 0; i < G_N_ELEMENTS(codes); i++) {
-        g_autofree char *body =
-            g_strdup_printf("{\"replies\":[{\"name\":\"a\",\"status\":\"error\",\"code\":\"%s\","
-                            "\"detail\":\"so it is\",\"ms\":1}]}",
-                            codes[i].code);
-        respond_with(200, body);
-        struct response *response = expect(codes[i].status, "POST", "/v1/names/a/call", "1");
-        ck_assert_str_eq(text_of(response->json, "detail"), "'a': so it is");
-    }
-    respond_with(200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\":7,\"ms\":1}]}");
-    ck_assert_str_eq(expect(200, "POST", "/v1/names/a/call", "1")->body, "7");
-    expect(202, "POST", "/v1/names/a/messages", "1");
-}
-END_TEST
-
-START_TEST(a_malformed_agent_response_is_an_error)
-{
-    static const struct {
-        unsigned status;
-        const char *body, *code;
-    } responses[] = {
-        {200, "", "internal"},
-        {200, "{}", "internal"},
-        {200, "[]", "internal"},
-        {200, "{\"replies\":[]}", "internal"},
-        {200, "{\"replies\":{}}", "internal"},
-        {200, "{\"replies\":[7]}", "internal"},
-        {200, "{\"replies\":[{\"name\":\"b\",\"status\":\"ok\",\"body\":1}]}", "internal"},
-        {200, "{\"replies\":[{\"name\":\"a\",\"status\":\"ok\",\"body\":1}", "internal"},
-        {404, "{}", "unavailable"},
-        {429, "{}", "throttled"},
-        {500, "", "unavailable"},
-        {0, NULL, "unknown_outcome"}, /* it hangs up */
+        int attempts;
+        const char *delivered;
+    } cases[] = {
+        {FRAME_DONE, 200, 1, NULL},       {FRAME_NOT_READY, 200, 2, NULL},
+        {FRAME_NO_CHANNEL, 200, 2, NULL}, {FRAME_GOODBYE, 200, 2, NULL},
+        {FRAME_BUSY, 429, 1, "no"},       {FRAME_TIMEOUT, 504, 1, "unknown"},
+        {FRAME_ENDED, 504, 1, "unknown"}, {FRAME_TOO_LARGE, 413, 1, "unknown"},
+        {FRAME_CALL, 504, 1, "unknown"},  {FRAME_KINDS, 504, 1, "unknown"},
+        {-1, 504, 1, "unknown"},
     };
     start_talker("a");
-    for (size_t i = 0; i < G_N_ELEMENTS(responses); i++) {
-        respond_with(responses[i].status, responses[i].body);
-        expect_problem(responses[i].code, NULL, "POST", "/v1/names/a/call", "1");
+    for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
+        g_autofree char *body = g_strdup_printf("%d", cases[i].kind);
+        g_atomic_int_set(&agent.received, 0);
+        struct response *response =
+            expect(cases[i].status, "POST", "/v1/names/a/call?timeout_ms=60000", body);
+        ck_assert_int_eq(g_atomic_int_get(&agent.received), cases[i].attempts);
+        if (cases[i].delivered == NULL) ck_assert_str_eq(response->body, body);
+        else ck_assert_str_eq(text_of(response->json, "delivered"), cases[i].delivered);
     }
-    respond_with(200, "{}");
-    struct response *response = expect(200, "POST", "/v1/groups/team/call", "1");
-    ck_assert_str_eq(text_of(response->json, "replies/0/status"), "error");
 }
 END_TEST
 
@@ -228,7 +153,8 @@ START_TEST(a_message_to_an_unreachable_agent_fails_as_unavailable)
     g_atomic_int_set(&agent.ends, 1);
     pthread_join(agent.thread, NULL);
     shutdown(agent.fd, SHUT_RDWR); /* listens no more */
-    struct response *response = expect(503, "POST", "/v1/names/a/messages", "1");
+    struct response *response = expect(503, "POST", "/v1/names/a/messages?timeout_ms=200", "1");
+    ck_assert_str_eq(text_of(response->json, "delivered"), "no");
     ck_assert_str_eq(text_of(response->json, "code"), "unavailable");
     g_atomic_int_set(&agent.ends, 0);
     ck_assert_int_eq(pthread_create(&agent.thread, NULL, run_agent, NULL), 0);
@@ -261,9 +187,7 @@ TCase *messages_tests(void)
     TCase *tests = tcase_create("messages");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, an_agent_gets_one_request_for_all_of_its_children_with_their_epochs);
-    tcase_add_test(tests, the_agents_result_for_a_child_is_the_response);
-    tcase_add_test(tests, a_malformed_agent_response_is_an_error);
+    tcase_add_test(tests, only_a_message_that_was_not_delivered_is_sent_again);
     tcase_add_test(tests, a_message_to_an_unreachable_agent_fails_as_unavailable);
     tcase_add_test(tests, a_registered_name_has_no_channel);
     tcase_add_test(tests, a_group_with_too_many_members_is_refused);

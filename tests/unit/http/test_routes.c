@@ -65,8 +65,7 @@ START_TEST(every_route_declares_its_location_and_required_right)
             ck_assert_int_eq(route->where, HERE);
             continue;
         }
-        bool bypasses_log = g_str_has_suffix(path, "/messages") || g_str_has_suffix(path, "/call");
-        ck_assert_msg(route->where == (bypasses_log ? ON_LEADER_OR_STALE : ON_LEADER), "%s", path);
+        ck_assert_msg(route->where == (route->delivers ? HERE : ON_LEADER), "%s", path);
         ck_assert_msg((route->right == RIGHT_READ) == g_str_has_suffix(path, "/check"), "%s", path);
     }
 }

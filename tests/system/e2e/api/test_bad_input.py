@@ -549,10 +549,10 @@ ROUTES = [
     ("a message that is not JSON", "POST", "/v1/names/there/messages", "hello", {}, 400, "invalid"),
     ("a call without a message", "POST", "/v1/names/there/call", None, {}, 400, "invalid"),
     (
-        "a message that is nested too deeply",
+        "a message whose brackets are never closed",
         "POST",
         "/v1/names/there/messages",
-        DEEP,
+        "[" * 60000,
         {},
         400,
         "invalid",

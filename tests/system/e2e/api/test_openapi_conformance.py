@@ -229,10 +229,10 @@ def messages(api):
     api("callChild", 504, {"do": "silent"}, timeout_ms=1)
     api("callGroup", 200, {"do": "silent"}, timeout_ms=1)
     api("putChild", 201, NOWHERE | {"channel": True, "groups": ["web"]}, name="absent")
-    api("publishToGroup", 202)
+    api("publishToGroup", 202, timeout_ms=50)
     for name in ("sendMessage", "callChild"):
         api(name, 409, name="unplaced")
-        api(name, 503, name="absent")
+        api(name, 503, name="absent", timeout_ms=50)
     api("putChild", 201, SLEEP | {"channel": True, "handoff_timeout_ms": 0}, name="deaf", **RUNNING)
     wait_until(
         "its socket is full",

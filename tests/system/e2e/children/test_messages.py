@@ -4,8 +4,11 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import resource
+import select
 import shutil
 import signal
+import socket
 import sys
 import threading
 import time
@@ -137,7 +140,7 @@ def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
             for name, body, status, code in (
                 ("nobody", "1", 404, "not_found"),
                 ("plain", "1", 409, "conflict"),
-                ("off", "1", 503, "unavailable"),
+                ("off", "1", 409, "conflict"),
                 ("web", large, 413, "too_large"),
                 ("web", "", 400, "invalid"),
                 ("web", "{", 400, "invalid"),
@@ -145,8 +148,8 @@ def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
                 path = f"/v1/names/{name}/{action}?timeout_ms=600000"  # never reached
                 answer = cluster.request("POST", path, body, server=server)
                 expect_equal(
-                    (answer.status, answer.json["code"]),
-                    (status, code),
+                    (answer.status, answer.json["code"], answer.json["delivered"]),
+                    (status, code, "no"),
                     f"{action} to {name}: {answer}",
                 )
     expect(
@@ -154,11 +157,16 @@ def test_an_undeliverable_message_fails_immediately_with_a_reason(cluster):
         "the detail does not tell its state",
     )
     whole = json.dumps("x" * 65534)
-    expect_equal(
-        call(cluster, "web", "x" * 65534, status=(504,), timeout_ms=300)["code"],
-        "timeout",
-        "a reply that is too large",
-    )
+    for size in (65537, 300000):
+        problem = call(cluster, "web", {"do": "large", "size": size}, status=(413,))
+        expect_equal(
+            (problem["delivered"], problem["retryable"]), ("unknown", False), "a large reply"
+        )
+    for text in ('{"a":1e999,"a":"\\u0000"}', "[" * 200 + "]" * 200, "1" * 100):
+        body = '{"do": "raw", "text": %s, "also": %s}' % (json.dumps(text), text)
+        expect_equal(
+            cluster.request("POST", "/v1/names/web/call", body).text, text, "an unusual value"
+        )
     expect_equal(
         cluster.request("POST", "/v1/names/web/messages", whole).status, 202, "a message of 64 KiB"
     )
@@ -212,7 +220,7 @@ def test_a_child_that_ignores_its_channel_does_not_block_other_calls(cluster):
             expect_equal(call(cluster, "web", number)["body"], number, "a call beside the deaf one")
         cluster.api("POST", "/v1/children/deaf/stop")
         for done in calls:
-            expect(done.result().status in (429, 503, 504), f"a pending call: {done.result()}")
+            expect(done.result().status in (409, 429, 504), f"a pending call: {done.result()}")
     expect_equal(cluster.pid("agent-n1"), agent, "the agent's pid")
     if cluster.slow == 1:
         grown = resident_kib(agent) - before
@@ -341,10 +349,100 @@ def test_messages_are_delivered_at_most_once_across_agent_crashes(cluster):
     expect(
         not never & set(heard), f"answered 429 or 503, and heard: {sorted(never & set(heard))[:5]}"
     )
-    expect(len(sent) > 50 and never, f"nothing was tried: {len(sent)} sent, {len(never)} refused")
+    expect(len(sent) > 50, f"nothing was tried: {len(sent)} sent, {len(never)} refused")
     remark(
         f"{len(sent)} sent, {len(never)} refused, "
         f"{len(statuses) - len(sent) - len(never)} unknown, {len(heard)} heard, each once"
+    )
+
+
+def wait_heard(cluster, name, text, times=1):
+    wait_until(
+        f"{name} has the call",
+        lambda: cluster.get(f"/v1/children/{name}/logs").text.count(text) >= times,
+    )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_calls_that_a_process_never_read_go_to_the_next_one(cluster):
+    # The first process exits as soon as five calls are in its socket, and has read only one.
+    script = """
+import os, socket, sys, time
+if os.path.exists(sys.argv[1]):
+    os.execv(sys.executable, [sys.executable, sys.argv[2]])
+os.mkdir(sys.argv[1])
+channel = socket.socket(fileno=3)
+while (lines := channel.recv(4096, socket.MSG_PEEK)).count(b"message") < 5:
+    time.sleep(0.02)
+channel.recv(lines.index(b"}") + 2)
+sys.exit(1)
+"""
+    command = [sys.executable, "-c", script, f"{cluster.directory}/once", SPEAKER]
+    cluster.api("PUT", "/v1/children/web", speaker("web", command=command), (201,))
+    with concurrent.futures.ThreadPoolExecutor(5) as pool:
+        results = list(pool.map(lambda n: call(cluster, "web", n, (200, 504)), range(5)))
+    expect_equal(
+        [result["delivered"] for result in results if "pid" not in result],
+        ["unknown"],
+        "the failures",
+    )
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(agents=1, closed=True, lease_ms=60000)
+def test_calls_outlast_an_agents_reload_a_servers_stop_and_the_quorum(cluster):
+    cluster.put(speaker("web", user="root"))
+    agent = cluster.pid("agent-n1")
+    late = {"do": "late", "ms": 2000}
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        large = pool.map(lambda n: call(cluster, "web", str(n) * 30000)["body"], range(8))
+        expect(list(large) == [str(n) * 30000 for n in range(8)], "large messages were changed")
+
+        pending = pool.submit(call, cluster, "web", late)
+        wait_heard(cluster, "web", "late")
+        cluster.kill("warden-n1", signal.SIGUSR1)
+        expect_equal(pending.result(), "late", "the reply during a reload")
+        while cluster.pid("agent-n1") in (agent, None):
+            call(cluster, "web", 1)
+        call(cluster, "web", 1, server=3)
+
+        pending = pool.submit(call, cluster, "web", late, server=2)
+        wait_heard(cluster, "web", "late", 2)
+        cluster.kill("server-2", signal.SIGTERM)
+        expect_equal(pending.result(), "late", "the reply from a stopping server")
+    cluster.kill("server-1")
+    expect_equal(call(cluster, "web", 7, server=3)["body"], 7, "the reply without a quorum")
+    expect_equal(call_group(cluster, "none", 1, 1000, server=3), {}, "a group without a quorum")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_ten_stuck_children_with_full_backlogs_do_not_delay_another(cluster):
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if limit < 16384:
+        pytest.skip("needs 16384 file descriptors")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    stuck = speaker("stuck", command=["/bin/sleep", "100000"], count=10, handoff_timeout_ms=0)
+    cluster.apply([stuck, speaker("web")])
+    cluster.wait_all_running(11)
+    with contextlib.ExitStack() as stack:
+        for number in range(10):
+            answered = select.poll()
+            for _ in range(257):
+                caller = stack.enter_context(
+                    socket.create_connection(tuple(cluster.address().split(":")))
+                )
+                caller.sendall(
+                    f"POST /v1/names/stuck-{number}/call?timeout_ms=600000 HTTP/1.1\r\n"
+                    f"Host: {cluster.address()}\r\nContent-Length: 1\r\n\r\n1".encode()
+                )
+                answered.register(caller, select.POLLIN)
+            refused = wait_until("the backlog is full", lambda a=answered: a.poll(0))
+            expect_equal(os.read(refused[0][0], 12), b"HTTP/1.1 429", "the call beyond the backlog")
+        for number in range(20):
+            expect_equal(call(cluster, "web", number)["body"], number, "the healthy child's reply")
+    wait_until(
+        "abandoned calls leave the backlog",
+        lambda: cluster.request("POST", "/v1/names/stuck-0/call?timeout_ms=50", "1").status == 504,
     )
 
 

@@ -50,7 +50,6 @@ START_TEST(malformed_channel_lines_are_rejected)
                                       "{\"id\":7}",
                                       "{\"type\":\"reply\"",
                                       "\"}",
-                                      "{\"type\":\"a\",\"type\":\"b\"}",
                                       "{\"type\":\"\xff\"}",
                                       "{\"type\":\"a type that is much longer than any is\"}"};
     for (size_t i = 0; i < G_N_ELEMENTS(bad); i++) {
@@ -71,8 +70,8 @@ START_TEST(a_body_has_at_most_64_kib)
         for (size_t i = 0; i < LIMIT_MESSAGE_BYTES - 2 + (size_t)over; i++)
             g_string_append_c(text, 'x');
         g_string_append(text, "\"}");
-        ck_assert_int_eq(channel_line_parse(text->str, text->len, &line, &fault), over == 0);
-        ck_assert_int_eq(fault.code, over == 0 ? FAULT_NONE : FAULT_TOO_LARGE);
+        ck_assert(channel_line_parse(text->str, text->len, &line, &fault));
+        ck_assert_int_eq(line.too_large, over > 0);
     }
 }
 END_TEST
@@ -123,8 +122,7 @@ START_TEST(a_line_without_an_end_takes_no_more_memory_than_the_longest)
         ck_assert_uint_le(reader.rest->len, CHANNEL_LINE_BYTES);
     }
     channel_reader_feed(&reader, "\ngood\nstop\nnever\n", 17, note, lines);
-    ck_assert_str_eq(lines->str, "good|stop|");
-    ck_assert_uint_eq(reader.skipped, 1);
+    ck_assert_str_eq(lines->str, "xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx|good|stop|");
     channel_reader_close(&reader);
 }
 END_TEST

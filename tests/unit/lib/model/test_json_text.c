@@ -1,3 +1,4 @@
+#include "lib/model/json/json.h"
 #include "lib/model/json/json_text.h"
 #include "tests/unit/lib/model/model_test.h"
 
@@ -33,21 +34,16 @@ START_TEST(a_member_is_found_as_it_was_written)
 }
 END_TEST
 
-START_TEST(elements_come_one_after_the_other)
+START_TEST(an_opaque_value_is_checked_only_for_its_grammar)
 {
-    struct json_text element, array = text_of(" [ 1 , [2,3], {\"a\":[4]} ,\"x,]\" ] ");
-    static const char *const expected[] = {"1", "[2,3]", "{\"a\":[4]}", "\"x,]\""};
-    size_t position = 0, count = 0;
-    for (; json_text_element(array, &position, &element); count++) {
-        ck_assert_uint_lt(count, G_N_ELEMENTS(expected));
-        ck_assert_uint_eq(element.size, strlen(expected[count]));
-        ck_assert(memcmp(element.text, expected[count], element.size) == 0);
-    }
-    ck_assert_uint_eq(count, G_N_ELEMENTS(expected));
-    position = 0;
-    ck_assert(!json_text_element(text_of("[ ]"), &position, &element));
-    ck_assert(!json_text_element(text_of("{}"), &position, &element));
-    ck_assert(!json_text_element(text_of("1"), &position, &element));
+    const char *good[] = {"1e999", " [ ] ", "{\"a\":{},\"a\":[true,false,null]}",
+                          "\"\\u0000\\ud800\""};
+    const char *bad[] = {"",      "[1,]", "[1}", "{\"a\"}", "{\"a\":1,}", "{1:1}",     "1 2",
+                         "[1 2]", "tru",  "01",  "[[]",     "\"\\x\"",    "\"\\u12\"", "\"\xff\""};
+    for (size_t i = 0; i < G_N_ELEMENTS(good); i++)
+        ck_assert_msg(json_check(good[i], strlen(good[i]), NULL), "%s", good[i]);
+    for (size_t i = 0; i < G_N_ELEMENTS(bad); i++)
+        ck_assert_msg(!json_check(bad[i], strlen(bad[i]), NULL), "%s", bad[i]);
 }
 END_TEST
 
@@ -78,7 +74,7 @@ Suite *json_text_suite(void)
     Suite *suite = suite_create("json text");
     TCase *tests = tcase_create("all");
     tcase_add_test(tests, a_member_is_found_as_it_was_written);
-    tcase_add_test(tests, elements_come_one_after_the_other);
+    tcase_add_test(tests, an_opaque_value_is_checked_only_for_its_grammar);
     tcase_add_test(tests, a_compact_text_is_one_line_and_keeps_its_strings);
     tcase_add_test(tests, a_plain_string_loses_its_quotes);
     suite_add_tcase(suite, tests);

@@ -1,0 +1,246 @@
+#include "http/agent_links.h"
+#include "lib/base/address.h"
+#include "lib/tls/verify.h"
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#define CONNECT_MS 3000
+#define IDLE_MS 30000
+
+struct agent_links {
+    uv_loop_t *loop;
+    struct tls_watch *tls;
+    GHashTable *all; /* set of struct agent_link */
+    uint64_t last_id;
+};
+
+/* When one of these changes, new messages take a new link, and the old one becomes idle. */
+struct link_identity {
+    char *address, *key;
+    struct tls_credentials *credentials;
+};
+
+/* Reference-counted, because a DNS lookup cannot be interrupted. */
+struct agent_link {
+    struct link_identity identity;
+    struct agent_links *links; /* NULL: closed */
+    struct link *link;         /* NULL while the address is being resolved */
+    gnutls_session_t session;
+    bool upgraded, used;
+    GHashTable *messages; /* id → struct agent_message; all are sent if `upgraded`, else none */
+    uv_getaddrinfo_t lookup;
+    uv_timer_t timer;
+};
+
+static guint hash_identity(const void *identity)
+{
+    return g_str_hash(((const struct link_identity *)identity)->address);
+}
+
+static gboolean is_same_identity(const void *first, const void *second)
+{
+    const struct link_identity *a = first, *b = second;
+    return strcmp(a->address, b->address) == 0 && g_strcmp0(a->key, b->key) == 0 &&
+           a->credentials == b->credentials;
+}
+
+/* ------------------------------------------------------------------ results */
+
+static void finish(struct agent_message *message, const struct link_frame *result,
+                   const char *error)
+{
+    g_hash_table_remove(g_steal_pointer(&message->link)->messages, &message->frame.id);
+    message->done(message, result, error);
+}
+
+static void on_timer_closed(uv_handle_t *timer)
+{
+    g_rc_box_release(timer->data);
+}
+
+static void end_link(struct agent_link *link, enum frame_kind result, const char *error)
+{
+    g_hash_table_remove(g_steal_pointer(&link->links)->all, link);
+    link_close(link->link);
+    while (g_hash_table_size(link->messages) > 0) { /* a callback may cancel other messages */
+        GHashTableIter iterator;
+        void *message = NULL;
+        g_hash_table_iter_init(&iterator, link->messages);
+        g_hash_table_iter_next(&iterator, NULL, &message);
+        finish(message, &(struct link_frame){.kind = result}, error);
+    }
+    g_hash_table_unref(link->messages);
+    g_clear_pointer(&link->session, gnutls_deinit);
+    tls_credentials_unref(link->identity.credentials);
+    g_free(link->identity.address);
+    g_free(link->identity.key);
+    uv_close((uv_handle_t *)&link->timer, on_timer_closed);
+}
+
+static void on_broken(const char *reason, void *data)
+{
+    struct agent_link *link = data;
+    end_link(link, link->upgraded ? FRAME_ENDED : FRAME_NOT_READY, reason);
+}
+
+static void on_received(const struct link_frame *frame, void *data)
+{
+    struct agent_link *link = data;
+    struct agent_message *message = g_hash_table_lookup(link->messages, &frame->id);
+    if (frame->kind < FRAME_GOODBYE) on_broken("it sent an unexpected frame", link);
+    else if (frame->kind == FRAME_GOODBYE)
+        end_link(link, FRAME_NOT_READY, "it closed the connection");
+    else if (message != NULL) finish(message, frame, NULL);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    struct agent_link *link = timer->data;
+    if (link->upgraded && (link->used || g_hash_table_size(link->messages) > 0)) link->used = false;
+    else on_broken("the connection timed out", link);
+}
+
+/* ------------------------------------------------------------------ connecting */
+
+static void on_upgraded(void *data)
+{
+    struct agent_link *link = data;
+    g_autoptr(GList) messages = g_hash_table_get_values(link->messages);
+    link->upgraded = true;
+    for (GList *item = messages; item != NULL; item = item->next)
+        link_send(link->link, &((struct agent_message *)item->data)->frame);
+}
+
+/* The agent's certificate is self-signed. Its registration has the digest of its key. */
+static int verify_pinned_key(gnutls_session_t session)
+{
+    unsigned count = 0;
+    const gnutls_datum_t *chain = gnutls_certificate_get_peers(session, &count);
+    g_auto(gnutls_x509_crt_t) certificate = NULL;
+    unsigned char digest[32];
+    size_t size = sizeof digest;
+    if (chain == NULL || count == 0 || gnutls_x509_crt_init(&certificate) < 0 ||
+        gnutls_x509_crt_import(certificate, &chain[0], GNUTLS_X509_FMT_DER) < 0 ||
+        gnutls_x509_crt_get_key_id(certificate, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0)
+        return GNUTLS_E_CERTIFICATE_ERROR;
+    g_autofree char *key = g_base64_encode(digest, size);
+    return g_strcmp0(key, gnutls_session_get_ptr(session)) == 0 ? 0 : GNUTLS_E_CERTIFICATE_ERROR;
+}
+
+static gnutls_session_t session_new(const struct link_identity *identity, int fd)
+{
+    gnutls_session_t session = NULL;
+    if (gnutls_init(&session, GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_SIGNAL) < 0 ||
+        gnutls_priority_set(session, identity->credentials->priority) < 0 ||
+        gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, identity->credentials->loaded) < 0)
+        g_error("cannot set up a TLS session: out of memory");
+    gnutls_session_set_ptr(session, identity->key);
+    gnutls_session_set_verify_function(session, verify_pinned_key);
+    gnutls_transport_set_int(session, fd);
+    return session;
+}
+
+/* Returns NULL, or why it failed. The choice among several addresses is random, so that repeated
+ * attempts find the one on which the agent listens. */
+static const char *connect_to(struct agent_link *link, const struct addrinfo *found)
+{
+    const struct addrinfo *chosen = found;
+    for (int count = 2; (found = found->ai_next) != NULL; count++)
+        if (g_random_int_range(0, count) == 0) chosen = found;
+    int fd = socket(chosen->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0) return g_strerror(errno);
+    if (link->identity.credentials != NULL) link->session = session_new(&link->identity, fd);
+    link->link = link_open(link->links->loop, fd, link->session, link->identity.address,
+                           &(struct link_hooks){link, on_upgraded, on_received, on_broken});
+    if (link->link == NULL) return "cannot watch a socket";
+    bool begun = connect(fd, chosen->ai_addr, chosen->ai_addrlen) == 0 || errno == EINPROGRESS;
+    return begun ? NULL : g_strerror(errno);
+}
+
+static void on_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo *found)
+{
+    struct agent_link *link = lookup->data;
+    if (link->links != NULL) {
+        const char *error = status != 0 ? uv_strerror(status) : connect_to(link, found);
+        if (error != NULL) on_broken(error, link);
+    }
+    uv_freeaddrinfo(found);
+    g_rc_box_release(link);
+}
+
+static void resolve(uv_timer_t *timer)
+{
+    struct agent_link *link = timer->data;
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    if (!address_split(link->identity.address, host, port)) {
+        on_broken("it has no valid HTTP address", link);
+        return;
+    }
+    uv_timer_start(timer, on_timer, CONNECT_MS, IDLE_MS);
+    /* An IP address need not wait for the thread pool, which a slow disk may occupy. */
+    bool is_numeric = g_hostname_is_ip_address(host);
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
+                             .ai_flags = is_numeric ? AI_NUMERICHOST : 0};
+    link->lookup.data = g_rc_box_acquire(link);
+    int status = uv_getaddrinfo(timer->loop, &link->lookup, is_numeric ? NULL : on_resolved, host,
+                                port, &hints);
+    if (is_numeric || status != 0) on_resolved(&link->lookup, status, link->lookup.addrinfo);
+}
+
+static struct agent_link *link_to(struct agent_links *links, const char *address, const char *key)
+{
+    g_autoptr(tls_credentials) credentials = tls_watch_current(links->tls);
+    struct link_identity wanted = {(char *)address, (char *)key, credentials};
+    struct agent_link *link = g_hash_table_lookup(links->all, &wanted);
+    if (link != NULL) return link;
+    link = g_rc_box_new0(struct agent_link);
+    link->identity =
+        (struct link_identity){g_strdup(address), g_strdup(key), g_steal_pointer(&credentials)};
+    link->links = links;
+    link->messages = g_hash_table_new(g_int64_hash, g_int64_equal);
+    uv_timer_init(links->loop, &link->timer);
+    link->timer.data = link;
+    uv_timer_start(&link->timer, resolve, 0, 0); /* so that a failure is reported from the loop */
+    g_hash_table_add(links->all, link);
+    return link;
+}
+
+/* ------------------------------------------------------------------ the interface */
+
+bool agent_links_send(struct agent_links *links, const char *address, const char *key,
+                      struct agent_message *message)
+{
+    struct agent_link *link = link_to(links, address != NULL ? address : "", key);
+    if (link->upgraded && link_is_congested(link->link)) return false;
+    link->used = true;
+    message->link = link;
+    message->frame.id = ++links->last_id;
+    g_hash_table_insert(link->messages, &message->frame.id, message);
+    if (link->upgraded) link_send(link->link, &message->frame);
+    return true;
+}
+
+bool agent_links_cancel(struct agent_message *message)
+{
+    struct agent_link *link = g_steal_pointer(&message->link);
+    g_hash_table_remove(link->messages, &message->frame.id);
+    if (link->upgraded && link->links != NULL)
+        link_send(link->link, &(struct link_frame){.kind = FRAME_CANCEL, .id = message->frame.id});
+    return link->upgraded;
+}
+
+struct agent_links *agent_links_open(uv_loop_t *loop, struct tls_watch *tls)
+{
+    struct agent_links links = {loop, tls, g_hash_table_new(hash_identity, is_same_identity), 0};
+    return g_memdup2(&links, sizeof links);
+}
+
+void agent_links_close(struct agent_links *links)
+{
+    g_autoptr(GList) all = g_hash_table_get_keys(links->all);
+    for (GList *item = all; item != NULL; item = item->next)
+        on_broken("the server is stopping", item->data);
+    g_hash_table_unref(links->all);
+    g_free(links);
+}

@@ -1,0 +1,50 @@
+/* link_frame.h — the frames in which a server sends messages to an agent (link.h). Pure.
+ *
+ * A frame has a header of little-endian numbers, followed by the name and the body:
+ *
+ *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8
+ *
+ * The server numbers its messages. The agent responds once to each, in any order. */
+#ifndef BROOD_HTTP_SERVE_LINK_FRAME_H
+#define BROOD_HTTP_SERVE_LINK_FRAME_H
+
+#include "lib/model/json/json_text.h"
+#include "lib/model/limits.h"
+#include <glib.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+/* The numbers are part of LINK_PROTOCOL. */
+enum frame_kind {
+    /* From the server. */
+    FRAME_CALL,
+    FRAME_SEND,
+    FRAME_CANCEL, /* the result is no longer wanted */
+    /* From the agent, as its last frame: the messages that have no result were not delivered. */
+    FRAME_GOODBYE,
+    /* Results of a message that was not delivered. */
+    FRAME_NOT_READY,  /* no process of that epoch takes messages at present */
+    FRAME_NO_CHANNEL, /* the process has closed its channel */
+    FRAME_BUSY,
+    /* Results of a message that was, or may have been, delivered. */
+    FRAME_DONE, /* for a call, the body is the reply */
+    FRAME_TIMEOUT,
+    FRAME_ENDED,
+    FRAME_TOO_LARGE, /* the reply */
+    FRAME_KINDS
+};
+
+struct link_frame {
+    enum frame_kind kind;
+    uint64_t id, epoch;
+    uint32_t timeout_ms;
+    char name[LIMIT_NAME_SIZE + 1];
+    struct json_text body; /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
+};
+
+void link_frame_append(GString *output, const struct link_frame *frame);
+/* Decodes the first frame in `bytes`; its body is empty or one line of valid JSON. Returns the
+ * frame's size, 0 if it is incomplete, or -1 if it is invalid. */
+ssize_t link_frame_decode(const char *bytes, size_t size, struct link_frame *frame);
+
+#endif
