@@ -4,10 +4,12 @@ and as an HTTP request."""
 import json
 import os
 import pathlib
+import signal
 import tempfile
 import typing
 import uuid
 
+from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import DEADLINE_S, expect, kill_all, process_alive, wait_until
 from tests.lib.programs import connect, send_request
 from tests.system.sequences.model import OWNER, instance_of
@@ -47,6 +49,7 @@ class Driver:
         self.cluster, self.journal, self.counted = cluster, journal, counted
         self.style = None
         self.deployments = {}  # ids, by the label that was passed to `apply`
+        self.suspended = []  # pids
 
     # ------------------------------------------------------------ transport
 
@@ -189,6 +192,28 @@ class Driver:
 
     def kill_node(self, node):
         self.cluster.kill_node(node)
+
+    def expire_lease(self, node):
+        """Suspends the warden and the agent until `resume_node`, so only the fence can end their
+        children. The lease is short only until the node is lost."""
+        self.set_lease(int(SHORT_LEASE_MS * self.cluster.slow))
+        self.cluster.wait_settled()
+        self.suspended = [
+            self.cluster.kill(f"{unit}-{node}", signal.SIGSTOP) for unit in ("warden", "agent")
+        ]
+        wait_until(
+            f"{node} is lost", lambda: self.get(f"nodes/{node}")["state"] == "lost", every=0.1
+        )
+        self.set_lease(self.cluster.lease_ms)
+
+    def resume_node(self):
+        kill_all(self.suspended, signal.SIGCONT)
+        self.cluster.wait_ready()
+        self.cluster.wait_settled()
+
+    def set_lease(self, lease_ms):
+        reply = self.http("PATCH", "cluster", {"lease_ms": lease_ms})
+        expect(reply.code == 200, reply.text)
 
     def kill_agent(self, node):
         self.kill_units(f"agent-{node}")

@@ -36,7 +36,7 @@ class Model:
     workloads: dict = dataclasses.field(default_factory=dict)  # by name
     secrets: dict = dataclasses.field(default_factory=dict)  # by the workload's name
     stopped: set = dataclasses.field(default_factory=set)  # names of workloads
-    drained: set = dataclasses.field(default_factory=set)  # names of nodes
+    drained: set = dataclasses.field(default_factory=set)  # names of nodes, including lost ones
     # Unfinished releases, which have reached one instance: the version, by the workload's name.
     trials: dict = dataclasses.field(default_factory=dict)
     serial: int = 0

@@ -331,6 +331,15 @@ def crash_of_a_node(model, rng):
     yield Step(call("kill_node", node), None, waits=False, budgeted=False, restarts=[node])
 
 
+@operation
+def loss_of_a_node(model, rng):
+    node = rng.choice(NODES)
+    model.drained.add(node)
+    yield Step(call("expire_lease", node), None, waits=False, budgeted=False, restarts=[node])
+    model.drained.remove(node)
+    yield Step(call("resume_node"), None, waits=False)
+
+
 @interlude
 def crash_of_all_servers(model, rng):
     yield Step(call("kill_servers"), None)
