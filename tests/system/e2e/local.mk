@@ -4,3 +4,8 @@ tests_system_e2e_witness_SOURCES = tests/system/e2e/witness.c
 # Never with sanitizers: hundreds of it run at once, and it gets no environment of theirs.
 tests_system_e2e_witness_CFLAGS = -std=gnu11 $(WARNING_FLAGS)
 tests_system_e2e_witness_LDFLAGS =
+
+noinst_PROGRAMS += tests/system/e2e/counter
+tests_system_e2e_counter_SOURCES = tests/system/e2e/counter.c
+tests_system_e2e_counter_CFLAGS = $(tests_system_e2e_witness_CFLAGS)
+tests_system_e2e_counter_LDFLAGS =

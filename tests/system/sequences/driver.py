@@ -9,7 +9,8 @@ import tempfile
 import typing
 import uuid
 
-from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.cluster import LEASE_MS
+from tests.lib.counters import Counters
 from tests.lib.harness import DEADLINE_S, expect, kill_all, process_alive, wait_until
 from tests.lib.programs import connect, send_request
 from tests.system.sequences.model import OWNER, instance_of
@@ -47,6 +48,7 @@ class Driver:
 
     def __init__(self, cluster, journal, counted):
         self.cluster, self.journal, self.counted = cluster, journal, counted
+        self.counters = Counters(cluster, 3, idle_ms=100)
         self.style = None
         self.deployments = {}  # ids, by the label that was passed to `apply`
         self.suspended = []  # pids
@@ -182,6 +184,10 @@ class Driver:
             {"command": command, "restart": "temporary"},
         )
 
+    def release_counters(self, version):
+        manifest = json.dumps({"children": [self.counters.spec(version)]})
+        return self.send(["apply", "-f", "-"], "POST", "apply?wait", manifest, stdin=manifest)
+
     def control_node(self, verb, node):
         return self.send([verb, node], "POST", f"nodes/{node}/{verb}" + "?wait" * (verb == "drain"))
 
@@ -196,7 +202,7 @@ class Driver:
     def expire_lease(self, node):
         """Suspends the warden and the agent until `resume_node`, so only the fence can end their
         children. The lease is short only until the node is lost."""
-        self.set_lease(int(SHORT_LEASE_MS * self.cluster.slow))
+        self.set_lease(LEASE_MS)
         self.cluster.wait_settled()
         self.suspended = [
             self.cluster.kill(f"{unit}-{node}", signal.SIGSTOP) for unit in ("warden", "agent")

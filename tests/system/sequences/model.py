@@ -39,6 +39,7 @@ class Model:
     drained: set = dataclasses.field(default_factory=set)  # names of nodes, including lost ones
     # Unfinished releases, which have reached one instance: the version, by the workload's name.
     trials: dict = dataclasses.field(default_factory=dict)
+    counter_version: str = "v0"  # of the on-demand service, which is not among the workloads
     serial: int = 0
 
     def unique(self, prefix):

@@ -6,6 +6,7 @@ release is unfinished, nothing is stopped or drained, and `web` and `db` exist."
 
 from operator import methodcaller as call
 
+from tests.lib.counters import SERVICE as COUNTERS
 from tests.system.sequences.model import NO_SECRET, NODES, Step, Workload
 
 OPERATIONS = []
@@ -290,6 +291,24 @@ def process_that_ignores_sigterm(model, rng):
 @operation
 def apply_an_export(model, rng):
     yield repeatable(call("apply_export"))
+
+
+# ---------------------------------------------------------------- on-demand workers
+
+
+@operation
+def release_the_counters(model, rng):
+    earlier, model.counter_version = model.counter_version, model.unique("v")
+    yield repeatable(call("release_counters", model.counter_version))
+    yield from maybe_interlude(model, rng)
+    if rng.random() < 0.5:
+        model.counter_version = earlier
+        yield Step(call("control", "rollback", COUNTERS))
+
+
+@interlude
+def restart_the_counters(model, rng):
+    yield Step(call("control", "restart", COUNTERS))
 
 
 # ---------------------------------------------------------------- mistakes

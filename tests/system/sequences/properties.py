@@ -3,10 +3,11 @@ Properties depend on the order of events, never on their duration."""
 
 import dataclasses
 
+from tests.lib.counters import SERVICE as COUNTERS
 from tests.lib.harness import expect, expect_equal
 from tests.system.sequences.driver import Driver, Reply
 from tests.system.sequences.journal import Journal
-from tests.system.sequences.model import Model, Step, instance_of
+from tests.system.sequences.model import NODES, Model, Step, instance_of
 
 # The exit code and the HTTP statuses of each outcome in docs/reference/outcomes.md.
 OUTCOMES = {
@@ -23,6 +24,7 @@ RESPONSES = OUTCOMES | REFUSALS | {"accepted": (0, (200, 202))}
 @dataclasses.dataclass
 class Observation:
     step: Step
+    has_fault: bool  # the step is a fault, or one has struck during it
     before: Model
     after: Model
     reply: Reply | None
@@ -64,6 +66,7 @@ def the_processes_are_those_requested(seen):
 
 def brood_reports_the_real_processes(seen):
     children = seen.driver.get("children")["items"]
+    children = [each for each in children if each["spec"].get("service") != COUNTERS]
     reported = {(each["name"], each["node"], each["pid"]) for each in children if each["ready"]}
     real = {(each.name, each.node, each.pid) for each in seen.journal.ready}
     expect_equal(reported, real, "the ready children")
@@ -144,6 +147,21 @@ def equal_entries_are_stored_alike(seen):
                 expect_equal(stored.get(key), first.get(key), f"'{key}' of {name}")
 
 
+def the_counters_count_every_call(seen):
+    """A call may fail only during a fault, and a count may be lost only with a node."""
+    counters = seen.driver.counters
+    first_call, first_delivery = seen.memory.get("counters", (0, 0))
+    counters.call_each()
+    counters.check_safety()
+    if not seen.has_fault:
+        counters.check_no_call_failed(first_call)
+    if not any(node in seen.step.restarts for node in NODES):
+        counters.check_no_state_lost(first_delivery)
+    for start in counters.running():
+        expect_equal(start.detail, seen.after.counter_version, f"the version of {start}")
+    seen.memory["counters"] = len(counters.calls), len(counters.records("call"))
+
+
 # These hold as soon as a request that waits has returned, and eventually after any other step.
 GOALS = [the_processes_are_those_requested, brood_reports_the_real_processes]
 
@@ -157,4 +175,5 @@ INVARIANTS = [
     an_unfinished_release_reaches_one_instance,
     a_refusal_stores_nothing,
     equal_entries_are_stored_alike,
+    the_counters_count_every_call,
 ]

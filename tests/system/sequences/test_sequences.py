@@ -19,6 +19,7 @@ from tests.system.sequences import operations, properties
 from tests.system.sequences.driver import Driver, Style
 from tests.system.sequences.journal import Journal
 from tests.system.sequences.model import Model
+from tests.system.sequences.properties import Observation
 
 LEASE_MS = 60_000  # no stall of the machine makes a node stop its children
 FAULT_PROBABILITY = 0.06  # for each request
@@ -75,19 +76,25 @@ def run_sequence(options, directory, seed):
     ).started_and_checked() as cluster:
         journal, before, memory = Journal(place), Model(), {}
         driver = Driver(cluster, journal, counted=seed % 2 == 1)
+        driver.counters.release(before.counter_version)
         with open(os.path.join(place, "steps.log"), "w", 1, "utf-8") as log:
             for step, driver.style, fault, after in steps:
                 print(time.strftime("%T"), step.action, driver.style, fault or "", file=log)
                 journal.begin_period()
-                reply = perform(step, fault, driver)
-                judge(properties.Observation(step, before, after, reply, journal, driver, memory))
+                has_fault = fault is not None or step.outcome is None
+                # A call to a suspended node can take its whole timeout.
+                seconds = 2 if has_fault else DEADLINE_S
+                with driver.counters.steady_calls(callers=3, pause_s=0.05, seconds=seconds):
+                    reply = perform(step, fault, driver)
+                judge(Observation(step, has_fault, before, after, reply, journal, driver, memory))
                 before = after
+        print(driver.counters.summary())
     if not options.keep:
         shutil.rmtree(place)
     return len(steps)
 
 
-@pytest.mark.timeout(180)
+@pytest.mark.timeout(240)
 @pytest.mark.parametrize("seed", [0, 1])
 def test_a_fixed_sequence_has_the_expected_effects(options, directory, network, seed):
     run_sequence(options, directory, seed)

@@ -1,0 +1,82 @@
+/* counter.c — an on-demand worker that counts its calls, and hands off the count.
+ *
+ *   counter JOURNAL
+ *
+ * A message is a number that identifies the call, and the reply is the new count. All counters
+ * append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on JOURNAL.KEY while
+ * it lives, and records "overlap" if another process holds it. tests/lib/counters.py reads them. */
+#include <err.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+static int journal;
+static long long count;
+
+static const char *variable(const char *name)
+{
+    const char *value = getenv(name);
+    if (value == NULL) errx(2, "%s is not set", name);
+    return value;
+}
+
+static void record(const char *event, const char *detail)
+{
+    if (dprintf(journal, "%s %s %ld %s %lld %s\n", event, variable("BROOD_KEY"), (long)getpid(),
+                variable("BROOD_NODE"), count, detail) < 0)
+        err(2, "write to the journal");
+}
+
+/* Returns the number or word that follows `label` in `line`. It is valid until the next call. */
+static const char *field(const char *line, const char *label)
+{
+    static char value[32];
+    const char *found = strstr(line, label);
+    if (found == NULL || sscanf(found + strlen(label), "%*[\": ]%31[^\",}]", value) != 1)
+        errx(2, "no %s in %s", label, line);
+    return value;
+}
+
+static void handle(int channel, const char *line)
+{
+    if (strstr(line, "}\n") == NULL) return; /* the agent died while it wrote this line */
+    if (strstr(line, "\"message\"") != NULL) {
+        count++;
+        record("call", field(line, "\"body\""));
+        dprintf(channel, "{\"type\":\"reply\",\"id\":%s,\"body\":%lld}\n", field(line, "\"id\""),
+                count);
+    } else if (strstr(line, "\"begin_handoff\"") != NULL) {
+        record("export", field(line, "\"reason\""));
+        dprintf(channel, "{\"type\":\"resume\",\"id\":%s,\"state\":%lld}\n", field(line, "\"id\""),
+                count);
+    } else if (strstr(line, "\"end_handoff\"") != NULL) {
+        count = strtoll(field(line, "\"state\""), NULL, 10);
+        record("import", "-");
+    }
+}
+
+int main(int argc, char **argv)
+{
+    if (argc != 2) errx(2, "usage: counter JOURNAL");
+    journal = open(argv[1], O_WRONLY | O_APPEND | O_CLOEXEC);
+    if (journal < 0) err(2, "open %s", argv[1]);
+
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s.%s", argv[1], variable("BROOD_KEY"));
+    int lock = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
+    if (lock < 0) err(2, "open %s", path);
+    if (flock(lock, LOCK_EX | LOCK_NB) != 0) record("overlap", "-");
+    record("start", variable("VERSION"));
+
+    int channel = (int)strtol(variable("BROOD_CHANNEL_FD"), NULL, 10);
+    FILE *input = fdopen(channel, "r");
+    if (input == NULL) err(2, "open the channel");
+    char line[1024];
+    while (fgets(line, sizeof line, input) != NULL)
+        handle(channel, line);
+    errx(1, "the channel was closed");
+}
