@@ -4649,6 +4649,7 @@ components:
         oldest_index: {"type": "integer", "format": "int64"}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         deployment: {"type": "string", "description": "The id of `result`."}
+        delivered: {"type": "string", "enum": ["no", "unknown"], "description": "Only for messages and calls. With `no`, the child has not received it, so it is safe to repeat."}
     ProcessSpec:
       type: "object"
       description: "Attributes of the child's processes."
@@ -4732,6 +4733,7 @@ components:
         ms: {"type": "integer", "format": "int64", "description": "Duration of the call."}
         code: {"type": "string", "description": "If the status is not ok: the error code that a request to this child alone would return."}
         detail: {"type": "string", "description": "A human-readable explanation."}
+        delivered: {"type": "string", "description": "If the status is not ok: `no` if the child has not received the message, otherwise `unknown`."}
     ResealResponse:
       type: "object"
       description: "The response to POST /v1/secrets/reseal."
