@@ -47,6 +47,7 @@ static bool scan_escape(struct scan *scan)
 {
     scan->position++;
     char kind = scan_peek(scan);
+    if (scan->position == scan->size) return true; /* the string is unterminated */
     if (kind == '\0' || strchr("\"\\/bfnrtu", kind) == NULL)
         return scan_refuse(scan, "invalid escape sequence");
     const char *digits = scan->text + ++scan->position;

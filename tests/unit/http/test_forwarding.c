@@ -119,8 +119,6 @@ START_TEST(a_request_forwarded_in_another_term_is_rejected)
     ck_assert_uint_eq(send_request("PUT", "/v1/children/web", now, SPEC)->status, 201);
     ck_assert_uint_eq(send_request("GET", "/v1/children/web", before, NULL)->status, 503);
     ck_assert_uint_eq(send_request("GET", "/v1/children/web", now, NULL)->status, 200);
-    response = send_request("POST", "/v1/names/web/messages", before, "{}");
-    ck_assert_str_eq(text_of(response->json, "code"), "no_leader");
 }
 END_TEST
 

@@ -221,6 +221,14 @@ def check_client_certificates(cluster, foreign):
         expect_answer(https(cluster.address(), context), "/livez", of_server, words)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         expect_answer(https(agent_address(cluster, "n1"), context), LOGS, of_agent, words)
+        if of_agent != 200:
+            expect_answer(
+                https(agent_address(cluster, "n1"), context),
+                "/v1/messages",
+                of_agent,
+                words,
+                Upgrade="brood-messages/1",
+            )
 
 
 def check_own_files(cluster, foreign):
@@ -321,7 +329,12 @@ def check_other_node(cluster):
             **forwarded,
         )
     cluster.put(
-        {"name": "lure", "command": ["/bin/true"], "placement": {"require": ["lure == yes"]}},
+        {
+            "name": "lure",
+            "command": ["/bin/true"],
+            "channel": True,
+            "placement": {"require": ["lure == yes"]},
+        },
         wait=None,
     )
     registration = {
@@ -335,7 +348,9 @@ def check_other_node(cluster):
     wait_until(
         "the server refuses a port that lacks the registered key",
         lambda: send_request(other, "POST", "/v1/agents/n2/lease", {"session": session})
-        and "pinned" in cluster.get("/v1/children/lure/logs").text,
+        and "pinned" in cluster.get("/v1/children/lure/logs").text
+        and "Error in the certificate"
+        in cluster.request("POST", "/v1/names/lure/call?timeout_ms=300", "1").text,
         every=0.1,
     )
 
