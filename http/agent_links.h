@@ -1,9 +1,9 @@
-/* agent_links.h — the links (lib/httpd/link.h) from one HTTP thread to the agents. A link is opened
- * by its first message, and closed when it has been idle for a while. That thread only. */
+/* agent_links.h — the links (lib/httpd/call_link.h) from one HTTP thread to the agents. A link is
+ * opened by its first message, and closed when it has been idle for a while. That thread only. */
 #ifndef BROOD_HTTP_AGENT_LINKS_H
 #define BROOD_HTTP_AGENT_LINKS_H
 
-#include "lib/httpd/link.h"
+#include "lib/httpd/call_link.h"
 #include "lib/tls/watch.h"
 
 /* The caller owns it, and keeps it and its body in place while it is in progress. */

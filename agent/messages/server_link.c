@@ -1,6 +1,6 @@
 #include "agent/messages/server_link.h"
+#include "lib/httpd/call_link.h"
 #include "lib/httpd/connections.h"
-#include "lib/httpd/link.h"
 #include <fcntl.h>
 
 struct server_link {

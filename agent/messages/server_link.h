@@ -1,5 +1,5 @@
-/* server_link.h — the agent's end of a link (lib/httpd/link.h): passes a server's messages to the
- * children's channels, and returns the results. Loop thread only. */
+/* server_link.h — the agent's end of a link (lib/httpd/call_link.h): passes a server's messages to
+ * the children's channels, and returns the results. Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_SERVER_LINK_H
 #define BROOD_AGENT_MESSAGES_SERVER_LINK_H
 

@@ -3,7 +3,7 @@ noinst_LIBRARIES += lib/httpd/libhttpd.a
 lib_httpd_libhttpd_a_SOURCES = \
 	lib/httpd/connections.c lib/httpd/connections.h \
 	lib/httpd/driver.c lib/httpd/driver.h \
-	lib/httpd/link.c lib/httpd/link.h \
+	lib/httpd/call_link.c lib/httpd/call_link.h \
 	lib/httpd/link_frame.c lib/httpd/link_frame.h \
 	lib/httpd/listener.c lib/httpd/listener.h \
 	lib/httpd/problem.c lib/httpd/problem.h \

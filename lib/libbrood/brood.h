@@ -37,7 +37,7 @@ enum brood_kind {
     BROOD_END_HANDOFF,   /* value: the state that the former process of this name handed over */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
     BROOD_RESULT,           /* value: the reply to the brood_call with this id */
-    BROOD_FAILURE,            /* that call has failed; value: {"code", "detail", "delivered"} */
+    BROOD_FAILURE,          /* that call has failed; value: {"code", "detail", "delivered"} */
     BROOD_OTHER,            /* from a later release; ignore it */
 };
 struct brood_event {
@@ -60,8 +60,8 @@ int brood_restart(struct brood *brood, const struct brood_event *handoff);
 int brood_ignore(struct brood *brood, const struct brood_event *handoff);
 
 /* Calls the child `to`, or, if `key` is not NULL, that worker of the on-demand service `to`. Both
- * are plain strings. Does not wait: BROOD_RESULT or BROOD_FAILURE follows with `id`, which the caller
- * chooses from 1 to 2^53 - 1. If the agent crashes, neither may follow. Returns as above. */
+ * are plain strings. Does not wait: BROOD_RESULT or BROOD_FAILURE follows with `id`, which the
+ * caller chooses from 1 to 2^53 - 1. If the agent crashes, neither may follow. Returns as above. */
 int brood_call(struct brood *brood, uint64_t id, const char *to, const char *key, const char *body,
                unsigned timeout_ms);
 

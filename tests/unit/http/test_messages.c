@@ -1,6 +1,6 @@
 /* Messages to children, where the agent of their node is one that the test plays: what it receives,
  * and what becomes of responses that make no sense. */
-#include "lib/httpd/link.h"
+#include "lib/httpd/call_link.h"
 #include "tests/lib/timeout.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"

@@ -1,4 +1,4 @@
-/* link.h — one end of a link: a connection from a server to an agent's HTTP port that has been
+/* call_link.h — one end of a link: a connection from a server to an agent's HTTP port that has been
  * upgraded to carry frames. Frames that are sent in one turn of the loop share a write. Loop thread
  * only. */
 #ifndef BROOD_HTTP_SERVE_LINK_H

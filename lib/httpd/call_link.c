@@ -1,4 +1,4 @@
-#include "lib/httpd/link.h"
+#include "lib/httpd/call_link.h"
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <string.h>
