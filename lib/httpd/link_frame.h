@@ -1,4 +1,4 @@
-/* link_frame.h — the frames in which a server sends messages to an agent (link.h). Pure.
+/* link_frame.h — the frames in which a server sends messages to an agent (call_link.h). Pure.
  *
  * A frame has a header of little-endian numbers, followed by the name and the body:
  *
