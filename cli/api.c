@@ -249,7 +249,7 @@ static void on_done(struct call_response *received, void *data)
     attempt->outcome = received->outcome;
     attempt->begun = attempt->begun || received->begun;
     response->status = received->status;
-    response->index = received->index;
+    response->index = received->original_index != 0 ? received->original_index : received->index;
     response->body = g_strndup(received->body, received->size);
     response->size = received->size;
     if (received->outcome != CLIENT_RESPONDED) {

@@ -42,7 +42,7 @@ struct api_response {
     bool untrusted;           /* no response, because the server's certificate was refused */
     bool begun;         /* api_stream: a successful response began, though it may have been cut */
     bool follows_write; /* to a read, after the cluster has accepted a change by this `api` */
-    uint64_t index;     /* X-Brood-Index */
+    uint64_t index;     /* X-Brood-Index; for a resent write, that of the original */
     char *body;
     size_t size;
     cJSON *json;             /* of the body, where it is JSON; or NULL */

@@ -24,11 +24,17 @@ static const char *const request_headers[] = {
     "Authorization", FOREIGN_AGENTS_HEADER,
 };
 static const char *const response_headers[] = {
-    "Content-Type",   "ETag",
-    "Cache-Control",  "Retry-After",
-    "Allow",          "X-Brood-Index",
-    "X-Brood-Leader", "X-Brood-Last-Contact-Ms",
-    "X-Request-Id",   "WWW-Authenticate",
+    "Content-Type",
+    "ETag",
+    "Cache-Control",
+    "Retry-After",
+    "Allow",
+    "X-Brood-Index",
+    "X-Brood-Leader",
+    "X-Brood-Last-Contact-Ms",
+    "X-Request-Id",
+    "WWW-Authenticate",
+    "X-Brood-Original-Index",
 };
 
 static bool is_relayed(const char *line)

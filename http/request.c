@@ -575,6 +575,7 @@ bool request_condition(struct request *request, Brood__Condition *storage,
 static void finish_write(struct request *request, struct apply_result *result)
 {
     request->shown_index = result->revision;
+    request->original_index = result->original_revision;
     if (result->fault.code == FAULT_NONE) request->written(request, result);
     else response_refusal(request, result);
 }

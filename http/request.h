@@ -61,8 +61,9 @@ struct request {
     uint64_t taken_revision;     /* with a key: the revision at which it first arrived */
 
     /* The response. */
-    uint64_t shown_index; /* X-Brood-Index; 0: as the thread knows it */
-    uint64_t etag;        /* modify index; 0: none */
+    uint64_t shown_index;    /* X-Brood-Index; 0: as the thread knows it */
+    uint64_t original_index; /* X-Brood-Original-Index; 0: the request was not resent */
+    uint64_t etag;           /* modify index; 0: none */
     struct MHD_Response *response;
     unsigned status;
     bool streaming;

@@ -32,6 +32,8 @@ void response_add_headers(struct request *request, struct MHD_Response *response
     if (request->shown_index == 0) request->shown_index = request_revision(request);
     const struct server_status *status = http_thread_status(request->thread);
     add_number(response, "X-Brood-Index", request->shown_index);
+    if (request->original_index != 0)
+        add_number(response, "X-Brood-Original-Index", request->original_index);
     /* libmicrohttpd refuses an empty value; a space is read as one. */
     MHD_add_response_header(response, "X-Brood-Leader",
                             status->leader_http[0] == '\0' ? " " : status->leader_http);

@@ -312,7 +312,8 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
     if (request->dry_run || request_parameter(request, "wait") == NULL) return false;
     if (!parse(request, &wait)) return true;
     struct expectation *expected = &wait.expected;
-    expected->since = result->revision;
+    /* The verdict on a resent request must include all that the original has caused. */
+    expected->since = result->original_revision != 0 ? result->original_revision : result->revision;
     if (!goal_is_of_deployment(request->route->goal)) {
         if (result->child != NULL) expect_child(request->route, result->child, expected);
     } else if (request->route->scope != SCOPE_CHILD) {

@@ -58,7 +58,7 @@ static bool replay_result(struct state *state, const Brood__Command *command, ui
     const struct child_record *child =
         record->name != NULL ? state_child(state, record->name) : NULL;
     result->child = child != NULL ? child_ref(child) : NULL;
-    result->revision = record->first_revision; /* a wait must see all that the request caused */
+    result->original_revision = record->first_revision;
     result->created = record->created;
     result->deployment = record->deployment;
     result->changed = true;

@@ -48,7 +48,7 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     response->supervisors = g_new(Brood__SupervisorStep *, response->n_supervisors);
     for (size_t i = 0; i < response->n_supervisors; i++)
         response->supervisors[i] = message_copy(result->supervisors->pdata[i]);
-    response->index = result->revision;
+    response->index = result->original_revision != 0 ? result->original_revision : result->revision;
     return response;
 }
 

@@ -50,6 +50,8 @@ static void on_header(struct client_call *handle, const char *line, void *data)
         response->index = g_ascii_strtoull(value, NULL, 10);
         call->has_index = true;
         response->begun = client_call_status(handle) < 400;
+    } else if ((value = header_value(line, "X-Brood-Original-Index:")) != NULL) {
+        response->original_index = g_ascii_strtoull(value, NULL, 10);
     } else if ((value = header_value(line, "X-Brood-Leader:")) != NULL) {
         response->leaderless = *value == '\0';
     } else if ((value = header_value(line, "X-Brood-Last-Contact-Ms:")) != NULL) {

@@ -7,7 +7,8 @@
 
 struct apply_result {
     struct fault fault;         /* code FAULT_NONE: done */
-    uint64_t revision;          /* after the command; if resent, after the original */
+    uint64_t revision;          /* of the state after the command */
+    uint64_t original_revision; /* of a resent request: when it was applied; otherwise 0 */
     bool created, changed;      /* changed false: nothing had to be done */
     struct child_record *child; /* as it is now, even if refused; a reference, or NULL */
     struct node_record *node;

@@ -18,12 +18,11 @@ NOT_JSON = [
     b"{} x",
     b"{'a': 1}",
     b'{"a": 1,}',
-    b'{"a": 1, "a": 2}',
     b'{"a": NaN}',
     b'{"a": "\xff"}',
-    b'{"a": "\\u0000"}',
-    b"[" * 200 + b"]" * 200,
 ]
+# Valid JSON that is refused wherever brood interprets the body, but not as a message to a child.
+UNSUPPORTED_JSON = [b'{"a": 1, "a": 2}', b'{"a": "\\u0000"}', b"[" * 200 + b"]" * 200]
 
 
 def sample(schema):
@@ -125,5 +124,6 @@ def requests(operation):
     elif operation.type is None and operation.method != "GET":
         yield operation.request({"dry_run": True}), (400,), ""
     if operation.type in (JSON, None) and operation.method != "GET":
-        for text in NOT_JSON:
+        is_message = operation.path.endswith(("/call", "/messages"))
+        for text in NOT_JSON + ([] if is_message else UNSUPPORTED_JSON):
             yield operation.request(text), (400,), ""

@@ -86,6 +86,8 @@ def test_a_resent_request_reports_the_kill_that_the_original_caused(cluster):
                 "POST", f"/v1/{path}?wait", body, headers={"Idempotency-Key": path}, timeout=60
             )
             expect_equal(response["outcome"], "killed", f"attempt {attempt} of {path}")
+        original = int(response.headers["X-Brood-Original-Index"])
+        expect(original < response.index, f"the original of {path} has the index {original}")
 
     send_twice("apply", manifest("2", **stubborn))
     send_twice(f"nodes/{cluster.child('web-0')['node']}/drain")
