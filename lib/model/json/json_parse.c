@@ -49,11 +49,12 @@ static bool scan_escape(struct scan *scan)
     char kind = scan_peek(scan);
     if (scan->position == scan->size) return true; /* the string is unterminated */
     if (kind == '\0' || strchr("\"\\/bfnrtu", kind) == NULL)
-        return scan_refuse(scan, "invalid escape sequence");
+        return scan_refuse(scan, "syntax error in an escape sequence");
     const char *digits = scan->text + ++scan->position;
     if (kind != 'u') return true;
     for (int i = 0; i < 4; i++, scan->position++)
-        if (!g_ascii_isxdigit(scan_peek(scan))) return scan_refuse(scan, "invalid escape sequence");
+        if (!g_ascii_isxdigit(scan_peek(scan)))
+            return scan_refuse(scan, "syntax error in an escape sequence");
     if (!scan->opaque && memcmp(digits, "0000", 4) == 0)
         return refuse_at(scan->text, scan->position - 5, scan->fault,
                          "U+0000 is not allowed in a string");

@@ -82,10 +82,10 @@ def test_a_resent_request_reports_the_kill_that_the_original_caused(cluster):
 
     def send_twice(path, body=None):
         for attempt in range(2):
-            response = cluster.api(
+            response = cluster.request(
                 "POST", f"/v1/{path}?wait", body, headers={"Idempotency-Key": path}, timeout=60
             )
-            expect_equal(response["outcome"], "killed", f"attempt {attempt} of {path}")
+            expect_equal(response.json["outcome"], "killed", f"attempt {attempt} of {path}")
         original = int(response.headers["X-Brood-Original-Index"])
         expect(original < response.index, f"the original of {path} has the index {original}")
 

@@ -221,7 +221,7 @@ def check_client_certificates(cluster, foreign):
         expect_answer(https(cluster.address(), context), "/livez", of_server, words)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         expect_answer(https(agent_address(cluster, "n1"), context), LOGS, of_agent, words)
-        if of_agent != 200:
+        if of_agent in (401, 403):
             expect_answer(
                 https(agent_address(cluster, "n1"), context),
                 "/v1/messages",
