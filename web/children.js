@@ -228,7 +228,10 @@ export class ChildrenTable {
 
   #drawEmpty(total) {
     const empty = document.getElementById('children-empty');
+    const onlyWorkers = this.view.length === 0 && !Object.values(this.filters).some(Boolean) &&
+        [...this.#store.services.values()].some((service) => service.on_demand);
     const kind = !this.#store.loaded ? 'loading'
+        : onlyWorkers                ? 'workers'
         : total === 0                ? 'none'
         : this.view.length === 0     ? 'unmatched'
                                      : '';
@@ -238,6 +241,8 @@ export class ChildrenTable {
     empty.dataset.kind = kind;
     if (kind === 'loading') {
       empty.replaceChildren(element('p', {}, 'Loading children…'));
+    } else if (kind === 'workers') {
+      empty.replaceChildren(element('p', {}, 'Select a service to list its running workers.'));
     } else if (kind === 'none') {
       empty.replaceChildren(element('p', {class: 'empty-title'}, 'No children yet'),
           element('p', {},

@@ -196,6 +196,21 @@ def test_the_page_shows_fault_tolerance_and_a_maintenance_warning(trial):
     )
 
 
+def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(trial):
+    path, card = "/v1/services/dash-room", '#service-list [data-key="dash-room"]'
+    trial.go("#/children")
+    trial.api.ask("PUT", path, {"count": "on_demand", "command": ["/bin/sleep", "1000"]})
+    awake, asleep = (trial.api.ask("PUT", f"{path}/workers/{key}")["name"] for key in "ab")
+    trial.api.ask("POST", f"/v1/children/{asleep}/stop")
+    trial.wait_text(card, "on demand, 1 asleep")
+    trial.click(f"{card} .card-name")
+    trial.wait_cell(awake, "name", awake)
+    trial.go("#/children")
+    trial.wait_text("#children-empty", "Select a service")
+    trial.shot("service-on-demand")
+    trial.api.ask("DELETE", f"{path}?purge&wait")
+
+
 def test_a_new_child_appears_without_a_reload(trial):
     trial.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], description=MARKUP, groups=["dash"])
     trial.api.put("dash-sleeper", ["/bin/sleep", "100000"])
@@ -784,7 +799,7 @@ def test_nothing_was_written_to_the_console(trial):
         "/dash-broken - Failed to load",
     )
     # These were removed while their pages were open, so any request for them may come too late.
-    removed = re.compile(r"/dash-(broken|cron|single|web-2)\b.* status of 404")
+    removed = re.compile(r"/dash-(broken|cron|room|single|web-2)\b.* status of 404")
     messages = [
         entry["message"]
         for entry in trial.browser.console()
