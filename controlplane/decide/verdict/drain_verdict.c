@@ -115,6 +115,16 @@ static bool judge_evicted(const struct child_record *child, void *data)
     return true;
 }
 
+/* A child that has also left its next node, as an idle worker does, no longer names this one. */
+static void review_handoff(struct judgement *judgement, const struct event *event)
+{
+    const char *node = judgement->expected->name;
+    if (strcmp(event->type, "handoff_failed") != 0 || g_strcmp0(event->node, node) != 0) return;
+    const struct child_record *child = state_child(judgement->state, event->name);
+    if (child != NULL && g_strcmp0(child->previous_node, node) != 0)
+        judge_last_stop(judgement, child);
+}
+
 /* A job that was retried or has expired no longer shows that it was interrupted. */
 static void review_events(struct judgement *judgement, bool is_empty)
 {
@@ -123,6 +133,7 @@ static void review_events(struct judgement *judgement, bool is_empty)
     uint64_t at = events_after(ring, MAX(expected->since, 1) - 1);
     for (; at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);
+        if (is_empty) review_handoff(judgement, event);
         if (event->topic != BROOD__EVENT__TOPIC__NODE || strcmp(event->name, expected->name) != 0)
             continue;
         bool interrupts = strcmp(event->type, "job_interrupted") == 0;

@@ -176,6 +176,38 @@ START_TEST(a_blocked_drain_differs_from_one_that_has_emptied_its_node)
 }
 END_TEST
 
+START_TEST(a_drain_reports_a_lost_state_after_the_child_has_left_its_next_node)
+{
+    DO(register_node("n2", "n2", "boot"));
+    DO(put_channel_child("db"));
+    DO(assign(state, "db", "n2"));
+    await(NODE("n2", DRAIN), GOAL_DRAINED, "n2");
+    report_stop("db", false);
+    bring_up("db");
+    AFTER(0, STATE_LOST);
+    DO(CHILD("db", STOP));
+    DO(report_handoff(state, "db", BROOD__HANDOFF_RESPONSE__KIND__RESUME, "0"));
+    report_stop("db", false);
+    AFTER(0, STATE_LOST);
+}
+END_TEST
+
+START_TEST(a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps)
+{
+    g_autofree char *name = worker_name("room", "a");
+    DO(apply_manifest(
+        "{'children':[{'name':'room','count':'on_demand','channel':true,'command':['1']}]}"));
+    Brood__Command *wake = worker_request("a", false);
+    g_free(wake->worker_request->service);
+    wake->worker_request->service = g_strdup("room");
+    DO(wake);
+    bring_up(name);
+    await(service_request("{'name':'room','kind':'stop'}"), GOAL_STOPPED, "room");
+    report_stop(name, false);
+    AFTER(0, STATE_LOST);
+}
+END_TEST
+
 static Brood__Service__State state_of_web(void)
 {
     message_autofree Brood__Service *web = service_describe(state, state_service(state, "web"));
@@ -209,6 +241,8 @@ int main(void)
     tcase_add_test(tests, a_rollback_is_a_success_only_for_whoever_requested_it);
     tcase_add_loop_test(tests, a_pause_is_pending_and_an_abort_is_a_failure, 0, 2);
     tcase_add_test(tests, a_blocked_drain_differs_from_one_that_has_emptied_its_node);
+    tcase_add_test(tests, a_drain_reports_a_lost_state_after_the_child_has_left_its_next_node);
+    tcase_add_test(tests, a_stop_of_a_service_reports_the_lost_state_of_a_worker_that_now_sleeps);
     tcase_add_test(tests, a_service_without_a_ready_replica_is_down);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
