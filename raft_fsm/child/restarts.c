@@ -15,8 +15,10 @@ void child_reset_restarts(struct state *state, struct child_record *next)
     next->rare->streak = 0;
     next->rare->exhausted = 0;
     string_set(&next->rare->given_up, NULL);
+    /* Workers wake and sleep all the time, which must not renew their supervisor's budget. */
+    bool is_routine = next->rare->surge || (next->is_worker && !next->rare->stopped_by_supervisor);
     next->rare->stopped_by_supervisor = false;
-    if (next->rare->surge || (supervisor->window == NULL && supervisor->reason[0] == '\0')) return;
+    if (is_routine || (supervisor->window == NULL && supervisor->reason[0] == '\0')) return;
     struct supervisor_record *cleared = supervisor_copy(supervisor);
     g_clear_pointer(&cleared->window, message_free);
     string_set(&cleared->reason, "");

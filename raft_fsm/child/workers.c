@@ -57,6 +57,7 @@ void worker_fall_asleep(struct state *state, struct child_record *next)
     /* A release that found every worker asleep has no other way to become known as good. */
     if (next->assigned_generation == next->generation && next->rare->ends == 0 &&
         next->failure == BROOD__CHILD_STATUS__FAILURE__NONE &&
+        next->rare->state_lost_index < next->epoch &&
         state_change(state, next->spec->service) == NULL)
         workload_record_good_run(state, next->spec->service, next->spec);
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;

@@ -5,6 +5,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
+#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/flapping.h"
@@ -189,8 +190,7 @@ static void stop_newer_children(struct state *state, const char *node)
         if (child->want_down || !node_is_too_old(state_node(state, node), child->spec->level))
             continue;
         struct child_record *next = child_copy(child);
-        shared_string_set(&next->reason, REFUSAL_OLD_AGENT);
-        child_want_down(state, next, -1);
+        child_plan_stop(state, next, STOP_FOR(PLACEMENT), REFUSAL_OLD_AGENT);
         child_store(state, next, "state");
     }
 }

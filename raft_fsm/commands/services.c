@@ -304,8 +304,14 @@ const struct deployment *service_request_reverses(const struct state *state,
 static bool plan_rollback(const struct state *state, const Brood__ServiceRequest *command,
                           struct intent *intent, struct fault *fault)
 {
-    if (service_request_reverses(state, command) != NULL)
-        intent->change = state_change(state, command->name);
+    const struct deployment *active = service_request_reverses(state, command);
+    for (size_t i = 0; command->discard_state && active != NULL && i < active->change_count; i++)
+        if (!active->changes[i].unchanged && strcmp(active->changes[i].name, command->name) != 0)
+            return fault_set(fault, FAULT_CONFLICT, "/discard_state",
+                             "this would also discard the state of '%s'; to do that, run 'brood "
+                             "rollback %s --discard-state'",
+                             active->changes[i].name, active->head->id);
+    if (active != NULL) intent->change = state_change(state, command->name);
     else intent->draft = rollback_of_workload(state, command, fault);
     return intent->change != NULL || intent->draft != NULL;
 }

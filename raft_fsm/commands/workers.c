@@ -1,6 +1,7 @@
 /* workers.c — creates, wakes and removes the workers of on-demand services. */
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
@@ -17,9 +18,26 @@ static bool refuse_at_limit(const struct service_record *service, const char *li
                      service->name, limit, value);
 }
 
-/* Whether one more worker may be awake. */
+/* A worker without a process that has failed, or keeps crashing; or NULL. A rollout keeps its own.
+ */
+static const struct child_record *find_broken(const struct state *state, const char *service)
+{
+    g_autoptr(GPtrArray) workers = workload_children(state, service);
+    for (guint i = 0; i < workers->len; i++) {
+        const struct child_record *worker = workers->pdata[i];
+        if (worker->node == NULL && state_step(state, worker->name) == NULL &&
+            !worker->rare->stopped_by_supervisor &&
+            (worker->state == BROOD__CHILD_STATE__FAILED ||
+             worker->state == BROOD__CHILD_STATE__BACKOFF))
+            return worker;
+    }
+    return NULL;
+}
+
+/* Whether one more worker may be awake. Sets `*evicted` if another must be put to sleep for that.
+ */
 static bool check_room(const struct state *state, const struct service_record *service,
-                       bool creates, struct fault *fault)
+                       bool creates, const struct child_record **evicted, struct fault *fault)
 {
     Brood__OnDemand limits = worker_limits(service);
     struct service_counts counts = state_service_counts(state, service);
@@ -27,15 +45,16 @@ static bool check_room(const struct state *state, const struct service_record *s
         return refuse_at_limit(service, "max_state_bytes", limits.max_state_bytes, fault);
     if (creates && counts.replicas + counts.sleeping >= limits.max_workers)
         return refuse_at_limit(service, "max_workers", limits.max_workers, fault);
-    if (counts.replicas >= limits.max_running)
+    if (counts.replicas == limits.max_running) *evicted = find_broken(state, service->name);
+    if (counts.replicas >= limits.max_running && *evicted == NULL)
         return refuse_at_limit(service, "max_running", limits.max_running, fault);
     struct room_request room = {service->spec->supervisor, .joining = creates, .field = ""};
     return check_supervisor_room(state, &room, fault) &&
            check_cluster_room(state, creates, "", fault);
 }
 
-bool check_worker_request(const struct state *state, const Brood__WorkerRequest *command,
-                          struct apply_result *result)
+static bool check(const struct state *state, const Brood__WorkerRequest *command,
+                  struct apply_result *result, const struct child_record **evicted)
 {
     struct fault *fault = &result->fault;
     struct workload workload;
@@ -59,12 +78,20 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is %s", workload.name,
                          workload.stopped ? "stopped" : "being removed");
     bool creates = child == NULL || child->removing;
-    if ((creates || child_is_asleep(child)) && !check_room(state, workload.service, creates, fault))
+    if ((creates || child_is_asleep(child)) &&
+        !check_room(state, workload.service, creates, evicted, fault))
         return false;
     result->created = creates;
     result->changed =
         creates || child->rare->falls_asleep || child->desired == BROOD__DESIRED__DESIRED_STOPPED;
     return true;
+}
+
+bool check_worker_request(const struct state *state, const Brood__WorkerRequest *command,
+                          struct apply_result *result)
+{
+    const struct child_record *evicted = NULL;
+    return check(state, command, result, &evicted);
 }
 
 /* A worker that is still stopping starts again as soon as it has stopped. */
@@ -106,7 +133,11 @@ static void start(struct state *state, const Brood__WorkerRequest *command, cons
 void apply_worker_request(struct state *state, const Brood__WorkerRequest *command,
                           struct apply_result *result)
 {
-    if (!check_worker_request(state, command, result) || !result->changed) return;
+    const struct child_record *evicted = NULL;
+    if (!check(state, command, result, &evicted) || !result->changed) return;
+    Brood__ChildRequest stop = BROOD__CHILD_REQUEST__INIT;
+    stop.kind = BROOD__CHILD_REQUEST__KIND__STOP;
+    if (evicted != NULL) child_request_apply(state, evicted, &stop);
     g_autofree char *name = worker_name(command->service, command->key);
     if (command->remove) child_remove(state, state_child(state, name));
     else start(state, command, name, result->created);

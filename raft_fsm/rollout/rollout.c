@@ -405,13 +405,17 @@ static void record_outcome(struct state *state, const struct deployment *deploym
     }
 }
 
-/* A service that is pruned, or becomes a single child, stays until its last replica goes. */
+/* A service that is pruned, or becomes a single child, stays until its last replica goes. Sleeping
+ * workers have no steps, so their states go only if the deployment has reached its goal. */
 static void remove_emptied_services(struct state *state, const struct deployment *ended)
 {
+    bool is_complete = ended->head->state == DEPLOYMENT(SUCCEEDED) ||
+                       ended->head->state == DEPLOYMENT(ROLLED_BACK);
     for (size_t i = 0; i < ended->change_count; i++) {
         const struct change *change = &ended->changes[i];
+        const struct service_record *service = state_service(state, change->name);
+        if (service == NULL || (service->count == COUNT_ON_DEMAND && !is_complete)) continue;
         if (!change->unchanged && (change->target == NULL || change->target->service == NULL) &&
-            state_service(state, change->name) != NULL &&
             !service_has_replicas(state, change->name))
             service_remove(state, change->name);
     }

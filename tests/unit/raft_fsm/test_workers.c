@@ -4,6 +4,7 @@
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define ON_DEMAND "'count':'on_demand','channel':true"
+#define API "{'name':'api','count':1,'command':['%d']}"
 #define CANARY ON_DEMAND ",'update':{'canary':1}"
 
 static const char *name_of(const char *key)
@@ -27,13 +28,28 @@ static Brood__Command *report_idle(const char *key)
 {
     Brood__Command *command = report(state, name_of(key), BROOD__CHILD_STATE__RUNNING, false);
     MESSAGE_SET(command->report->report->children[0], idle, true);
+    if (worker(key) != NULL)
+        command->report->report->children[0]->incarnation = MAX(worker(key)->incarnation, 1);
     return command;
+}
+
+static void stop(const char *key)
+{
+    Brood__Command *command = report(state, name_of(key), BROOD__CHILD_STATE__STOPPED, true);
+    command->report->report->children[0]->incarnation = worker(key)->incarnation;
+    DO(command);
 }
 
 static void hand_off_and_stop(const char *key)
 {
     DO(report_handoff(state, name_of(key), BROOD__HANDOFF_RESPONSE__KIND__RESUME, "7"));
-    DO(report(state, name_of(key), BROOD__CHILD_STATE__STOPPED, true));
+    stop(key);
+}
+
+static void put_to_sleep(const char *key)
+{
+    DO(report_idle(key));
+    hand_off_and_stop(key);
 }
 
 static void set_up_workers(void)
@@ -47,8 +63,7 @@ static void set_up_workers(void)
     wake("a");
     wake("b");
     wake("c");
-    DO(report_idle("c"));
-    hand_off_and_stop("c");
+    put_to_sleep("c");
 }
 
 START_TEST(a_sleeping_worker_keeps_its_state_and_needs_no_rare_fields)
@@ -104,6 +119,71 @@ START_TEST(a_restart_can_discard_the_states_of_sleeping_workers)
 }
 END_TEST
 
+START_TEST(a_rollback_of_one_name_discards_the_states_of_no_other)
+{
+    deploy(apply_manifest("{'supervisor':'shop','update':{},'children':[" API "]}", 1));
+    DO(apply_manifest("{'supervisor':'shop','update':{},'children':[" API
+                      ",{'name':'web','command':['2']," ON_DEMAND "}]}",
+                      2));
+    REFUSED(service_request("{'name':'api','kind':'rollback','discard_state':true}"), CONFLICT);
+    ck_assert_ptr_nonnull(worker("c")->handoff_state);
+}
+END_TEST
+
+START_TEST(a_release_prunes_sleeping_workers_only_if_it_succeeds)
+{
+    put_to_sleep("a");
+    put_to_sleep("b");
+    DO(apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 1));
+    DO(deployment_request(current, REQUEST(ABORT)));
+    ck_assert_ptr_nonnull(worker("c"));
+    deploy(
+        apply_manifest("{'supervisor':'shop','prune':true,'update':{},'children':[" API "]}", 2));
+    ck_assert_ptr_null(worker("c"));
+}
+END_TEST
+
+START_TEST(a_broken_worker_gives_its_place_to_another_key)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':2}"));
+    REFUSED(worker_request("c", false), THROTTLED);
+    DO(report(state, name_of("a"), BROOD__CHILD_STATE__FAILED, true));
+    Brood__Command *crashes = report(state, name_of("b"), BROOD__CHILD_STATE__BACKOFF, true);
+    MESSAGE_SET(crashes->report->report->children[0], limit_reached, true);
+    DO(crashes);
+    wake("c");
+    wake("d");
+    ck_assert(child_is_asleep(worker("a")) && child_is_asleep(worker("b")));
+    REFUSED(worker_request("a", false), THROTTLED);
+}
+END_TEST
+
+START_TEST(only_an_idle_stop_that_keeps_the_state_shows_that_a_revision_is_good)
+{
+    put_to_sleep("a");
+    put_to_sleep("b");
+    deploy(web_with(2, ON_DEMAND));
+    wake("d");
+    DO(report_idle("d"));
+    stop("d");
+    ck_assert(!state_service(state, "web")->lineage.ran_well);
+    wake("d");
+    put_to_sleep("d");
+    ck_assert(state_service(state, "web")->lineage.ran_well);
+}
+END_TEST
+
+START_TEST(waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor)
+{
+    DO(apply_manifest(
+        "{'supervisor':'shop','max_restarts':9,'on_limit':'stop_all','children':[" API "]}", 1));
+    crash(name_of("a"));
+    wake("c");
+    put_to_sleep("c");
+    ck_assert_ptr_nonnull(state_supervisor(state, "shop")->window);
+}
+END_TEST
+
 static Brood__Command *random_command(GRand *random)
 {
     const char key[] = {(char)g_rand_int_range(random, 'a', 'e'), '\0'}, *name = name_of(key);
@@ -154,6 +234,11 @@ Suite *suite_workers(void)
     tcase_add_test(tests, a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion);
     tcase_add_test(tests, a_release_neither_fails_for_deleted_workers_nor_creates_them_again);
     tcase_add_test(tests, a_restart_can_discard_the_states_of_sleeping_workers);
+    tcase_add_test(tests, a_rollback_of_one_name_discards_the_states_of_no_other);
+    tcase_add_test(tests, a_release_prunes_sleeping_workers_only_if_it_succeeds);
+    tcase_add_test(tests, a_broken_worker_gives_its_place_to_another_key);
+    tcase_add_test(tests, only_an_idle_stop_that_keeps_the_state_shows_that_a_revision_is_good);
+    tcase_add_test(tests, waking_and_sleeping_do_not_renew_the_restart_budget_of_the_supervisor);
     tcase_add_loop_test(
         tests, random_requests_and_releases_leave_sleeping_workers_on_the_newest_revision, 0, 20);
     suite_add_tcase(suite, tests);
