@@ -14,8 +14,8 @@ static void check_worker(const struct supervisor_child_view *view, void *data)
         return;
     agent_watch_idle(agent);
     int64_t idle_ms = (view->spec->on_demand != NULL ? view->spec->on_demand : &defaults)->idle_ms;
-    if (idle_ms == 0 || view->status->state != BROOD__CHILD_STATE__RUNNING ||
-        !channel_take_idle(agent->channels, view->name, (uint64_t)idle_ms))
+    if (idle_ms == 0 || !channel_take_idle(agent->channels, view->name, (uint64_t)idle_ms) ||
+        view->status->state != BROOD__CHILD_STATE__RUNNING)
         return;
     agent_report_idle(agent, view->status);
 }

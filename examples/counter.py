@@ -17,7 +17,7 @@ for text in channel.makefile("rb"):
     try:
         line = json.loads(text)
     except ValueError:
-        continue  # an agent that restarts may leave an empty or partial line
+        continue  # the channel can carry empty and partial lines
     if line["type"] == "end_handoff":  # the previous process's state, before any call
         total = line["state"]
     elif line["type"] == "begin_handoff":  # this process will stop, and gets no more calls

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <linux/sockios.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -14,6 +15,8 @@
 #define WRITE_LINES 64          /* in one system call */
 #define LAST_WORDS_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
+
+#define RETRY_WITHIN_MS 500 /* a server repeats a message that the gate has refused */
 
 #define OWN_CALLS_MAX 32 /* in progress from one child */
 #define RESULTS_MAX 1024 /* lines queued for a child, beyond which its calls get no result */
@@ -415,6 +418,11 @@ static struct outgoing *enqueue(struct connection *connection, GBytes *line)
 
 /* ---------------------------------------------------------------- requests */
 
+static bool is_gate_closed(const struct channels *channels, const char *name)
+{
+    return channels->gate_is_open != NULL && !channels->gate_is_open(name, channels->gate_data);
+}
+
 static struct connection *find(struct channels *channels, const struct channel_order *order,
                                enum channel_outcome *refusal)
 {
@@ -425,8 +433,10 @@ static struct connection *find(struct channels *channels, const struct channel_o
     if (order->key != NULL && order->value.size > LIMIT_MESSAGE_BYTES) return NULL;
     if (order->control) return connection;
     *refusal = CHANNEL_CLOSED;
-    if (channels->gate_is_open != NULL && !channels->gate_is_open(order->name, channels->gate_data))
+    if (is_gate_closed(channels, order->name)) {
+        connection->active_ms = clock_boot_ms() + RETRY_WITHIN_MS; /* it must not sleep before */
         return NULL;
+    }
     *refusal = CHANNEL_BUSY;
     if (connection->calls.length >= CHANNEL_CALLS_MAX ||
         connection->waiting_bytes + order->value.size > CHANNEL_QUEUE_BYTES ||
@@ -530,7 +540,15 @@ enum channel_unread channel_unread(struct channels *channels, const char *name, 
     if (ioctl(connection->fd, SIOCOUTQ, &waiting) != 0 || waiting > 0 ||
         !g_queue_is_empty(&connection->outgoing))
         return CHANNEL_UNREAD_SOME;
-    return CHANNEL_UNREAD_NONE;
+    /* The queue also becomes empty when the other end is closed. */
+    bool is_closed = poll(&(struct pollfd){.fd = connection->fd}, 1, 0) > 0;
+    return is_closed ? CHANNEL_UNREAD_GONE : CHANNEL_UNREAD_NONE;
+}
+
+void channel_send_empty_line(struct channels *channels, const char *name)
+{
+    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    if (connection != NULL) enqueue(connection, g_bytes_new_static("\n", 1));
 }
 
 void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
@@ -561,7 +579,7 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
     channel_reader_open(&connection->reader);
     g_hash_table_insert(channels->connections, connection->name, connection);
     /* A former agent may have died in the middle of a line. */
-    if (adopted) enqueue(connection, g_bytes_new_static("\n", 1));
+    if (adopted) channel_send_empty_line(channels, name);
     watch(connection);
 }
 
@@ -569,7 +587,9 @@ bool channel_take_idle(struct channels *channels, const char *name, uint64_t idl
 {
     struct connection *connection = g_hash_table_lookup(channels->connections, name);
     uint64_t now_ms = clock_boot_ms();
-    if (connection == NULL || connection->calls.length > 0 || connection->own_calls > 0 ||
+    if (connection == NULL) return false;
+    if (is_gate_closed(channels, name)) connection->active_ms = now_ms + RETRY_WITHIN_MS;
+    if (connection->calls.length > 0 || connection->own_calls > 0 ||
         now_ms < connection->active_ms + idle_ms)
         return false;
     connection->active_ms = now_ms;

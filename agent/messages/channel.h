@@ -94,9 +94,11 @@ enum channel_unread {
 };
 enum channel_unread channel_unread(struct channels *channels, const char *name, uint64_t epoch,
                                    uint32_t incarnation);
+/* Queues a line that the child skips. It bypasses the gate. */
+void channel_send_empty_line(struct channels *channels, const char *name);
 
 /* Whether the child's channel is open, has no call in progress, and has been unused for `idle_ms`.
- * If so, the next such period begins. */
+ * If so, the next such period begins. Time behind a closed gate does not count. */
 bool channel_take_idle(struct channels *channels, const char *name, uint64_t idle_ms);
 
 /* Whether any line is queued, or any call to or from a child is in progress. */

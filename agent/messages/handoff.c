@@ -34,6 +34,7 @@ struct handoff_request {
     uint64_t limit_ms; /* for the calls to end, or the state to be read; 0: an error was reported */
     uint64_t began_ms;
     bool awaits_calls; /* begin_handoff has not been sent yet */
+    bool was_read;     /* the state, but not yet the empty line after it */
     bool may_cancel;   /* the stop is cancelled if the hand-off fails */
     Brood__PlannedStop__Cause cause;
     uint64_t within_ms;
@@ -260,8 +261,9 @@ static void on_written(enum channel_outcome outcome, const struct channel_line *
     wake_again(request->handoffs);
 }
 
-/* Unread bytes are lost when the process exits, so the state counts as delivered only once it has
- * been read. */
+/* A process may exit before it reads the state, or crash on a state that it does not understand.
+ * The state therefore counts as delivered only when the process comes back for another line. That
+ * line is written after the read of the state, or a buffered reader would take both at once. */
 static void poll_read(struct handoff_request *request, uint64_t now_ms)
 {
     enum channel_unread unread = channel_unread(request->handoffs->channels, request->name,
@@ -270,7 +272,12 @@ static void poll_read(struct handoff_request *request, uint64_t now_ms)
         supervisor_status(request->handoffs->supervisor, request->name);
     if (status != NULL && status->state == BROOD__CHILD_STATE__STARTING)
         request->limit_ms = now_ms + request->within_ms; /* the time counts from its readiness */
-    if (unread == CHANNEL_UNREAD_NONE) {
+    if (unread == CHANNEL_UNREAD_NONE && !request->was_read) {
+        request->was_read = true;
+        request->began_ms = now_ms;
+        channel_send_empty_line(request->handoffs->channels, request->name);
+        poll_again(request, now_ms);
+    } else if (unread == CHANNEL_UNREAD_NONE) {
         request->over = true;
         feed_delivered(request, NULL);
     } else if (unread == CHANNEL_UNREAD_GONE) {

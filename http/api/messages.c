@@ -324,6 +324,9 @@ static bool try_recipient(struct recipient *recipient)
         struct fault fault;
         continues = target->wake(request, sleeper, target->data, &fault);
         if (!continues) set_result(recipient, "error", fault.code, g_strdup(fault.detail));
+        else if (http_thread_status(request->thread)->leader_id == 0)
+            set_result(recipient, "not_running", FAULT_UNAVAILABLE,
+                       g_strdup("the worker is not running, and cannot start without a leader"));
         child_unref(sleeper);
     }
     if (continues && !is_sent) retry_later(recipient);

@@ -3,6 +3,7 @@
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/forward.h"
+#include "http/http_thread.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/model/spec/spec.h"
@@ -10,6 +11,9 @@
 
 /* A wake-up is idempotent, so it is repeated if the leader does not respond within this time. */
 #define WAKE_MS 2000
+/* One call's wake-ups back off, because the worker may exit each time without reading the call. */
+#define PAUSE_MIN_MS 20u
+#define PAUSE_MAX_MS 1000u
 
 /* ------------------------------------------------------------------ on the leader */
 
@@ -74,8 +78,9 @@ void workers_delete(struct request *request)
 struct waking {
     struct request *request;
     char *name, *path;
-    struct client_call *call; /* the PUT in progress, or NULL */
-    struct fault refusal;     /* by the leader */
+    struct client_call *call;   /* the PUT in progress, or NULL */
+    struct fault refusal;       /* by the leader */
+    uint64_t sent_ms, pause_ms; /* the time of the last PUT, and from then until the next */
 };
 
 static void waking_free(void *data)
@@ -110,12 +115,16 @@ static bool wake(struct request *request, const struct child_record *child, void
         *fault = waking->refusal;
         return false;
     }
-    if (waking->call == NULL)
-        waking->call = forward_side_request(request, (struct call_request){.method = "PUT",
-                                                                           .path = waking->path,
-                                                                           .timeout_ms = WAKE_MS,
-                                                                           .data = waking,
-                                                                           .done = wake_done});
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    if (waking->call != NULL || now_ms < waking->sent_ms + waking->pause_ms) return true;
+    waking->call = forward_side_request(request, (struct call_request){.method = "PUT",
+                                                                       .path = waking->path,
+                                                                       .timeout_ms = WAKE_MS,
+                                                                       .data = waking,
+                                                                       .done = wake_done});
+    if (waking->call == NULL) return true; /* there is no leader */
+    waking->sent_ms = now_ms;
+    waking->pause_ms = CLAMP(2 * waking->pause_ms, PAUSE_MIN_MS, PAUSE_MAX_MS);
     return true;
 }
 

@@ -205,6 +205,13 @@ bool channel_take_idle(struct channels *channels, const char *name, uint64_t idl
     return random_of(words) % 12 == 0;
 }
 
+/* Simulated programs load a state in the instant in which they read it. */
+void channel_send_empty_line(struct channels *channels, const char *name)
+{
+    (void)channels;
+    (void)name;
+}
+
 void channel_cancel(struct channel_call *call)
 {
     call->cancelled = true;
