@@ -232,6 +232,12 @@ static bool runs_child(const char *name, uint64_t epoch, void *data)
     return status != NULL && status->epoch == epoch && status->state == BROOD__CHILD_STATE__RUNNING;
 }
 
+static bool has_calls(const char *name, void *data)
+{
+    const struct agent *agent = data;
+    return channel_has_calls(agent->channels, name);
+}
+
 static bool has_ended(const char *name, uint64_t epoch, void *data)
 {
     const struct agent *agent = data;
@@ -460,6 +466,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_timers(agent);
     supervisor_effects_open(&agent->effects);
     agent->supervisor = supervisor_new();
+    supervisor_set_calls_query(agent->supervisor, has_calls, agent);
     agent->reports = reports_new();
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->supervisor, on_data_found, agent);
@@ -621,7 +628,9 @@ int agent_main(const struct agent_options *options)
     }
     if (agent.restarting && !agent.warden_lost) {
         agent_http_close(agent.http); /* tells the servers which messages to send again */
-        logs_close(agent.logs);       /* flushes; the next agent takes over the rest */
+        outbound_close(agent.outbound);
+        channels_flush(agent.channels);
+        logs_close(agent.logs); /* flushes; the next agent takes over the rest */
         log_flush();
         _exit(0);
     }

@@ -338,6 +338,7 @@ const char *agent_http_address(const struct agent_http *http)
 bool agent_http_drain(struct agent_http *http, bool refuse)
 {
     http->links.refusing = refuse || !channels_are_busy(http->hooks.channels);
+    if (http->links.refusing) channels_hold(http->hooks.channels);
     return !channels_are_busy(http->hooks.channels);
 }
 

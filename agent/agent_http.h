@@ -44,7 +44,7 @@ const char *agent_http_address(const struct agent_http *http);
 /* Returns the digest of the TLS key, for the registration; NULL without TLS. */
 const char *agent_http_key(const struct agent_http *http);
 /* Before the agent restarts: returns whether all calls have finished. If so, or with `refuse`, new
- * messages are refused, and their servers keep them for the next agent. */
+ * messages and calls, to and from children, are left for the next agent. */
 bool agent_http_drain(struct agent_http *http, bool refuse);
 /* Ends all requests and frees it. The loop must run once more to close its handles. Accepts NULL.
  */

@@ -316,7 +316,8 @@ static void on_notify(const struct warden_notify *message, int socket, void *dat
 static void on_connected(const struct warden_notify *message, int socket, int peer, void *data)
 {
     struct agent *agent = data;
-    channels_redirect(agent->channels, message->identity.name, socket, peer);
+    channels_redirect(agent->channels, message->identity.name, message->identity.epoch,
+                      message->identity.incarnation, socket, peer);
 }
 
 static void on_watchdog(const struct warden_watchdog *message, void *data)

@@ -74,7 +74,9 @@ void http_server_close(struct http_server *server)
 {
     if (server == NULL) return;
     for (unsigned i = 0; i < server->thread_count; i++)
-        http_thread_close(&server->threads[i]);
+        http_thread_stop(&server->threads[i]);
+    for (unsigned i = 0; i < server->thread_count; i++)
+        http_thread_join(&server->threads[i]);
     blob_store_close(server->blobs);
     g_clear_pointer(&server->blob_upkeep, blob_upkeep_close);
 }

@@ -373,13 +373,18 @@ free_waiters:
     return false;
 }
 
-void http_thread_close(struct http_thread *thread)
+void http_thread_stop(struct http_thread *thread)
 {
     if (!thread->started) return;
     g_mutex_lock(&thread->mutex);
     thread->close_requested = true;
     uv_async_send(&thread->async);
     g_mutex_unlock(&thread->mutex);
+}
+
+void http_thread_join(struct http_thread *thread)
+{
+    if (!thread->started) return;
     g_thread_join(thread->thread);
     thread->started = false;
 }

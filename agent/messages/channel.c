@@ -36,6 +36,7 @@ struct channels {
     void *gate_data;
     size_t waiting_bytes;
     unsigned handles; /* open ones: the timer, `flush`, and one for each connection */
+    bool holding;     /* see channels_hold */
     bool closing;
 };
 
@@ -355,15 +356,30 @@ static void write_some(struct connection *connection)
     }
 }
 
-static void on_flush(uv_idle_t *idle)
+void channels_flush(struct channels *channels)
 {
-    struct channels *channels = idle->data;
     while (!g_queue_is_empty(&channels->unflushed)) {
         struct connection *connection = g_queue_pop_head(&channels->unflushed);
         write_some(connection);
         watch(connection);
     }
+}
+
+static void on_flush(uv_idle_t *idle)
+{
+    channels_flush(idle->data);
     uv_idle_stop(idle);
+}
+
+void channels_hold(struct channels *channels)
+{
+    channels->holding = true;
+}
+
+static bool is_held(const struct connection *connection)
+{
+    return connection->channels->holding && connection->calls.length == 0 &&
+           connection->reader.rest->len == 0;
 }
 
 static void read_rest(struct connection *connection)
@@ -377,7 +393,8 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     struct connection *connection = poll->data;
     bool open = status == 0;
     if (!open) read_rest(connection);
-    if (open && events & UV_READABLE) open = read_once(connection) != GOT_END;
+    if (open && events & UV_READABLE && !is_held(connection))
+        open = read_once(connection) != GOT_END;
     if (open && events & UV_WRITABLE) write_some(connection);
     if (connection->closing) return;
     if (!open) {
@@ -392,7 +409,8 @@ static void on_poll(uv_poll_t *poll, int status, int events)
 static void watch(struct connection *connection)
 {
     if (connection->closing) return;
-    bool paused = g_hash_table_contains(connection->channels->paused, connection);
+    bool paused =
+        is_held(connection) || g_hash_table_contains(connection->channels->paused, connection);
     int events = (paused ? 0 : UV_READABLE) | (connection->blocked ? UV_WRITABLE : 0);
     if (events == connection->events) return; /* a restart takes two system calls */
     connection->events = events;
@@ -507,10 +525,15 @@ static gboolean has_own_calls(void *name, void *connection, void *data)
     return ((const struct connection *)connection)->own_calls > 0;
 }
 
+bool channels_have_own_calls(const struct channels *channels)
+{
+    return g_hash_table_find(channels->connections, has_own_calls, NULL) != NULL;
+}
+
 bool channels_are_busy(const struct channels *channels)
 {
     return channels->waiting_bytes > 0 || !g_sequence_is_empty(channels->due) ||
-           g_hash_table_find(channels->connections, has_own_calls, NULL) != NULL;
+           channels_have_own_calls(channels);
 }
 
 void channel_expire_calls(struct channels *channels, const char *name)
@@ -604,9 +627,10 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     connection_close(connection);
 }
 
-void channels_redirect(struct channels *channels, const char *name, int socket, int peer)
+void channels_redirect(struct channels *channels, const char *name, uint64_t epoch,
+                       uint32_t incarnation, int socket, int peer)
 {
-    struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    struct connection *connection = connection_of(channels, name, epoch, incarnation);
     int unread = 0, capacity = INT_MAX; /* the kernel's maximum, so that all unread bytes fit */
     if (connection == NULL) return;
     bool good = ioctl(peer, FIONREAD, &unread) == 0;

@@ -35,7 +35,8 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
                      uint32_t incarnation, int fd, bool adopted);
 /* The child has connected to the socket path: continues its channel on `socket`, beginning with
  * what is unread in `peer`, the child's end of the original socket. Borrows both descriptors. */
-void channels_redirect(struct channels *channels, const char *name, int socket, int peer);
+void channels_redirect(struct channels *channels, const char *name, uint64_t epoch,
+                       uint32_t incarnation, int socket, int peer);
 /* The process has ended: reads what is left, then ends its calls. */
 void channels_end(struct channels *channels, const char *name, uint64_t epoch,
                   uint32_t incarnation);
@@ -103,6 +104,13 @@ bool channel_take_idle(struct channels *channels, const char *name, uint64_t idl
 
 /* Whether any line is queued, or any call to or from a child is in progress. */
 bool channels_are_busy(const struct channels *channels);
+/* Whether any call from a child is in progress. */
+bool channels_have_own_calls(const struct channels *channels);
+/* From now on, reads only from children that owe a response. The others' new calls stay in their
+ * sockets, for the next agent. */
+void channels_hold(struct channels *channels);
+/* Writes newly queued lines now, as far as the sockets accept them. May invoke `done` callbacks. */
+void channels_flush(struct channels *channels);
 
 /* Drops the line unless it is partly written. `done` is not called. */
 void channel_cancel(struct channel_call *call);

@@ -187,5 +187,9 @@ void outbound_close(struct outbound *outbound)
 {
     if (outbound == NULL) return;
     client_close(outbound->client, g_free, outbound);
+    g_autoptr(GList) relays = g_hash_table_get_keys(outbound->relays);
+    for (GList *item = relays; item != NULL; item = item->next)
+        fail(item->data, fault_code_name(FAULT_UNKNOWN_OUTCOME),
+             "the caller's agent stopped before the reply arrived", false);
     g_hash_table_destroy(outbound->relays);
 }

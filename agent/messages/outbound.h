@@ -12,7 +12,7 @@ struct outbound;
 struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,
                                const struct session *session, struct channels *channels,
                                GError **error);
-/* Abandons the calls in progress. Close the channels before the loop runs again. Accepts NULL. */
+/* Fails the calls in progress. Close the channels before the loop runs again. Accepts NULL. */
 void outbound_close(struct outbound *outbound);
 
 #endif

@@ -51,8 +51,11 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
                                   .done = on_done,
                                   .data = message};
     enum channel_outcome refusal = CHANNEL_CLOSED;
-    if (!links->refusing && !link_is_congested(link->link))
-        message->call = frame->kind == FRAME_CALL ? channel_call(links->channels, &order, &refusal)
+    /* This may be one of the calls for which the agent's restart is waiting. */
+    bool accepts = !links->refusing ||
+                   (frame->kind == FRAME_CHILD_CALL && channels_have_own_calls(links->channels));
+    if (accepts && !link_is_congested(link->link))
+        message->call = frame->kind != FRAME_SEND ? channel_call(links->channels, &order, &refusal)
                                                   : channel_send(links->channels, &order, &refusal);
     if (message->call != NULL) return;
     if (refusal == CHANNEL_NONE && !links->runs(frame->name, frame->epoch, links->data))
@@ -72,7 +75,7 @@ static void on_received(const struct link_frame *frame, void *data)
 {
     struct server_link *link = data;
     struct message *known = g_hash_table_lookup(link->messages, &frame->id);
-    bool is_message = (frame->kind == FRAME_CALL || frame->kind == FRAME_SEND) &&
+    bool is_message = frame->kind < FRAME_GOODBYE && frame->kind != FRAME_CANCEL &&
                       frame->epoch != 0 && frame->body.size > 0;
     if (is_message && known == NULL && is_still_trusted(link)) deliver(link, frame);
     else if (frame->kind != FRAME_CANCEL) server_link_end(link);

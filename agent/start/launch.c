@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 /* Below the range from which the kernel takes ports for outgoing connections. */
@@ -368,6 +369,33 @@ static bool check_secrets(const Brood__ChildSpec *spec, struct start_failure *fa
     return false;
 }
 
+/* An existing link must be our own, because other users may be able to write to its directory. */
+static bool ensure_symlink(const char *target, const char *path)
+{
+    struct stat status;
+    if (symlink(target, path) == 0) return true;
+    if (lstat(path, &status) != 0 || status.st_uid != geteuid()) return false;
+    g_autofree char *found = g_file_read_link(path, NULL);
+    return g_strcmp0(found, target) == 0;
+}
+
+/* If the real path does not fit in a socket address, returns one through a symbolic link. The link
+ * is not in /tmp, which a sandbox may hide. For g_free. */
+static char *channel_socket_path(const struct launch *launch)
+{
+    static const char *const parents[] = {"/run", "/dev/shm"};
+    g_autofree char *path = g_build_filename(launch->data_dir, WARDEN_CHANNEL_SOCKET, NULL);
+    if (strlen(path) < G_SIZEOF_MEMBER(struct sockaddr_un, sun_path)) return g_steal_pointer(&path);
+    g_autofree char *digest = g_compute_checksum_for_string(G_CHECKSUM_SHA256, path, -1);
+    for (size_t i = 0; i < G_N_ELEMENTS(parents); i++) {
+        g_autofree char *alias = g_strdup_printf("%s/brood-%.16s", parents[i], digest);
+        if (ensure_symlink(launch->data_dir, alias))
+            return g_build_filename(alias, WARDEN_CHANNEL_SOCKET, NULL);
+    }
+    g_warning("BROOD_CHANNEL_SOCKET is too long, and no link can be created in /run or /dev/shm");
+    return g_steal_pointer(&path);
+}
+
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_order *order, struct start_failure *failure)
@@ -383,8 +411,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     g_autofree char *artifacts =
         folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)
                        : NULL;
-    g_autofree char *channel_socket =
-        spec->channel ? g_build_filename(launch->data_dir, WARDEN_CHANNEL_SOCKET, NULL) : NULL;
+    g_autofree char *channel_socket = spec->channel ? channel_socket_path(launch) : NULL;
     struct environment_facts facts = {
         .node = launch->node,
         .data_dir = data_dir,

@@ -261,6 +261,12 @@ static void set_absent(struct recipient *recipient, const struct state *state, c
     set_result(recipient, "not_running", code, g_strdup(detail));
 }
 
+/* A surge replica starts without the child's state, and its own is dropped with it. */
+static bool lacks_state(const struct child_record *child)
+{
+    return child->rare->surge && child->spec->hands_off;
+}
+
 /* Sends the message if the child has a node. Otherwise records why not, and returns whether waiting
  * can help. With the read lock held. */
 static bool send_to_child(struct recipient *recipient, const struct state *state,
@@ -276,6 +282,11 @@ static bool send_to_child(struct recipient *recipient, const struct state *state
     if (!child->spec->channel) {
         set_result(recipient, "error", FAULT_CONFLICT,
                    g_strdup("the child has no channel: its spec does not set \"channel\": true"));
+        return false;
+    }
+    if (lacks_state(child)) {
+        set_result(recipient, "error", FAULT_CONFLICT,
+                   g_strdup("it is a surge replica, which does not have the child's state"));
         return false;
     }
     /* On a silent node the message would probably get an unknown outcome, so it waits instead. */
@@ -335,13 +346,16 @@ static bool try_recipient(struct recipient *recipient)
 
 static void set_recipients(struct delivery *delivery, const char *const *names, size_t count)
 {
+    bool from_child = delivery->request->route->right == RIGHT_AGENT;
     delivery->recipients = g_new0(struct recipient, count);
     delivery->count = delivery->unfinished = count;
     for (size_t i = 0; i < count; i++) {
         struct agent_message *message = &delivery->recipients[i].message;
         delivery->recipients[i].delivery = delivery;
         message->done = on_result;
-        message->frame.kind = delivery->call ? FRAME_CALL : FRAME_SEND;
+        message->frame.kind = !delivery->call ? FRAME_SEND
+                              : from_child    ? FRAME_CHILD_CALL
+                                              : FRAME_CALL;
         message->frame.body = delivery->body;
         g_strlcpy(message->frame.name, names[i], sizeof message->frame.name);
     }
@@ -349,7 +363,7 @@ static void set_recipients(struct delivery *delivery, const char *const *names, 
 
 static bool add_name(const struct child_record *child, void *names)
 {
-    g_ptr_array_add(names, child->name);
+    if (!lacks_state(child)) g_ptr_array_add(names, child->name);
     return true;
 }
 

@@ -19,7 +19,8 @@ enum frame_kind {
     /* From the server. */
     FRAME_CALL,
     FRAME_SEND,
-    FRAME_CANCEL, /* the result is no longer wanted */
+    FRAME_CANCEL,     /* the result is no longer wanted */
+    FRAME_CHILD_CALL, /* a call that another child has made */
     /* From the agent, as its last frame: the messages that have no result were not delivered. */
     FRAME_GOODBYE,
     /* Results of a message that was not delivered. */

@@ -136,9 +136,15 @@ void channels_end(struct channels *channels, const char *name, uint64_t epoch, u
     (void)incarnation;
 }
 
-void channels_redirect(struct channels *channels, const char *name, int socket, int peer)
+void channels_flush(struct channels *channels)
 {
-    (void)channels, (void)name, (void)socket, (void)peer;
+    (void)channels;
+}
+
+void channels_redirect(struct channels *channels, const char *name, uint64_t epoch,
+                       uint32_t incarnation, int socket, int peer)
+{
+    (void)channels, (void)name, (void)epoch, (void)incarnation, (void)socket, (void)peer;
 }
 
 struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *options,

@@ -33,6 +33,13 @@ struct supervisor *supervisor_new(void)
     return supervisor;
 }
 
+void supervisor_set_calls_query(struct supervisor *supervisor,
+                                bool (*has_calls)(const char *name, void *data), void *data)
+{
+    supervisor->has_calls = has_calls;
+    supervisor->calls_data = data;
+}
+
 void supervisor_free(struct supervisor *supervisor)
 {
     if (supervisor == NULL) return;
@@ -92,6 +99,18 @@ static void reach_time_limit(struct supervisor *supervisor, struct child *child)
     supervisor_enter(supervisor, child, LIFE_UNHEALTHY);
 }
 
+#define CALLS_POLL_MS 10
+
+/* The gate is closed by now. The stop signal follows when the calls in progress have finished. */
+static void end_delay(struct supervisor *supervisor, struct child *child)
+{
+    uint64_t end_ms = child_delay_end_ms(child) + supervisor_calls_ms(supervisor, child);
+    end_ms = MIN(end_ms, child_signal_by_ms(child));
+    if (supervisor->now_ms < end_ms && supervisor_awaits_calls(supervisor, child))
+        supervisor_set_deadline(supervisor, child, MIN(supervisor->now_ms + CALLS_POLL_MS, end_ms));
+    else supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+}
+
 static void step_timer(struct supervisor *supervisor)
 {
     while (supervisor_deadline_ms(supervisor) <= supervisor->now_ms) {
@@ -100,8 +119,7 @@ static void step_timer(struct supervisor *supervisor)
             supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
         else if (supervisor_owes_request(child) && child_delay_end_ms(child) <= supervisor->now_ms)
             supervisor_enter(supervisor, child, LIFE_CHANGED);
-        else if (child->state == CHILD_DELAYING)
-            supervisor_enter(supervisor, child, LIFE_WANT_DOWN);
+        else if (child->state == CHILD_DELAYING) end_delay(supervisor, child);
         else if (child_time_limit_end_ms(child) <= supervisor->now_ms)
             reach_time_limit(supervisor, child);
         else supervisor_enter(supervisor, child, LIFE_READY);

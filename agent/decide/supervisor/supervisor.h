@@ -107,6 +107,10 @@ void supervisor_effects_close(struct supervisor_effects *effects);
 struct supervisor;
 struct supervisor *supervisor_new(void);
 void supervisor_free(struct supervisor *supervisor);
+/* Sets the query, without side effects, for whether a child has calls in progress. They start and
+ * finish too often to be events. Without it, no child has any. */
+void supervisor_set_calls_query(struct supervisor *supervisor,
+                                bool (*has_calls)(const char *name, void *data), void *data);
 
 /* Restores a child from a copy of its record, before the first step. Its times count only with
  * `same_boot`. False if the record is invalid. */

@@ -573,6 +573,8 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
         set_reason(child, child->assignment->handoff != 0
                               ? "waiting for stop_delay_ms and the hand-off"
+                          : child->assignment->spec->stop_delay_ms == 0
+                              ? "waiting for the calls in progress"
                               : "waiting for stop_delay_ms to pass");
         break;
     case CHILD_STOPPING:

@@ -6,6 +6,8 @@
 #include "lib/base/message.h"
 #include <string.h>
 
+#define CALLS_MS 5000 /* the default timeout of a call */
+
 static Brood__HandoffResponse *response_copy(const Brood__HandoffResponse *response)
 {
     Brood__HandoffResponse *copy = message_copy(&response->base);
@@ -61,6 +63,19 @@ static void follow_delivery(struct supervisor *supervisor, struct child *child)
         g_clear_pointer(&waiting->text, g_free); /* keep it out of later records */
         supervisor_save_and_report(supervisor, child);
     }
+}
+
+uint64_t supervisor_calls_ms(const struct supervisor *supervisor, const struct child *child)
+{
+    bool takes_calls = supervisor->has_calls != NULL && child->assignment->spec->channel;
+    bool hands_off = child->assignment->handoff != 0 || child->status->handoff != NULL;
+    return takes_calls && !hands_off ? CALLS_MS : 0;
+}
+
+bool supervisor_awaits_calls(const struct supervisor *supervisor, const struct child *child)
+{
+    return supervisor_calls_ms(supervisor, child) > 0 &&
+           supervisor->has_calls(child->name, supervisor->calls_data);
 }
 
 bool supervisor_owes_request(const struct child *child)

@@ -30,6 +30,8 @@ struct supervisor {
     uint64_t leave_end_ms;    /* no extension goes beyond this */
     uint64_t now_ms, wall_ms; /* of the current step */
     struct supervisor_effects *effects;
+    bool (*has_calls)(const char *name, void *data); /* may be NULL */
+    void *calls_data;
 };
 
 /* supervisor_effects.c */
@@ -46,6 +48,10 @@ bool supervisor_refuse(GError **error, enum error_code code, const char *name, c
 void supervisor_follow_handoff(struct supervisor *supervisor, struct child *child);
 /* When the child's planned stop takes its next step without an event, or NO_DEADLINE. */
 uint64_t supervisor_stop_step_ms(const struct child *child);
+/* How long its calls may take after the stop delay; 0 if a hand-off waits for them instead. */
+uint64_t supervisor_calls_ms(const struct supervisor *supervisor, const struct child *child);
+/* Whether it has calls in progress for which no hand-off waits. */
+bool supervisor_awaits_calls(const struct supervisor *supervisor, const struct child *child);
 /* Whether its state has yet to be requested. */
 bool supervisor_owes_request(const struct child *child);
 bool supervisor_step_handoff_response(struct supervisor *supervisor,
@@ -62,8 +68,8 @@ bool supervisor_step_handoff_delivered(struct supervisor *supervisor,
 struct child *supervisor_add_child(struct supervisor *supervisor, const char *name);
 /* Every transition of the life table goes through here. An impossible event aborts. */
 void supervisor_enter(struct supervisor *supervisor, struct child *child, enum life_event event);
-/* Stops a child as its assignment requests. A ready child first waits for stop_delay_ms, and for a
- * requested hand-off. */
+/* Stops a child as its assignment requests. A ready child first waits for stop_delay_ms, and for
+ * its calls and a requested hand-off. */
 void supervisor_stop(struct supervisor *supervisor, struct child *child);
 void supervisor_set_deadline(struct supervisor *supervisor, struct child *child,
                              uint64_t deadline_ms);

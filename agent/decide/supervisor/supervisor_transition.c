@@ -70,7 +70,8 @@ static void add_stop(struct supervisor *supervisor, const struct child *child)
 
 static void add_delay(struct supervisor *supervisor, const struct child *child)
 {
-    uint64_t delay_ms = time_until(supervisor, child_delay_end_ms(child)) + child_handoff_ms(child);
+    uint64_t delay_ms = time_until(supervisor, child_delay_end_ms(child)) +
+                        child_handoff_ms(child) + supervisor_calls_ms(supervisor, child);
     delay_ms = MIN(delay_ms, time_until(supervisor, child_signal_by_ms(child)));
     supervisor_add_effect(supervisor, child, EFFECT_DELAY)->delay_ms =
         (uint32_t)MIN(delay_ms, UINT32_MAX);
@@ -156,7 +157,7 @@ void supervisor_stop(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
     /* If the servers have accepted a response, the delay is over. */
-    bool waits = assignment->handoff != 0 ||
+    bool waits = assignment->handoff != 0 || supervisor_awaits_calls(supervisor, child) ||
                  (assignment->spec->stop_delay_ms > 0 && child->status->handoff == NULL);
     if (child->state == CHILD_RUNNING && waits) {
         if (child->delay_began_ms == 0) child->delay_began_ms = supervisor->now_ms;

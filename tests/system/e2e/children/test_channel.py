@@ -1,5 +1,6 @@
 """The channel's socket path, and calls from one child to another."""
 
+import concurrent.futures
 import json
 import os
 import signal
@@ -9,7 +10,7 @@ import sys
 import pytest
 
 from tests.lib.harness import ROOT, expect_equal, wait_until
-from tests.system.e2e.children.test_messages import call, speaker
+from tests.system.e2e.children.test_messages import call, call_group, speaker, wait_heard
 
 COUNTER = (ROOT / "examples/counter.py").read_text()
 # Like npm, this stays the program's parent and does not pass descriptor 3 on.
@@ -130,3 +131,76 @@ def test_a_node_relays_calls_only_for_its_current_assignments(cluster):
     for node, epoch, status in (("n1", now, 200), ("n2", now, 409), ("n1", now - 1, 409)):
         query = f"from=own&to=own&epoch={epoch}&timeout_ms=60000"
         cluster.api("POST", f"/v1/agents/{node}/call?{query}", "1", (status,))
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_socket_path_works_with_a_long_data_directory(cluster):
+    agent = cluster.programs["agent-n2"] = cluster.new_agent("n2")
+    agent.arguments[agent.arguments.index("--data-dir") + 1] += "x" * 100
+    agent.start()
+    source = "import os; print(os.environ['BROOD_CHANNEL_SOCKET'], flush=True)\n" + COUNTER
+    cluster.api("POST", "/v1/nodes/n1/drain", status=(200, 202))
+    cluster.put(python("far", source, LAUNCHER))
+    expect_equal(call(cluster, "far", 7), 7, "the reply")
+    path = wait_until("it logs the path", lambda: cluster.get("/v1/children/far/logs").text)
+    os.unlink(path.split()[-1].removesuffix("/channel/node.sock"))
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_stop_without_a_handoff_lets_calls_finish(cluster):
+    cluster.put(speaker("web"))
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pending = pool.submit(call, cluster, "web", {"do": "late", "ms": 1500})
+        wait_heard(cluster, "web", "late")
+        cluster.api("POST", "/v1/children/web/stop?wait=stopped")
+        expect_equal(pending.result(), "late", "the reply")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_surge_replica_of_a_child_that_hands_off_gets_no_calls(cluster):
+    spec = python("web", COUNTER, count=1, start_first=True)
+    cluster.apply([spec], update={"stable_ms": 0})
+    cluster.wait_all_running(1)
+    never_ready = {"type": "notify", "timeout_ms": 600000}
+    cluster.apply([dict(spec, env={"V": "2"}, ready=never_ready)])
+    wait_until("the surge replica exists", lambda: len(cluster.children()) == 2)
+    expect_equal(list(call_group(cluster, "web", 1, 5000)), ["web-0"], "the recipients")
+    call(cluster, "web-0.next", 1, status=(409,))
+
+
+# Calls web without a pause, with two calls in progress at all times, and logs the results.
+CALLER = """
+import itertools, json, os, sys
+ids = itertools.count(1)
+def call():
+    line = dict(type="call", id=next(ids), to="web", timeout_ms=600000)
+    os.write(3, json.dumps(dict(line, body=json.loads(sys.argv[1]))).encode() + b"\\n")
+call(), call()
+for text in filter(str.strip, open(3)):
+    print(text, end="", flush=True)
+    call()
+"""
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
+@pytest.mark.parametrize("callee", ["late", "silent"])
+def test_a_childs_own_calls_get_their_results_in_a_restart_of_the_agent(cluster, callee):
+    def results():
+        lines = cluster.get("/v1/children/caller/logs?tail=10000").text.splitlines()
+        return [json.loads(line) for line in lines if '"result"' in line]
+
+    cluster.put(speaker("web"))
+    spec = python("caller", CALLER, may_call=["web"], handoff_timeout_ms=0)
+    spec["command"].append(json.dumps({"do": callee, "ms": 100}))
+    cluster.put(spec)
+    wait_heard(cluster, "web", callee, 2)
+    former = cluster.kill("agent-n1", signal.SIGTERM)
+    wait_until("a new agent runs", lambda: cluster.pid("agent-n1") not in (None, former))
+    before = wait_until("there are results", results)
+    if callee == "silent":
+        expect_equal(before[0]["error"]["delivered"], "unknown", "the abandoned call")
+        return
+    ids = set(range(1, len(before) + 5))
+    wait_until("no result is missing", lambda: ids <= {result["id"] for result in results()})
+    expect_equal([result for result in results() if "error" in result], [], "the failures")
