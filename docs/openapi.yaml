@@ -3074,7 +3074,7 @@ paths:
           description: "The server was already added or announced"
           content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "201":
-          description: "The server is being added; with `wait`, it is a voter"
+          description: "The server is being added; with `wait`, it is a voter and has copied the blobs"
           content: {"application/json": {"schema": {"allOf": [{"$ref": "#/components/schemas/Server"}, {"type": "object", "properties": {"outcome": {"$ref": "#/components/schemas/Outcome"}, "detail": {"type": "string"}}}]}}}
         "204":
           description: "With `dry_run`: the request is valid"

@@ -46,6 +46,7 @@ http_libhttp_a_SOURCES = \
 	http/api/tokens.c \
 	http/api/usage.c \
 	http/api/blobs/blob_receive.c \
+	http/api/blobs/blob_probe.c http/api/blobs/blob_probe.h \
 	http/api/blobs/blob_replicate.c \
 	http/api/blobs/blob_send.c \
 	http/api/blobs/blob_transfer.c http/api/blobs/blob_transfer.h \

@@ -1,6 +1,8 @@
 #include "http/waiting.h"
 
+#include "controlplane/blobs/blob_store.h"
 #include "controlplane/decide/verdict/verdict.h"
+#include "http/api/blobs/blob_probe.h"
 #include "http/api/cluster.h"
 #include "http/api/deployments.h"
 #include "http/api/handlers.h"
@@ -13,6 +15,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 
@@ -26,6 +29,7 @@
 struct wait {
     struct expectation expected;
     struct observation seen;
+    struct blob_probe probe; /* of the server that joins */
     Brood__Verdict *verdict; /* the latest */
     uint64_t timeout_ms, deadline_ms, limit_ms;
     uint64_t after_epoch; /* also respond once the run has a later epoch */
@@ -38,6 +42,7 @@ static void wait_free(void *data)
 {
     struct wait *wait = data;
     message_free(wait->verdict);
+    blob_probe_clear(&wait->probe);
     g_free(wait->body);
     g_free(wait);
 }
@@ -244,6 +249,28 @@ static bool is_being_removed(struct request *request, const struct expectation *
     return expected->server == status->id && !status->leads;
 }
 
+static gboolean is_in_store(void *sum, void *value, void *store)
+{
+    (void)value;
+    return blob_store_has(store, sum);
+}
+
+/* Whether the joining server had the blobs when it last responded. If not, asks it again. A blob
+ * that this server lacks too may be lost for good, and is not waited for. */
+static bool probe_blobs(struct request *request, const struct state *state, struct wait *wait,
+                        bool is_self)
+{
+    const Brood__ServerRecord *server = state_find_server(state, wait->expected.server);
+    if (server == NULL || state_next_blob(state, NULL) == NULL) return true;
+    GHashTable *missing = wait->probe.missing;
+    if (missing != NULL && !wait->probe.lacks_more &&
+        (is_self ? g_hash_table_size(missing) == 0
+                 : g_hash_table_find(missing, is_in_store, request->thread->server->blobs) == NULL))
+        return true;
+    blob_probe_send(&wait->probe, request, server);
+    return false;
+}
+
 static void check(struct request *request, enum wake_reason reason)
 {
     (void)reason;
@@ -256,11 +283,17 @@ static void check(struct request *request, enum wake_reason reason)
     if (expected->server != 0)
         expected->server_votes = cluster_server_votes(request->thread, expected->server);
     if (is_being_removed(request, expected)) wait->deadline_ms = now_ms;
+    bool probes = expected->goal == GOAL_SERVER_JOINED && expected->server_votes;
+    bool is_self = probes && expected->server == http_thread_status(request->thread)->id;
     const struct state *state = request_read_lock(request);
+    expected->server_has_blobs = probes && probe_blobs(request, state, wait, is_self);
     const Brood__Verdict *verdict = wait->verdict =
         verdict_judge(state, expected, &wait->seen, now_ms, clock_wall_ms());
     if (was_bounded || verdict->bounded)
         wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
+    /* A request that does not wait still needs the probe's first result. */
+    if (wait->timeout_ms == 0)
+        wait->deadline_ms = wait->probe.call != NULL && !wait->probe.has_result ? UINT64_MAX : 0;
     bool is_over = verdict->outcome != OUTCOME(PENDING) || now_ms >= wait->deadline_ms ||
                    verdict->epoch > wait->after_epoch;
     if (is_over && !wait->is_query) {

@@ -3,7 +3,6 @@
 #include "cli/output/human.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
-#include "cli/pages.h"
 #include "cli/wait/wait.h"
 #include "lib/model/json/json.h"
 #include <stdio.h>
@@ -184,38 +183,6 @@ static int remove_server(struct api *api, unsigned id, int64_t deadline_ms)
     return exit_code != EXIT_DONE ? exit_code : await_outcome(api, id, wait);
 }
 
-/* Has the server copied all blobs, except those that the leader lacks too? */
-static bool has_blobs(struct api *api, unsigned id)
-{
-    g_auto(api_response) cluster = {0}, lost = {0}, missing = {0};
-    if (!api_get_cluster(api, false, &cluster) || find_server(cluster.cluster, id) == NULL ||
-        !pages_get(api, "/v1/blobs?missing", 0, 0, &lost))
-        return false;
-    g_autofree char *url = api_url_of(api, find_server(cluster.cluster, id)->http);
-    g_autofree char *path = g_strdup_printf(
-        "/v1/blobs?stale&missing&limit=1000&min_index=%" G_GUINT64_FORMAT, lost.index);
-    api_get_each(api, (const char *const[]){url}, 1, path, &missing);
-    return missing.exit_code == EXIT_DONE &&
-           cJSON_GetArraySize(pages_items(&missing)) <= cJSON_GetArraySize(pages_items(&lost));
-}
-
-/* Once this has returned, the operator may destroy the next old server. */
-static int await_blobs(struct api *api, unsigned id, int64_t deadline_ms)
-{
-    g_auto(api_response) any = {0};
-    if (!api_get(api, "/v1/blobs?limit=1", &any)) return api_fail(&any);
-    if (cJSON_GetArraySize(pages_items(&any)) == 0) return EXIT_DONE;
-    fprintf(stderr, "waiting for server %u to copy the blobs\n", id);
-    while (!has_blobs(api, id)) {
-        if (monotonic_ms() >= deadline_ms)
-            return command_fail(
-                EXIT_TIMED_OUT,
-                "timed out waiting for server %u to copy all blobs; run 'brood status'", id);
-        g_usleep(POLL_MS * 1000);
-    }
-    return EXIT_DONE;
-}
-
 /* Announces the server, unless it has joined by itself, and waits until it votes and has the blobs.
  */
 static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
@@ -240,9 +207,7 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
     if (!is_voter(server))
         fprintf(stderr, "waiting for server %u; start it with: brood server --id %u --join …\n", id,
                 id);
-    int exit_code = await_outcome(api, id, wait);
-    return exit_code != EXIT_DONE || options.no_wait ? exit_code
-                                                     : await_blobs(api, id, deadline_ms);
+    return await_outcome(api, id, wait);
 }
 
 /* A live server is removed last, so that there are never fewer voters than before. One that is

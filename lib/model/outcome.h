@@ -25,7 +25,7 @@ enum goal {
     GOAL_DRAINED,
     GOAL_SUPERVISOR_REMOVED,
     GOAL_REBALANCED,
-    GOAL_SERVER_JOINED, /* it is a voter */
+    GOAL_SERVER_JOINED, /* it is a voter, and has the blobs */
     GOAL_SERVER_REMOVED,
     GOALS
 };

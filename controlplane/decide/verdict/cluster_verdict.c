@@ -20,6 +20,8 @@ void judge_server_joined(struct judgement *judgement)
     else if (server->awaited) find(judgement, OUTCOME(PENDING), "has not been started");
     else if (!judgement->expected->server_votes)
         find(judgement, OUTCOME(PENDING), "is not a voter yet");
+    else if (!judgement->expected->server_has_blobs)
+        find(judgement, OUTCOME(PENDING), "has not confirmed that it has copied all blobs");
 }
 
 void judge_server_removed(struct judgement *judgement)

@@ -12,14 +12,15 @@
 /* What a request waits for. The pointers are borrowed. */
 struct expectation {
     enum goal goal;
-    const char *name;    /* a child or service; for some goals a node or supervisor; or NULL */
-    uint64_t deployment; /* that must succeed first; 0: none */
-    uint64_t since;      /* the index of the write */
-    uint64_t revision;   /* that the write gave the child; 0: any */
-    uint64_t run;        /* that the write began or joined; 0: the newest */
-    uint64_t stable_ms;  /* how long a process without a readiness check must have run */
-    uint64_t server;     /* the id of the server that joins or leaves */
-    bool server_votes;   /* now, in Raft's configuration, which is not part of the state */
+    const char *name;      /* a child or service; for some goals a node or supervisor; or NULL */
+    uint64_t deployment;   /* that must succeed first; 0: none */
+    uint64_t since;        /* the index of the write */
+    uint64_t revision;     /* that the write gave the child; 0: any */
+    uint64_t run;          /* that the write began or joined; 0: the newest */
+    uint64_t stable_ms;    /* how long a process without a readiness check must have run */
+    uint64_t server;       /* the id of the server that joins or leaves */
+    bool server_votes;     /* now, in Raft's configuration, which is not part of the state */
+    bool server_has_blobs; /* on its disk, which is not part of the state either */
     const Brood__Token *token; /* the verdict mentions only what this token may read */
 };
 

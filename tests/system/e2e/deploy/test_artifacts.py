@@ -570,6 +570,8 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
         "brood cluster add",
     )
     expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
+    outcome = "/v1/cluster/servers/2/outcome"
+    wait_until(lambda: cluster.api("GET", outcome)["outcome"] == "succeeded", "it has joined")
 
     new.stop()
     blob_file(cluster, 2, sum_of(kept)).unlink()
@@ -582,6 +584,9 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
         refusal["retryable"] and "server 2 has not copied" in refusal["detail"],
         f"the removal of the last copy: {refusal}",
     )
+    for server in 1, 2:
+        verdict = cluster.api("GET", f"{outcome}?stale", server=server)
+        expect(verdict["outcome"] == "pending" and "blobs" in verdict["detail"], f"{verdict}")
     new.stop()
     blob_file(cluster, 2).unlink()
     cluster.start()
