@@ -28,10 +28,12 @@ static int run_secret(const struct invocation *call)
 {
     resource_autoclear struct resource resource = {.name = call->arguments[0]};
     g_auto(api_response) response = {0};
-    int exit_code = resource_get(call->api, &resource, &response);
+    int exit_code = resource_resolve(call->api, &resource);
+    if (exit_code == EXIT_DONE && resource_workload(&resource) == NULL) /* it may be a replica */
+        exit_code = resource_get(call->api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    const cJSON *secrets = json_member(json_member(response.json, "spec"), "secrets"),
-                *secret = NULL;
+    const cJSON *found = response.json != NULL ? response.json : resource_workload(&resource);
+    const cJSON *secrets = json_member_at(found, "spec.secrets"), *secret = NULL;
     g_autofree char *text = cJSON_PrintUnformatted(secrets);
     if (global_options.output == OUTPUT_JSON) puts(text != NULL ? text : "{}");
     else if (global_options.output != OUTPUT_NAME)

@@ -35,6 +35,25 @@ static void begin_generation(const struct state *state, struct child_record *nex
     if (service != NULL) child_set_revision(next, service->revision);
 }
 
+/* The same if the workload's latest revision is not the child's: it is pending, or belongs to the
+ * service that the child replaces. */
+static void continue_history(const struct state *state, struct child_record *next)
+{
+    g_auto(generation_scope) latest = workload_latest(state, next->name);
+    next->generation = latest.number;
+    if (spec_equal(latest.spec, next->spec)) {
+        history_unref(next->lineage.history);
+        next->lineage = latest.lineage;
+        history_ref(next->lineage.history);
+    } else {
+        begin_generation(state, next, history_extend(&latest, next->spec));
+        next->lineage.ran_well = false;
+    }
+    /* The process of a removed child with the same name may have had this number. */
+    if (next->assigned_generation >= next->generation)
+        next->assigned_generation = next->generation - 1;
+}
+
 /* Takes ownership of `spec`. */
 static void replace_spec(const struct state *state, struct child_record *next, struct spec *spec)
 {
@@ -104,7 +123,8 @@ void child_create(struct state *state, const char *name, struct spec *spec,
         removed != NULL ? successor_of(state, removed, spec) : child_record_new(name, spec);
     next = child_with_key(next, origin->key);
     next->rare->falls_asleep = false;
-    begin_generation(state, next, NULL);
+    if (origin->deployed && state_service(state, name) != NULL) continue_history(state, next);
+    else begin_generation(state, next, NULL);
     next->create_index = state->revision;
     next->place = state->made++;
     set_initial_state(state, next, origin);
@@ -123,7 +143,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     if (live != NULL && spec_equal(live->spec, spec))
         child_set_revision(next, child_revision(live));
     else if (live != NULL && spec->service == NULL)
-        child_set_revision(next, child_revision(live) + 1);
+        child_set_revision(next, MAX(child_revision(live) + 1, child_pending_revision(live)));
     next->ordered = child_is_ordered_by(next, state_supervisor(state, spec->supervisor));
     if (!next->ordered) next->rare->turn = TURN(NONE);
     if (live != NULL) STRINGS_SET(next->rare, joined, live->rare->joined, live->rare->n_joined);
@@ -139,9 +159,12 @@ static void update_lineage(const struct state *state, struct child_record *next,
                            const struct child_record *old)
 {
     struct workload workload;
-    if (next->spec->service != NULL || !state_workload(state, old->name, &workload) ||
-        workload.child == NULL) {
+    if (next->spec->service != NULL || !state_workload(state, old->name, &workload)) {
         begin_generation(state, next, NULL);
+        return;
+    }
+    if (workload.child == NULL || child_pending_revision(old) != 0) {
+        continue_history(state, next);
         return;
     }
     bool ran_well = workload.newest.lineage.ran_well = workload_ran_well(state, &workload);

@@ -295,7 +295,9 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     Brood__PlanStep *step = plan_step_new(put->spec->name, changes[0] != NULL ? "update" : "none");
     step->n_changes = g_strv_length(changes);
     step->changes = changes; /* freed with the step, string by string */
-    MESSAGE_SET(step, revision, old->generation + (step->n_changes > 0 ? 1 : 0));
+    MESSAGE_SET(step, revision,
+                step->n_changes > 0 ? MAX(old->generation, child_pending_revision(old)) + 1
+                                    : old->generation);
     if (step->n_changes > 0) {
         MESSAGE_SET(step, before, copy_bytes(old->spec));
         MESSAGE_SET(step, after, ((ProtobufCBinaryData){size, g_steal_pointer(&packed)}));

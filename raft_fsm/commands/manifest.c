@@ -136,6 +136,14 @@ static void describe_replacement(Brood__PlanStep *step)
     step->restarts = step->previous_count > 0;
 }
 
+static void describe_revision(const struct state *state, const struct spec *spec,
+                              Brood__PlanStep *step)
+{
+    g_auto(generation_scope) latest = workload_latest(state, step->name);
+    MESSAGE_SET(step, revision,
+                latest.number + (latest.spec == NULL || !spec_equal(latest.spec, spec)));
+}
+
 static void describe_policy(const struct checking *checking, struct workload old,
                             Brood__PlanStep *step)
 {
@@ -160,7 +168,6 @@ static void describe_update(const struct checking *checking, const struct servic
         step->restarts = !old->stopped && spec_needs_restart(before, after);
         if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);
     }
-    MESSAGE_SET(step, revision, old->revision + !spec_equal(old->spec, spec));
     if (old->count != rule->count) add_change(step, "count");
     describe_policy(checking, service_workload(old), step);
 }
@@ -174,7 +181,7 @@ static Brood__PlanStep *service_step(struct checking *checking, const struct spe
     MESSAGE_SET(step, service, true);
     MESSAGE_SET(step, count, replicas->wanted);
     MESSAGE_SET(step, previous_count, present->len);
-    MESSAGE_SET(step, revision, 1);
+    describe_revision(checking->state, spec, step);
     checking->new_services += old == NULL;
     if (old == NULL && present->len > 0) describe_replacement(step);
     if (old == NULL) return step;
@@ -215,6 +222,11 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
     add_joining(checking, spec->supervisor,
                 old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0);
     if (old != NULL && !old->removing) describe_policy(checking, child_workload(old), step);
+    if (replaced != NULL || (old != NULL && !old->removing && child_pending_revision(old) != 0)) {
+        struct spec *target = spec_new(spec);
+        describe_revision(checking->state, target, step);
+        spec_unref(target);
+    }
     if (replaced != NULL) {
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);
         describe_replacement(step);

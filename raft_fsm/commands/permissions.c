@@ -515,7 +515,12 @@ static bool may_request(struct trial *trial, const Brood__Command *command)
     case BROOD__SERVICE_REQUEST__KIND__SECRETS: {
         struct workload workload;
         state_workload(state, request->name, &workload);
-        return may_write(trial, request->name, workload.newest.spec);
+        /* The secrets go into a spec that the child may not have been given yet. */
+        const struct change *change = state_change(state, request->name);
+        g_auto(generation_scope) latest = workload_latest(state, request->name);
+        return may_write(trial, request->name, workload.newest.spec) &&
+               may_write(trial, request->name, latest.spec) &&
+               (change == NULL || may_write(trial, request->name, change->target));
     }
     case BROOD__SERVICE_REQUEST__KIND__ROLLBACK: {
         const struct deployment *active = service_request_reverses(state, request);

@@ -21,22 +21,27 @@ static bool is_within_scope(const Brood__ChildSpec *requested, const struct spec
 }
 
 /* The spec whose secrets a write keeps; NULL for a new name. During a rollout it is the rollout's
- * target. A child that becomes a service keeps its secrets, and vice versa. */
-static const struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *requested)
+ * target. A child that becomes a service keeps its secrets, and vice versa. A new reference. */
+static struct spec *stored_spec(const struct state *state, const Brood__ChildSpec *requested)
 {
     const struct change *change = state_change(state, requested->name);
     if (change != NULL && change->target != NULL && is_within_scope(requested, change->target) &&
+        change->deployment->head->kind != DEPLOYMENT_KIND(RESTART) &&
         !(change_is_job(change) && change->deployment->head->rolling_back))
-        return change->target;
+        return spec_ref(change->target);
     struct workload workload;
-    return state_workload(state, requested->name, &workload) ? workload.newest.spec : NULL;
+    if (!state_workload(state, requested->name, &workload)) return NULL;
+    g_auto(generation_scope) latest = generation_latest(&workload.newest);
+    return spec_ref(is_within_scope(requested, latest.spec) ? latest.spec : workload.newest.spec);
 }
 
 static bool touches_secrets(const struct state *state, Brood__ChildSpec **specs, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        const struct spec *stored = stored_spec(state, specs[i]);
-        if (specs[i]->n_secrets > 0 || (stored != NULL && stored->has_secrets)) return true;
+        struct spec *stored = stored_spec(state, specs[i]);
+        bool has_secrets = stored != NULL && stored->has_secrets;
+        spec_unref(stored);
+        if (specs[i]->n_secrets > 0 || has_secrets) return true;
     }
     return false;
 }
@@ -86,8 +91,9 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
     /* Only a token that could make the child print its secrets may test a guess. */
     bool compares = !access_is_preview(state, command);
     for (size_t i = 0; i < count; i++) {
-        const struct spec *stored = stored_spec(state, specs[i]);
+        struct spec *stored = stored_spec(state, specs[i]);
         message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
+        spec_unref(stored);
         if (compares ? secrets_merge(specs[i], own, state->at_ms, fault)
                      : secrets_merge_blindly(specs[i], own, state->at_ms, fault))
             continue;

@@ -244,12 +244,25 @@ static struct spec *with_secrets(const struct state *state, const struct spec *s
     return secrets_merge(next, old, state->at_ms, fault) ? spec_new(next) : NULL;
 }
 
-/* The new secrets must become a revision, or a rollback would lose them. A rollback leaves jobs
- * alone, and a workload without a count gets its revision only when its step begins. */
-static bool check_can_amend(const struct workload *workload, const struct change *change,
+/* Whether the child's history can hold the specs before and after the amendment. */
+static bool has_room_for_pending(const struct child_record *child, const struct intent *intent)
+{
+    const struct lineage largest = {.at_ms = UINT64_MAX, .deployment = UINT64_MAX};
+    g_auto(generation_scope) latest = {0};
+    generation_advance(&latest, intent->change->target, largest);
+    generation_advance(&latest, intent->target, largest);
+    generation_advance(&latest, child->spec, largest);
+    g_autoptr(GArray) kept = history_list(&latest);
+    return history_find(kept, 1) != NULL;
+}
+
+/* The new secrets must become a revision, or a rollback would lose them. A rollback that is under
+ * way leaves jobs alone, so it would never deliver them. */
+static bool check_can_amend(const struct workload *workload, const struct intent *intent,
                             struct fault *fault)
 {
-    return (spec_is_same_release(workload->newest.spec, change->target) &&
+    const struct change *change = intent->change;
+    return ((workload->child == NULL || has_room_for_pending(workload->child, intent)) &&
             !(change_is_job(change) && deployment_is_rollback(change->deployment))) ||
            fault_set(fault, FAULT_CONFLICT, "",
                      "'%s' is being deployed by %s: wait for that deployment, or abort it",
@@ -262,7 +275,9 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
 {
     const struct change *change = state_change(state, workload->name);
     if (!check_stays(workload, change, fault)) return false;
-    const struct spec *stored = change != NULL ? change->target : workload->newest.spec;
+    g_auto(generation_scope) latest = generation_latest(&workload->newest);
+    bool is_changing = change != NULL && change->deployment->head->kind != DEPLOYMENT_KIND(RESTART);
+    const struct spec *stored = is_changing ? change->target : latest.spec;
     intent->target = with_secrets(state, stored, command->spec, fault);
     intent->count = workload->count;
     if (intent->target == NULL) return false;
@@ -272,13 +287,13 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(RESTART)) {
         intent->change = change;
-        return check_can_amend(workload, change, fault);
+        return check_can_amend(workload, intent, fault);
     }
     g_autoptr(GPtrArray) replicas = workload_children(state, workload->name);
     for (guint i = 0; i < replicas->len; i++) {
         const struct child_record *replica = replicas->pdata[i];
         if ((spec_is_job(replica->spec) || replica->state != BROOD__CHILD_STATE__COMPLETED) &&
-            !spec_is_same_release(replica->spec, workload->newest.spec))
+            !spec_is_same_release(replica->spec, latest.spec))
             return fault_set(
                 fault, FAULT_CONFLICT, "",
                 "'%s' has an earlier revision than its service, so changing the secrets would also "
@@ -383,6 +398,17 @@ static uint64_t change_deployment(struct state *state, const Brood__ServiceReque
     }
     if (intent->count != change->count) change->count_before = intent->count; /* it stays */
     deployment->progress_index = state->revision;
+    if (intent->target->service == NULL) {
+        /* A rollback recognises a change of secrets by two revisions that differ in nothing else.
+         */
+        struct service_settings settings = {.spec = change->target,
+                                            .deployment = deployment->head->create_index,
+                                            .returns_to = change->returns_to};
+        child_put_revision(state, change->name, &settings);
+        settings.spec = intent->target;
+        settings.returns_to = 0;
+        child_put_revision(state, change->name, &settings);
+    }
     change->returns_to = 0;
     change_amend(state, change, intent->target, intent->count);
     return deployment->head->create_index;

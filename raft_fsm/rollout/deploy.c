@@ -155,7 +155,9 @@ void change_set_fallback(const struct state *state, struct change *change)
     } else {
         g_autoptr(GArray) list = history_list(&workload.newest);
         const struct generation *good = history_last_good(list, NULL);
-        if (good == NULL) good = &workload.newest;
+        /* A failure must not undo an earlier addition or removal of `count`. */
+        if (good == NULL || (good->spec->service != NULL) != (service != NULL))
+            good = &workload.newest;
         fall_back_to(change, good->spec, good->number);
     }
 }
@@ -227,9 +229,15 @@ void change_put_service(struct state *state, const struct change *change)
     settings.update = change_stored_policy(change, &settings.start_first);
     const struct child_record *child = state_child(state, change->name);
     if (change->target->service != NULL) service_put(state, &settings);
-    else if (child != NULL &&
-             (child->deployed || change->deployment->head->kind == DEPLOYMENT_KIND(APPLY)))
+    if (change->target->service != NULL || child == NULL) return;
+    Brood__Deployment__Kind kind = change->deployment->head->kind;
+    /* Otherwise the child's step creates the revision, which saves a write. */
+    bool is_behind =
+        child_pending_revision(child) != 0 || state_service(state, change->name) != NULL;
+    if (child->deployed || kind == DEPLOYMENT_KIND(APPLY))
         child_put_policy(state, change->name, settings.update, settings.start_first);
+    if (is_behind && kind != DEPLOYMENT_KIND(RESTART))
+        child_put_revision(state, change->name, &settings);
 }
 
 static bool is_release(const struct deployment *deployment)

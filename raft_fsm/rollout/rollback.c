@@ -119,7 +119,8 @@ static bool check_names(const struct state *state, const struct change *change, 
                                    !check_not_managed(state_child(state, change->name), "", fault)))
         return false;
     bool adds_replicas = change->target->service != NULL && change->count != COUNT_PER_NODE &&
-                         (change->before == NULL || change->count > change->count_before);
+                         (change->before == NULL || change->before->service == NULL ||
+                          change->count > change->count_before);
     return !adds_replicas || plan_replicas(state, change->target, change->count,
                                            &(struct replica_plan){.field = ""}, fault);
 }
@@ -491,6 +492,23 @@ static struct deployment *rollback_of_removal(const struct state *state,
     return returning_end(&returning, fault);
 }
 
+/* A revision does not include the count, but the deployment that removed the count has it. */
+static bool find_former_count(const struct state *state, const char *name, int32_t *count,
+                              struct fault *fault)
+{
+    g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
+    for (guint i = 0; i < changes->len; i++) {
+        const struct change *change = changes->pdata[i];
+        if (change->before == NULL || change->before->service == NULL) continue;
+        *count = change->count_before;
+        return true;
+    }
+    return fault_set(
+        fault, FAULT_CONFLICT, "/revision",
+        "that revision of '%s' had a 'count', which is no longer stored; apply its manifest again",
+        name);
+}
+
 struct deployment *rollback_of_workload(const struct state *state,
                                         const Brood__ServiceRequest *request, struct fault *fault)
 {
@@ -500,6 +518,10 @@ struct deployment *rollback_of_workload(const struct state *state,
     g_autoptr(GArray) list = history_list(&workload.newest);
     const struct generation *chosen = choose_generation(list, request, fault);
     if (chosen == NULL) return NULL;
+    int32_t count = 1;
+    if (workload.service == NULL && chosen->spec->service != NULL &&
+        !find_former_count(state, request->name, &count, fault))
+        return NULL;
     Brood__EntryRule rule = BROOD__ENTRY_RULE__INIT;
     rule.name = request->name;
     rule.update = (Brood__UpdatePolicy *)workload.update;
@@ -514,7 +536,8 @@ struct deployment *rollback_of_workload(const struct state *state,
     struct change *change = change_of(
         &returning, request->name,
         &(struct change){
-            .rule = &rule, .update = rule.update, .target = workload.newest.spec, .count = 1});
+            .rule = &rule, .update = rule.update, .target = workload.newest.spec, .count = count});
+    change->was_stopped = workload.stopped;
     return_to(state, change, workload.newest.spec, chosen->spec, chosen->number);
     return returning_end(&returning, fault);
 }

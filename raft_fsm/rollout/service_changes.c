@@ -46,18 +46,25 @@ bool workload_has_policy(const struct workload *workload, const Brood__UpdatePol
            own->canary == update->canary;
 }
 
-static void begin_revision(const struct state *state, struct service_record *next,
-                           const struct service_settings *settings)
+static void advance(const struct state *state, struct generation *latest,
+                    const struct service_settings *settings)
 {
-    struct generation previous = service_generation(next);
-    struct history *history = next->revision > 0 ? history_extend(&previous, settings->spec) : NULL;
+    generation_advance(latest, settings->spec,
+                       (struct lineage){.at_ms = state->at_ms,
+                                        .deployment = settings->deployment,
+                                        .returns_to = (uint32_t)settings->returns_to});
+}
+
+static void begin_revision(const struct state *state, struct service_record *next,
+                           struct generation *latest, const struct service_settings *settings)
+{
+    advance(state, latest, settings);
+    /* If the removal of `count` is undone, the replicas may never have left this template. */
+    latest->lineage.ran_well = next->lineage.ran_well && spec_equal(next->spec, settings->spec);
     history_unref(next->lineage.history);
-    next->lineage = (struct lineage){
-        .history = history,
-        .at_ms = state->at_ms,
-        .deployment = settings->deployment,
-        .returns_to = settings->returns_to <= next->revision ? (uint32_t)settings->returns_to : 0};
-    next->revision += 1;
+    next->lineage = latest->lineage;
+    history_ref(next->lineage.history);
+    next->revision = latest->number;
     spec_unref(next->spec);
     next->spec = spec_ref(settings->spec);
     next->name = next->spec->service;
@@ -80,7 +87,8 @@ static void renumber_replicas(struct state *state, const struct service_record *
 void service_put(struct state *state, const struct service_settings *settings)
 {
     const struct service_record *old = state_service(state, settings->spec->service);
-    bool revises = old == NULL || !spec_equal(old->spec, settings->spec);
+    g_auto(generation_scope) latest = workload_latest(state, settings->spec->service);
+    bool revises = old == NULL || !spec_equal(latest.spec, settings->spec);
     struct workload workload = old != NULL ? service_workload(old) : (struct workload){0};
     bool keeps_policy =
         old != NULL && workload_has_policy(&workload, settings->update, settings->start_first);
@@ -91,7 +99,7 @@ void service_put(struct state *state, const struct service_settings *settings)
         next->create_index = state->revision;
         next->stopped = settings->stopped;
     }
-    if (revises) begin_revision(state, next, settings);
+    if (revises) begin_revision(state, next, &latest, settings);
     message_free(next->update);
     next->update = settings->update != NULL ? message_copy(&settings->update->base) : NULL;
     next->start_first = settings->start_first;
@@ -100,6 +108,38 @@ void service_put(struct state *state, const struct service_settings *settings)
     const char *type = old == NULL ? "created" : revises || !keeps_policy ? "updated" : "scaled";
     state_store_service(state, next, type);
     if (revises) renumber_replicas(state, next);
+}
+
+void child_put_revision(struct state *state, const char *name,
+                        const struct service_settings *settings)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child == NULL || child->removing || child->spec->service != NULL || child->rare->surge)
+        return;
+    g_auto(generation_scope) latest = workload_latest(state, name);
+    if (spec_equal(latest.spec, settings->spec)) return;
+    advance(state, &latest, settings);
+    struct child_record *next = child_copy(child);
+    history_unref(next->lineage.history);
+    if (spec_equal(child->spec, latest.spec)) { /* a return to the spec that it has never left */
+        if (next->assigned_generation == next->generation)
+            next->assigned_generation = latest.number;
+        next->generation = latest.number;
+        next->lineage = latest.lineage;
+        next->lineage.ran_well = child->lineage.ran_well;
+        history_ref(next->lineage.history);
+    } else {
+        next->lineage.history = history_extend(&latest, child->spec);
+        child_set_revision(next, latest.number);
+        struct generation base = child_generation(next);
+        g_autoptr(GArray) kept = history_list(&base);
+        if (history_find(kept, latest.number) == NULL) { /* it exceeds LIMIT_HISTORY_BYTES */
+            child_unref(next);
+            return;
+        }
+    }
+    state->specs_index = state->revision;
+    child_store(state, next, NULL);
 }
 
 void child_put_policy(struct state *state, const char *name, const Brood__UpdatePolicy *update,

@@ -29,6 +29,10 @@ struct service_settings {
 /* Creates or updates the service's record, unless it has these settings. Starts and stops
  * nothing. */
 void service_put(struct state *state, const struct service_settings *settings);
+/* Makes `settings->spec` the latest revision of a workload without a count, if its child exists.
+ * The revision is pending until the child gets that spec. Starts and stops nothing. */
+void child_put_revision(struct state *state, const char *name,
+                        const struct service_settings *settings);
 /* Stores the policy of a workload without a count, if its child exists. */
 void child_put_policy(struct state *state, const char *name, const Brood__UpdatePolicy *update,
                       bool start_first);

@@ -320,21 +320,6 @@ void change_amend(struct state *state, struct change *change, const struct spec 
     change_put_service(state, change);
 }
 
-/* Secrets that have joined a release are not in the history of a workload without a count until
- * its step begins again. */
-static void keep_pending_secrets(const struct state *state, const struct change *change,
-                                 struct spec **target)
-{
-    struct workload now;
-    if (*target == NULL || !state_workload(state, change->name, &now) ||
-        !spec_is_same_release(now.newest.spec, change->target) ||
-        spec_is_same_release(change->before, change->target))
-        return;
-    struct spec *next = spec_follow_secrets(*target, now.newest.spec, change->target);
-    spec_unref(*target);
-    *target = next;
-}
-
 static void reverse_change(struct replacement *replacement, struct change *change)
 {
     const Brood__Deployment *head = change->deployment->head;
@@ -344,7 +329,6 @@ static void reverse_change(struct replacement *replacement, struct change *chang
     if (head->n_failing > 0) request.failed = head->create_index;
     struct spec *target =
         change->before != NULL ? workload_return_spec(replacement->state, &request) : NULL;
-    if (request.failed == 0) keep_pending_secrets(replacement->state, change, &target);
     change->count = change->count_before;
     change->returns_to = change->revision_before;
     change->adopts = false;

@@ -99,9 +99,21 @@ void history_find_blobs(const struct generation *newest)
     }
 }
 
+static bool has_pending(const struct generation *newest)
+{
+    return newest->lineage.history != NULL && newest->lineage.revision != 0;
+}
+
+static struct generation encoding_base(struct generation newest)
+{
+    if (has_pending(&newest)) newest.number = (uint64_t)newest.lineage.revision + 1;
+    newest.lineage.revision = 0;
+    return newest;
+}
+
 struct generation child_generation(const struct child_record *child)
 {
-    return (struct generation){child->generation, child->spec, child->lineage};
+    return encoding_base((struct generation){child->generation, child->spec, child->lineage});
 }
 
 struct generation service_generation(const struct service_record *service)
@@ -215,13 +227,47 @@ GArray *history_list(const struct generation *newest)
         g_autoptr(GByteArray) packed = delta_apply(last->packed, last->size, item->delta.data,
                                                    item->delta.len, LIMIT_COMMAND_BYTES);
         last = packed != NULL ? spec_from_packed(packed->data, packed->len) : NULL;
-        append_item(list, item, newest->number - 1 - i, last);
+        append_item(list, item, encoding_base(*newest).number - 1 - i, last);
     }
     const Brood__History__Item *good = history.last_good;
     if (good != NULL)
         append_item(list, good, good->number, spec_from_packed(good->delta.data, good->delta.len));
     arena_end(&arena);
+    if (has_pending(newest) && list->len > 1) g_array_remove_index(list, 0);
     return list;
+}
+
+struct generation generation_latest(const struct generation *newest)
+{
+    struct generation latest = *newest;
+    struct history *all = newest->lineage.history;
+    size_t end = has_pending(newest) ? item_end(all, 0) : SIZE_MAX;
+    if (all == NULL || end > all->size) {
+        spec_ref(latest.spec);
+        history_ref(all);
+        return latest;
+    }
+    g_autoptr(GArray) list = history_list(newest);
+    latest = g_array_index(list, struct generation, 0);
+    spec_ref(latest.spec);
+    latest.lineage.history = history_new(all->packed + end, all->size - end);
+    history_find_blobs(&latest);
+    return latest;
+}
+
+void generation_advance(struct generation *latest, const struct spec *spec, struct lineage origin)
+{
+    struct generation next = {latest->number + 1, spec_ref(spec), origin};
+    if (latest->spec != NULL) next.lineage.history = history_extend(latest, spec);
+    if (origin.returns_to > latest->number) next.lineage.returns_to = 0;
+    generation_release(latest);
+    *latest = next;
+}
+
+void generation_release(struct generation *latest)
+{
+    spec_unref(latest->spec);
+    history_unref(latest->lineage.history);
 }
 
 /* Makes the item lead from `newer` to `spec`; with a NULL `newer` it holds all of `spec`. `deltas`

@@ -1,6 +1,9 @@
 /* history.h — the earlier generations of a child's spec, or revisions of a service's template: at
  * most LIMIT_GENERATIONS, in at most LIMIT_HISTORY_BYTES. The one that a rollback would return to
- * is kept beyond both limits. A replica has no history of its own. Pure; any thread. */
+ * is kept beyond both limits. A replica has no history of its own. Pure; any thread.
+ *
+ * The history of a workload without a count can end with *pending* revisions, which its child has
+ * not been given yet (child_pending_revision). It is still encoded against the child's spec. */
 #ifndef BROOD_RAFT_FSM_STORE_HISTORY_H
 #define BROOD_RAFT_FSM_STORE_HISTORY_H
 
@@ -32,9 +35,18 @@ struct generation {
     struct spec *spec;
     struct lineage lineage; /* of an earlier generation without `history` */
 };
-/* The newest generation of each; it borrows from the record. */
+/* The generation that each record's history is encoded against; it borrows from the record. A
+ * child's is numbered as if it followed the pending revisions. */
 struct generation child_generation(const struct child_record *child);
 struct generation service_generation(const struct service_record *service);
+
+/* Returns the last pending revision, or else `newest`, with its history. For generation_release. */
+struct generation generation_latest(const struct generation *newest);
+/* Replaces such a generation, which may be zeroed, by its successor. `origin` has no history. */
+void generation_advance(struct generation *latest, const struct spec *spec, struct lineage origin);
+void generation_release(struct generation *latest);
+typedef struct generation generation_scope;
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(generation_scope, generation_release)
 
 /* The history that follows `newest` once `next` has taken its place. A new reference, or NULL. */
 struct history *history_extend(const struct generation *newest, const struct spec *next);
@@ -47,8 +59,8 @@ typedef struct spec *(*spec_mapper)(struct spec *spec, void *data);
  * included. A new reference, to the same history if no spec is replaced; or NULL. */
 struct history *history_map(const struct generation *newest, spec_mapper map, void *data);
 
-/* struct generation: `newest`, then those that are kept, newest first. Their numbers may have a
- * gap before the last. The caller unrefs the array, which owns the specs. */
+/* struct generation: any pending ones, `newest`, then those that are kept, newest first. Their
+ * numbers may have a gap before the last. The caller unrefs the array, which owns the specs. */
 GArray *history_list(const struct generation *newest);
 /* The generation of that number in such a list, or NULL. Borrowed. */
 const struct generation *history_find(const GArray *list, uint64_t number);

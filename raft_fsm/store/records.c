@@ -545,7 +545,13 @@ void child_set_revision(struct child_record *child, uint64_t revision)
 
 uint64_t child_revision(const struct child_record *child)
 {
-    return child->lineage.revision != 0 ? child->lineage.revision : child->generation;
+    return child->lineage.revision != 0 && child->lineage.history == NULL ? child->lineage.revision
+                                                                          : child->generation;
+}
+
+uint64_t child_pending_revision(const struct child_record *child)
+{
+    return child->lineage.history != NULL ? child->lineage.revision : 0;
 }
 
 uint64_t child_assigned_revision(const struct child_record *child)

@@ -311,11 +311,11 @@ static Brood__Service__State summarise(const Brood__Service *shown, const struct
 
 static struct service_counts single_counts(const struct child_record *child)
 {
+    bool is_behind = child->prefetch != NULL || child_pending_revision(child) != 0;
     return (struct service_counts){.count = 1,
                                    .replicas = 1,
                                    .ready = child->state == BROOD__CHILD_STATE__RUNNING,
-                                   .outdated =
-                                       child->prefetch != NULL && !spec_is_job(child->spec)};
+                                   .outdated = is_behind && !spec_is_job(child->spec)};
 }
 
 Brood__Service *workload_describe(const struct state *state, const struct workload *workload)
@@ -326,12 +326,13 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     const struct change *change = state_change(state, workload->name);
     Brood__Service *shown = message_new(&brood__service__descriptor);
     shown->name = g_strdup(workload->name);
-    shown->spec = spec_unpack(workload->newest.spec);
+    g_auto(generation_scope) latest = generation_latest(&workload->newest);
+    shown->spec = spec_unpack(latest.spec);
     spec_fill_defaults(shown->spec);
     if (workload->update != NULL) shown->update = message_copy(&workload->update->base);
     shown->desired = g_strdup(workload->stopped ? "stopped" : "running");
     if (change != NULL) shown->deployment = g_strdup(change->deployment->head->id);
-    MESSAGE_SET(shown, revision, workload->newest.number);
+    MESSAGE_SET(shown, revision, latest.number);
     MESSAGE_SET(shown, count, counts.count);
     MESSAGE_SET(shown, per_node, workload->count == COUNT_PER_NODE);
     MESSAGE_SET(shown, on_demand, workload->count == COUNT_ON_DEMAND);
@@ -345,7 +346,7 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, outdated, counts.outdated);
     MESSAGE_SET(shown, surplus, counts.surplus);
     MESSAGE_SET(shown, mixed, change == NULL && counts.outdated + counts.surplus > 0);
-    MESSAGE_SET(shown, ran_well, workload->newest.lineage.ran_well);
+    MESSAGE_SET(shown, ran_well, latest.lineage.ran_well);
     MESSAGE_SET(shown, create_index, workload->create_index);
     MESSAGE_SET(shown, modify_index, workload->modify_index);
     MESSAGE_SET(shown, state,

@@ -68,7 +68,7 @@ struct lineage {
     uint64_t at_ms;          /* when this generation was made */
     uint64_t deployment;     /* by which; 0: by none */
     uint32_t returns_to;     /* the earlier generation, if a rollback made it; else 0 */
-    uint32_t revision : 31;  /* of a replica or surge replica: see child_revision */
+    uint32_t revision : 31;  /* see child_revision and child_pending_revision */
     bool ran_well : 1;       /* see workload.h; never set for a replica */
 };
 
@@ -152,6 +152,9 @@ uint64_t child_fencing_token(const struct child_record *child);
 /* The revision of its workload that the child has, and the one that its node is to run. These are
  * the version numbers that users see; `generation` counts the specs of this record. */
 uint64_t child_revision(const struct child_record *child);
+/* For a workload without a count: its latest revision, if the child does not have it yet; else 0.
+ */
+uint64_t child_pending_revision(const struct child_record *child);
 uint64_t child_assigned_revision(const struct child_record *child);
 uint32_t child_restarts(const struct child_record *child);
 /* Whether no node fits it, or it waits for its data. */

@@ -31,7 +31,7 @@ struct workload child_workload(const struct child_record *child)
 {
     return (struct workload){.child = child,
                              .name = child->name,
-                             .newest = child_generation(child),
+                             .newest = {child->generation, child->spec, child->lineage},
                              .update = child->rare->update,
                              .count = 1,
                              .start_first = child->rare->start_first,
@@ -49,6 +49,17 @@ bool state_workload(const struct state *state, const char *name, struct workload
                 : is_own_workload(child) ? child_workload(child)
                                          : (struct workload){0};
     return workload->name != NULL;
+}
+
+struct generation workload_latest(const struct state *state, const char *name)
+{
+    struct workload workload;
+    if (!state_workload(state, name, &workload)) return (struct generation){0};
+    const struct child_record *child = workload.service != NULL ? state_child(state, name) : NULL;
+    if (is_own_workload(child) &&
+        MAX(child->generation, child_pending_revision(child)) > workload.newest.number)
+        workload = child_workload(child);
+    return generation_latest(&workload.newest);
 }
 
 bool state_no_workload(const struct state *state, const char *name, struct fault *fault)

@@ -17,7 +17,7 @@ struct workload {
     const struct service_record *service; /* one of these two is NULL */
     const struct child_record *child;
     const char *name;
-    struct generation newest;
+    struct generation newest;          /* that of the record: see also workload_latest */
     const Brood__UpdatePolicy *update; /* NULL: the defaults */
     int32_t count;                     /* or COUNT_PER_NODE; 1 if it has none */
     bool start_first, stopped;
@@ -29,6 +29,10 @@ struct workload service_workload(const struct service_record *service);
 struct workload child_workload(const struct child_record *child);
 /* False if there is none, or it is being removed. A service hides a child of its name. */
 bool state_workload(const struct state *state, const char *name, struct workload *workload);
+/* The revision that the next one will follow, for generation_release; zeroed if there is none. It
+ * differs from `newest` if revisions are pending, or while a change of `count` leaves two records.
+ */
+struct generation workload_latest(const struct state *state, const char *name);
 /* The child of that name and the replicas of that service, without surge replicas and those that
  * are being removed. The array borrows them, and the caller unrefs it. */
 GPtrArray *workload_children(const struct state *state, const char *name);

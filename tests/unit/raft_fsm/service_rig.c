@@ -57,3 +57,12 @@ bool is_mixed(void)
     message_autofree Brood__Service *shown = service_describe(state, state_service(state, "web"));
     return shown->mixed;
 }
+
+char *token_with(const char *rules)
+{
+    g_autofree char *text = g_strdup_printf("{'name':'ci','rules':[%s]}", rules);
+    struct apply_result result = apply(state, create_token(text));
+    char *id = g_strdup(result.token->token->id);
+    apply_result_clear(&result);
+    return id;
+}

@@ -20,5 +20,7 @@ Brood__Command *web_with(int number, const char *fields);
 void expect_children(const char *expected);
 /* Whether "web" is shown as mixed. */
 bool is_mixed(void);
+/* Creates a token with these rules, and returns its id, for g_free. */
+char *token_with(const char *rules);
 
 #endif

@@ -12,15 +12,6 @@ static Brood__Command *at(uint64_t at_ms, Brood__Command *command)
     return command;
 }
 
-static char *token_with(const char *rules)
-{
-    g_autofree char *text = g_strdup_printf("{'name':'ci','rules':[%s]}", rules);
-    struct apply_result result = apply(state, create_token(text));
-    char *id = g_strdup(result.token->token->id);
-    apply_result_clear(&result);
-    return id;
-}
-
 START_TEST(a_rollback_covers_the_replicas_that_were_added_since)
 {
     deploy(release(2, ""));

@@ -1,5 +1,7 @@
 /* Workloads behave alike without a count (_i == 0) and with a count of 1 (_i == 1). */
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/workload.h"
@@ -208,7 +210,142 @@ START_TEST(adding_or_removing_the_count_is_planned_as_an_update)
     const Brood__PlanStep *step = result.plan->pdata[0];
     ck_assert_str_eq(step->action, "update");
     ck_assert(step->restarts);
+    ck_assert_uint_eq(step->revision, 2);
     apply_result_clear(&result);
+}
+END_TEST
+
+/* Expects the number, command and secret of each revision, newest first. */
+static void expect_history(const char *expected)
+{
+    struct generation newest = web().newest;
+    g_autoptr(GArray) list = history_list(&newest);
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (guint i = 0; i < list->len; i++) {
+        const struct generation *each = &g_array_index(list, struct generation, i);
+        message_autofree Brood__ChildSpec *spec = spec_unpack(each->spec);
+        g_string_append_printf(text, " %d=%s%s", (int)each->number, spec->command[0],
+                               spec->n_secrets > 0 ? "s" : "");
+    }
+    ck_assert_str_eq(text->str + 1, expected);
+}
+
+static Brood__Command *after_db(bool counted, int number)
+{
+    return apply_manifest("{'supervisor':'shop','children':[{'name':'db','command':['%d']},"
+                          "{'name':'web','command':['%d'],'after':{'db':'ready'}%s}]}",
+                          number, number, counted ? ",'count':1" : "");
+}
+
+static void set_secret_while_waiting(int _i)
+{
+    deploy(after_db(_i, 1));
+    DO(after_db(_i, 2));
+    DO(SECRET("new"));
+    expect_history("3=2s 2=2 1=1");
+    struct workload workload = web();
+    message_autofree Brood__Service *shown = workload_describe(state, &workload);
+    ck_assert(shown->revision == 3 && shown->outdated == 1 && shown->spec->n_secrets == 1);
+    ck_assert(child_is_up(state_child(state, INSTANCE)));
+    ck_assert_uint_eq(child_revision(state_child(state, INSTANCE)), 1);
+}
+
+static void expect_settled(int _i, const char *history)
+{
+    settle();
+    expect_history(history);
+    const struct child_record *child = state_child(state, INSTANCE);
+    ck_assert(child_is_up(child) && spec_equal(child->spec, web().newest.spec));
+    ck_assert_uint_eq(child_revision(child), g_ascii_strtoull(history, NULL, 10));
+}
+
+START_TEST(an_early_secret_joins_the_release_and_outlives_it)
+{
+    set_secret_while_waiting(_i);
+    expect_settled(_i, "3=2s 2=2 1=1");
+    DO(WEB("'rollback'"));
+    expect_settled(_i, "4=1s 3=2s 2=2 1=1");
+}
+END_TEST
+
+START_TEST(an_early_secret_survives_a_rollback_before_its_turn)
+{
+    set_secret_while_waiting(_i);
+    DO(WEB("'rollback'"));
+    expect_settled(_i, "4=1s 3=2s 2=2 1=1");
+}
+END_TEST
+
+START_TEST(an_early_secret_is_rolled_back_with_a_failed_release)
+{
+    set_secret_while_waiting(_i);
+    bring_up("db"), crash("db");
+    ck_assert(child_is_up(state_child(state, INSTANCE)));
+    expect_settled(_i, "4=1 3=2s 2=2 1=1");
+}
+END_TEST
+
+START_TEST(an_early_secret_survives_an_abort)
+{
+    set_secret_while_waiting(_i);
+    DO(deployment_request(current, REQUEST(ABORT)));
+    REFUSED(SECRET("newer"), CONFLICT);
+    DO(after_db(_i, 3));
+    expect_settled(_i, "4=3s 3=2s 2=2 1=1");
+}
+END_TEST
+
+START_TEST(an_early_secret_is_refused_if_the_history_cannot_hold_it)
+{
+    g_autofree char *large = g_strnfill(LIMIT_HISTORY_BYTES, 'x');
+    set_secret_while_waiting(0);
+    REFUSED(
+        service_request(
+            "{'name':'web','kind':'secrets','spec':{'name':'web','secrets':{'KEY':'%s'}}}", large),
+        CONFLICT);
+}
+END_TEST
+
+START_TEST(a_secret_needs_the_rights_for_the_spec_that_it_joins)
+{
+    deploy(entry(_i, 1, "", ",'user':'www'"));
+    g_autofree char *ci =
+        token_with("{'right':'deploy','scope':'supervisor:shop','users':['www']}");
+    DO(after_db(_i, 2));
+    REFUSED(by_token(ci, SECRET("new")), FORBIDDEN);
+    DO(SECRET("new"));
+    DO(deployment_request(current, REQUEST(ABORT)));
+    REFUSED(by_token(ci, SECRET("new")), FORBIDDEN);
+}
+END_TEST
+
+START_TEST(adding_or_removing_the_count_keeps_the_history)
+{
+    deploy(entry(_i, 1, "", ""));
+    deploy(entry(_i, 2, "", ""));
+    DO(entry(!_i, 3, "", ""));
+    expect_settled(!_i, "3=3 2=2 1=1");
+    deploy(SECRET("new"));
+    DO(WEB("'rollback','revision':1"));
+    expect_settled(_i, "5=1s 4=3s 3=3 2=2 1=1");
+}
+END_TEST
+
+START_TEST(a_failed_change_of_the_count_stays_in_the_history)
+{
+    deploy(entry(!_i, 1, "", ""));
+    DO(entry(_i, 2, "", ""));
+    bring_up(INSTANCE), crash(INSTANCE);
+    expect_settled(!_i, "3=1 2=2 1=1");
+}
+END_TEST
+
+START_TEST(a_rollback_restores_a_removed_count)
+{
+    deploy(entry(false, 1, "", ",'count':2"));
+    deploy(entry(false, 2, "", ""));
+    deploy(WEB("'rollback'"));
+    expect_children("web-0=1 web-1=1");
 }
 END_TEST
 
@@ -233,6 +370,15 @@ Suite *suite_workloads(void)
                         0, 2);
     tcase_add_loop_test(tests, a_deployed_workload_is_not_replaced_or_deleted_by_accident, 0, 2);
     tcase_add_loop_test(tests, adding_or_removing_the_count_is_planned_as_an_update, 0, 2);
+    tcase_add_loop_test(tests, an_early_secret_joins_the_release_and_outlives_it, 0, 2);
+    tcase_add_loop_test(tests, an_early_secret_survives_a_rollback_before_its_turn, 0, 2);
+    tcase_add_loop_test(tests, an_early_secret_is_rolled_back_with_a_failed_release, 0, 2);
+    tcase_add_loop_test(tests, an_early_secret_survives_an_abort, 0, 2);
+    tcase_add_loop_test(tests, a_secret_needs_the_rights_for_the_spec_that_it_joins, 0, 2);
+    tcase_add_loop_test(tests, adding_or_removing_the_count_keeps_the_history, 0, 2);
+    tcase_add_loop_test(tests, a_failed_change_of_the_count_stays_in_the_history, 0, 2);
+    tcase_add_test(tests, a_rollback_restores_a_removed_count);
+    tcase_add_test(tests, an_early_secret_is_refused_if_the_history_cannot_hold_it);
     suite_add_tcase(suite, tests);
     return suite;
 }
