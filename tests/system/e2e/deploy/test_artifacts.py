@@ -571,7 +571,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     )
     expect(blob_file(cluster, 2, sum_of(kept)).exists(), "that has waited for the copy")
     outcome = "/v1/cluster/servers/2/outcome"
-    wait_until(lambda: cluster.api("GET", outcome)["outcome"] == "succeeded", "it has joined")
+    wait_until("it has joined", lambda: cluster.api("GET", outcome)["outcome"] == "succeeded")
 
     new.stop()
     blob_file(cluster, 2, sum_of(kept)).unlink()
