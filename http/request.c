@@ -407,11 +407,17 @@ bool request_check_empty(struct request *request)
            response_problem(request, FAULT_INVALID, "", "this request does not accept a body");
 }
 
-const struct state *request_read_lock(struct request *request)
+const struct state *request_read_lock_again(struct request *request)
 {
     const struct state *state = shared_state_read(request->thread->plane->state);
-    request->shown_index = state_revision(state);
     gate_watch(request, state);
+    return state;
+}
+
+const struct state *request_read_lock(struct request *request)
+{
+    const struct state *state = request_read_lock_again(request);
+    request->shown_index = state_revision(state);
     return state;
 }
 

@@ -143,6 +143,9 @@ bool request_check_empty(struct request *request);
 
 /* The state for reading; notes its revision as what the response shows. */
 const struct state *request_read_lock(struct request *request);
+/* For details of a response that an earlier read or a write has decided. The response keeps its
+ * index: with a later one, a blocking query would miss a change that was made in between. */
+const struct state *request_read_lock_again(struct request *request);
 void request_read_unlock(struct request *request);
 /* Takes the read lock just to read the revision. */
 uint64_t request_revision(struct request *request);

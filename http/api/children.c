@@ -28,7 +28,7 @@ void children_respond_not_found(struct request *request, const char *name)
 {
     struct fault fault = {.code = FAULT_NONE};
 
-    state_no_child(request_read_lock(request), name, "", &fault);
+    state_no_child(request_read_lock_again(request), name, "", &fault);
     request_read_unlock(request);
     response_fault(request, &fault);
 }

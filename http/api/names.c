@@ -10,10 +10,8 @@
 void names_respond_not_found(struct request *request)
 {
     const char *name = request->arguments[0];
-    uint64_t index = request->shown_index;
-    bool is_service = state_service(request_read_lock(request), name) != NULL;
+    bool is_service = state_service(request_read_lock_again(request), name) != NULL;
     request_read_unlock(request);
-    request->shown_index = index; /* the name may have been taken since the caller looked */
     if (is_service) {
         response_problem(request, FAULT_NOT_FOUND, "",
                          "'%s' is a service: specify one of its replicas, or use the group with "
@@ -51,7 +49,7 @@ static void respond_current(struct request *request, unsigned status)
 
 static bool is_external(struct request *request)
 {
-    bool external = state_name(request_read_lock(request), request->arguments[0]) != NULL;
+    bool external = state_name(request_read_lock_again(request), request->arguments[0]) != NULL;
     request_read_unlock(request);
     return external;
 }

@@ -32,7 +32,7 @@ void services_respond_not_found(struct request *request, const char *name)
 {
     uint64_t index = request->shown_index;
     struct fault fault = {.code = FAULT_NONE};
-    state_no_workload(request_read_lock(request), name, &fault);
+    state_no_workload(request_read_lock_again(request), name, &fault);
     request_read_unlock(request);
     request->shown_index = index; /* the service may have been created since the caller looked */
     response_fault(request, &fault);
