@@ -27,7 +27,7 @@ START_TEST(no_child_waits_for_an_agent_that_does_not_read)
     for (int i = 0; i < 2; i++)
         for (ssize_t size; (size = read(started.output[i], text, sizeof text)) > 0;)
             read_bytes += (uint64_t)size;
-    ck_assert_uint_gt(read_bytes, 4); /* the newest of it is still there */
+    ck_assert_uint_ge(read_bytes, 4); /* the last line remains; all before it may be discarded */
     ck_assert_uint_eq(lost.lost.bytes + read_bytes, 1000004);
     rig_free(rig);
 }
