@@ -6,8 +6,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define TIMEOUT_DEFAULT_MS 5000
-#define TIMEOUT_MAX_MS 600000
 #define RESPONSE_MARGIN_MS 3000 /* so that the server's own, more precise timeout arrives first */
 #define RETRY_MS 100
 #define STRING_MAX_BYTES 256 /* keeps the URL short; the server validates names and keys */
@@ -128,12 +126,12 @@ static bool copy_string(struct relay *relay, struct json_text line, const char *
 static bool read_call(struct relay *relay, const struct channel_line *line, struct fault *fault)
 {
     struct json_text text;
-    guint64 timeout_ms = TIMEOUT_DEFAULT_MS;
+    guint64 timeout_ms = LIMIT_CALL_DEFAULT_MS;
     if (json_text_member(line->whole, "timeout_ms", &text)) {
         g_autofree char *digits = g_strndup(text.text, text.size);
-        if (!g_ascii_string_to_unsigned(digits, 10, 1, TIMEOUT_MAX_MS, &timeout_ms, NULL))
+        if (!g_ascii_string_to_unsigned(digits, 10, 1, LIMIT_CALL_MS, &timeout_ms, NULL))
             return fault_set(fault, FAULT_INVALID, "",
-                             "'timeout_ms' must be an integer from 1 to %d", TIMEOUT_MAX_MS);
+                             "'timeout_ms' must be an integer from 1 to %d", LIMIT_CALL_MS);
     }
     if (line->body.size == 0 || !json_text_member(line->whole, "to", &text))
         return fault_set(fault, FAULT_INVALID, "", "'to' and 'body' are required");

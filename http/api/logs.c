@@ -408,7 +408,8 @@ void logs_get_merged(struct request *request)
     if (known) update_inputs(log, state, name);
     request_read_unlock(request);
     if (log->broken)
-        response_problem(request, FAULT_LIMIT, "", "cannot merge more than %d replicas",
+        response_problem(request, FAULT_LIMIT, "",
+                         "cannot merge the logs of more than %d replicas; specify one replica",
                          LIMIT_MERGED_LOGS);
     else if (known) review_now(request);
     else services_respond_not_found(request, name);

@@ -30,11 +30,9 @@ bool service_interest(struct request *request, struct waiter_interest *interest)
 
 void services_respond_not_found(struct request *request, const char *name)
 {
-    uint64_t index = request->shown_index;
     struct fault fault = {.code = FAULT_NONE};
     state_no_workload(request_read_lock_again(request), name, &fault);
     request_read_unlock(request);
-    request->shown_index = index; /* the service may have been created since the caller looked */
     response_fault(request, &fault);
 }
 

@@ -72,14 +72,6 @@ static void release_to_restart(struct state *state, struct child_record *next, u
         if (often) string_set(&next->rare->avoid_node, next->previous_node);
         return;
     }
-    /* Otherwise keys that always crash would fill max_running. A rollout must see the failure. */
-    if (next->is_worker && state_change(state, next->spec->service) == NULL) {
-        g_autofree char *reason =
-            g_strconcat("asleep after repeated failures: ", next->reported_reason, NULL);
-        worker_fall_asleep(state, next);
-        shared_string_set(&next->reason, reason);
-        return;
-    }
     string_set(&next->rare->avoid_node, next->previous_node);
     if (!child_was_displaced(state, next)) next->rare->exhausted = 0;
     next->rare->exhausted += 1;

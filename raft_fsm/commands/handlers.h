@@ -31,11 +31,13 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
                          struct apply_result *result);
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result);
 
-/* ---- services.c */
+/* ---- workers.c */
 bool check_worker_request(const struct state *state, const Brood__WorkerRequest *command,
                           struct apply_result *result);
 void apply_worker_request(struct state *state, const Brood__WorkerRequest *command,
                           struct apply_result *result);
+
+/* ---- services.c */
 bool check_service_request(const struct state *state, const Brood__ServiceRequest *command,
                            struct apply_result *result);
 void apply_service_request(struct state *state, const Brood__ServiceRequest *command,

@@ -83,8 +83,7 @@ void penalties_note(struct state *state, const struct child_record *child,
         status->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED) {
         return;
     }
-    bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0 ||
-                  (status->limit_reached && child_is_asleep(next));
+    bool leaves = g_strcmp0(next->rare->avoid_node, child->node) == 0;
     bool cannot_start = (status->state == BROOD__CHILD_STATE__FAILED ||
                          next->state == BROOD__CHILD_STATE__FAILED) &&
                         status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;

@@ -4,9 +4,8 @@
 #include "agent/decide/supervisor/supervisor_internal.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include <string.h>
-
-#define CALLS_MS 5000 /* the default timeout of a call */
 
 static Brood__HandoffResponse *response_copy(const Brood__HandoffResponse *response)
 {
@@ -69,7 +68,7 @@ uint64_t supervisor_calls_ms(const struct supervisor *supervisor, const struct c
 {
     bool takes_calls = supervisor->has_calls != NULL && child->assignment->spec->channel;
     bool hands_off = child->assignment->handoff != 0 || child->status->handoff != NULL;
-    return takes_calls && !hands_off ? CALLS_MS : 0;
+    return takes_calls && !hands_off ? LIMIT_CALL_DEFAULT_MS : 0;
 }
 
 bool supervisor_awaits_calls(const struct supervisor *supervisor, const struct child *child)
