@@ -33,5 +33,6 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/log/log_format.c lib/base/log/log_format.h \
 	lib/base/log/trace.c lib/base/log/trace.h \
 	lib/base/threads/background.c lib/base/threads/background.h \
-	lib/base/threads/job_pool.c lib/base/threads/job_pool.h
+	lib/base/threads/job_pool.c lib/base/threads/job_pool.h \
+	lib/base/threads/resolver.c lib/base/threads/resolver.h
 BASE_LIBS = lib/base/libbase.a $(PROTOBUF_C_LIBS) $(GLIB_LIBS)

@@ -1,0 +1,129 @@
+#include "lib/base/threads/resolver.h"
+#include "lib/base/address.h"
+#include "lib/base/clock.h"
+#include <string.h>
+
+#define ENTRIES_MAX 16384
+#define THREADS_MAX 16
+#define ADDRESSES_MAX 32 /* of one name */
+/* getaddrinfo does not return the TTL, and a server's name may be pointed at another machine. */
+#define REFRESH_MS 1000
+
+struct entry {
+    GList link; /* in cache.by_use */
+    GStrv addresses;
+    int code;
+    bool is_looking_up; /* then the entry is not evicted, which also bounds the queue of lookups */
+    uint64_t added_ms, refresh_ms;
+    char name[];
+};
+
+/* It lives as long as the process, because a lookup cannot be interrupted. */
+static struct {
+    GMutex mutex;
+    GThreadPool *pool;
+    GHashTable *entries; /* name → struct entry */
+    GQueue by_use;       /* the least recently used first */
+} cache;
+
+static struct resolution resolve(const char *host, int flags)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags};
+    struct addrinfo *found = NULL;
+    struct resolution result = {.code = getaddrinfo(host, NULL, &hints, &found)};
+    if (result.code != 0) return result;
+    size_t count = 0;
+    result.addresses = g_new0(char *, ADDRESSES_MAX + 1);
+    for (const struct addrinfo *at = found; at != NULL && count < ADDRESSES_MAX; at = at->ai_next) {
+        char text[NI_MAXHOST] = "";
+        getnameinfo(at->ai_addr, at->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST);
+        result.addresses[count++] = g_strdup(text);
+    }
+    freeaddrinfo(found);
+    return result;
+}
+
+static void run_lookup(void *data, void *unused)
+{
+    (void)unused;
+    struct entry *entry = data;
+    struct resolution result = resolve(entry->name, 0);
+    g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
+    entry->is_looking_up = false;
+    entry->refresh_ms = clock_boot_ms() + REFRESH_MS;
+    entry->code = result.code;
+    if (result.addresses == NULL) return;
+    g_strfreev(entry->addresses);
+    entry->addresses = result.addresses;
+}
+
+/* Returns NULL if the cache is full and its oldest entry cannot be evicted yet. */
+static struct entry *entry_add(const char *name)
+{
+    if (cache.by_use.length == ENTRIES_MAX) {
+        struct entry *oldest = g_queue_peek_head(&cache.by_use);
+        if (oldest->is_looking_up) return NULL;
+        g_queue_unlink(&cache.by_use, &oldest->link);
+        g_strfreev(oldest->addresses);
+        g_hash_table_remove(cache.entries, oldest->name);
+    }
+    size_t size = strlen(name) + 1;
+    struct entry *entry = g_malloc0(sizeof *entry + size);
+    entry->link.data = entry;
+    entry->code = EAI_INPROGRESS;
+    entry->added_ms = clock_boot_ms();
+    g_hash_table_insert(cache.entries, memcpy(entry->name, name, size), entry);
+    return entry;
+}
+
+static struct resolution find(const char *host, bool refreshes)
+{
+    if (g_hostname_is_ip_address(host)) return resolve(host, AI_NUMERICHOST);
+    g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
+    if (cache.pool == NULL) {
+        cache.pool = g_thread_pool_new(run_lookup, NULL, THREADS_MAX, FALSE, NULL);
+        cache.entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
+    }
+    struct entry *entry = g_hash_table_lookup(cache.entries, host);
+    if (entry != NULL) g_queue_unlink(&cache.by_use, &entry->link);
+    else entry = entry_add(host);
+    if (entry == NULL) return (struct resolution){.code = EAI_AGAIN};
+    g_queue_push_tail_link(&cache.by_use, &entry->link);
+    uint64_t now_ms = clock_boot_ms();
+    if (!entry->is_looking_up && now_ms >= entry->refresh_ms &&
+        (refreshes || entry->addresses == NULL)) {
+        entry->is_looking_up = true;
+        g_thread_pool_push(cache.pool, entry, NULL);
+    }
+    return (struct resolution){g_strdupv(entry->addresses), entry->code, now_ms - entry->added_ms};
+}
+
+struct resolution resolver_find(const char *host)
+{
+    return find(host, true);
+}
+
+int resolver_pick(const char *address, struct sockaddr_storage *picked)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    if (!address_split(address, host, port)) return EAI_NONAME;
+    struct resolution known = resolver_find(host);
+    g_auto(GStrv) addresses = known.addresses;
+    if (addresses == NULL) return known.code;
+    const char *chosen = addresses[g_random_int_range(0, (int)g_strv_length(addresses))];
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
+                                   .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV};
+    struct addrinfo *found = NULL;
+    int code = getaddrinfo(chosen, port, &hints, &found);
+    if (code != 0) return code;
+    memcpy(picked, found->ai_addr, found->ai_addrlen);
+    freeaddrinfo(found);
+    return 0;
+}
+
+void resolver_prefetch(const char *address)
+{
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    if (address_split(address, host, port) && !g_hostname_is_ip_address(host))
+        g_strfreev(find(host, false).addresses);
+}

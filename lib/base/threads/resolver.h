@@ -1,0 +1,35 @@
+/* resolver.h — the addresses of host names, without waiting for a name server.
+ *
+ * The process has one cache, which background threads fill with getaddrinfo. A call returns what
+ * the cache has, and starts a lookup if that is more than a second old. A name keeps its last good
+ * addresses for as long as lookups fail or hang. An IP address resolves to itself immediately.
+ * Any thread; no function blocks. */
+#ifndef BROOD_BASE_THREADS_RESOLVER_H
+#define BROOD_BASE_THREADS_RESOLVER_H
+
+#include <glib.h>
+#include <netdb.h>
+#include <stdint.h>
+
+#define RESOLVER_POLL_MS 5 /* how often to call again while waiting for a first lookup */
+/* How long that is worth: glibc waits 5 s for each of two silent name servers before the third. */
+#define RESOLVER_WAIT_MS 12000
+
+struct resolution {
+    GStrv addresses; /* the last good ones, as text, for g_strfreev; NULL: there never were any */
+    int code;        /* of the last getaddrinfo; EAI_INPROGRESS until the first has returned */
+    uint64_t age_ms; /* since the name was first requested */
+};
+
+/* `host` has no port and no brackets. */
+struct resolution resolver_find(const char *host);
+
+/* Stores one of the addresses of "host:port" in `picked`. The choice is random, so that repeated
+ * attempts find the one that works. Returns 0, or a code for gai_strerror if no address is known:
+ * EAI_INPROGRESS during the first lookup. */
+int resolver_pick(const char *address, struct sockaddr_storage *picked);
+
+/* Looks up "host:port" unless it has an address already, so that one is known when it is needed. */
+void resolver_prefetch(const char *address);
+
+#endif
