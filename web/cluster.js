@@ -114,7 +114,7 @@ export class ClusterView {
         !may('operate') || !(drained || node.state === 'ready' || node.state === 'silent');
     button.onclick = () => this.#actions.node(drained ? 'undrain' : 'drain', node);
     const left = this.#store.away ? null : node.lease_remaining_ms;
-    const lease = this.#store.cluster?.lease_ms || 7500;
+    const lease = this.#store.cluster?.lease_ms || 15000;
     const share = Math.min(1, Math.max(0, left ?? 0) / lease);
     const fill = part(item, 'lease-fill');
     fill.style.width = `${Math.round(share * 100)}%`;

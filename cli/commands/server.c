@@ -32,7 +32,7 @@ static const struct cli_option server_options[] = {
     {"join", 0, OPTION_TEXT(&config.join, "A,B,C"),
      "HTTP addresses of all initial servers, or of some members of a running cluster"},
     {"lease-ms", 0, OPTION(parse_lease, &config.lease_ms, "MS"),
-     "Node lease duration for a new cluster (default: 7500)"},
+     "Node lease duration for a new cluster (default: 15000)"},
     {"election-ms", 0, OPTION_NUMBER(&config.election_ms, "MS"),
      "Raft election timeout (default: 300)"},
     {"heartbeat-ms", 0, OPTION_NUMBER(&config.heartbeat_ms, "MS"),
