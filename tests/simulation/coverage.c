@@ -9,6 +9,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_NODES_CUT] = "cut between nodes",
     [COVERED_OUTAGE] = "all servers killed",
     [COVERED_LOSSY_NETWORK] = "lossy network",
+    [COVERED_SLOW_LINK] = "slow link",
     [COVERED_MESSAGE_LOST] = "message lost",
     [COVERED_MESSAGE_TWICE] = "message twice",
     [COVERED_SERVER_KILLED] = "server killed",

@@ -29,6 +29,9 @@ static const struct {
     [FAULT_CUT_SERVER] = {"cut-server", COVERED_PARTITION, false, false, 6},
     [FAULT_ISOLATE_SERVER] = {"isolate-server", COVERED_PARTITION, false, false, 6},
     [FAULT_LOSSY_NETWORK] = {"lossy-network", COVERED_LOSSY_NETWORK, false, false, 5},
+    [FAULT_SLOW_NETWORK] = {"slow-network", COVERED_SLOW_LINK, false, false, 3},
+    [FAULT_SLOW_NODE] = {"slow-node", COVERED_SLOW_LINK, true, false, 4},
+    [FAULT_SLOW_REPLIES] = {"slow-replies", COVERED_SLOW_LINK, true, false, 4},
     [FAULT_KILL_SERVER] = {"kill-server", COVERED_SERVER_KILLED, false, true, 8},
     [FAULT_KILL_LEADER] = {"kill-leader", COVERED_SERVER_KILLED, false, true, 5},
     [FAULT_KILL_ALL_SERVERS] = {"kill-servers", COVERED_OUTAGE, false, false, 9},
@@ -123,6 +126,22 @@ static void cut_server(unsigned server, bool from_nodes_too, bool cut)
     }
 }
 
+static bool delays_link(const struct fault_event *fault, unsigned from, unsigned to)
+{
+    if (from == to) return false;
+    if (fault->kind == FAULT_SLOW_NETWORK) return true;
+    unsigned node = node_get(fault->target)->network;
+    return to == node || (from == node && fault->kind == FAULT_SLOW_NODE);
+}
+
+static void delay_links(const struct fault_event *fault, bool add)
+{
+    for (unsigned from = 0; from < NETWORK_MACHINES_MAX; from++)
+        for (unsigned to = 0; to < NETWORK_MACHINES_MAX; to++)
+            if (delays_link(fault, from, to))
+                network_change_delay(from, to, fault->other * MILLISECOND, add);
+}
+
 /* ---- one fault: what begins, and what ends it */
 
 struct running {
@@ -175,6 +194,7 @@ static void begin_at_servers(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_SERVER: cut_server(fault->target, false, true); break;
     case FAULT_ISOLATE_SERVER: cut_server(fault->target, true, true); break;
+    case FAULT_SLOW_NETWORK: delay_links(fault, true); break;
     case FAULT_LOSSY_NETWORK:
         begin_lossy_network(fault->other);
         server_hang_up(fault->target); /* a false alarm */
@@ -210,6 +230,7 @@ static void end_at_servers(struct running *running)
     switch (fault->kind) {
     case FAULT_CUT_SERVER: cut_server(fault->target, false, false); break;
     case FAULT_ISOLATE_SERVER: cut_server(fault->target, true, false); break;
+    case FAULT_SLOW_NETWORK: delay_links(fault, false); break;
     case FAULT_LOSSY_NETWORK: begin_lossy_network(0); break;
     case FAULT_KILL_LEADER:
     case FAULT_KILL_SERVER: server_boot(fault->target); break;
@@ -266,6 +287,8 @@ static void begin_at_nodes(struct running *running)
     case FAULT_CUT_PEERS: cut_peers(fault->target, fault->other, true); break;
     case FAULT_ISOLATE_NODE: cut_nodes(1u << (fault->target - 1), ~0u, true); break;
     case FAULT_SPLIT: cut_nodes(fault->other, ~fault->other, true); break;
+    case FAULT_SLOW_NODE:
+    case FAULT_SLOW_REPLIES: delay_links(fault, true); break;
     case FAULT_CUT_ONE_WAY:
         cut_node(fault->target, ~0u, fault->other == 0, fault->other != 0, true);
         break;
@@ -316,6 +339,8 @@ static void end_at_nodes(struct running *running)
     case FAULT_CUT_PEERS: cut_peers(fault->target, fault->other, false); break;
     case FAULT_ISOLATE_NODE: cut_nodes(1u << (fault->target - 1), ~0u, false); break;
     case FAULT_SPLIT: cut_nodes(fault->other, ~fault->other, false); break;
+    case FAULT_SLOW_NODE:
+    case FAULT_SLOW_REPLIES: delay_links(fault, false); break;
     case FAULT_CUT_ONE_WAY:
         cut_node(fault->target, ~0u, fault->other == 0, fault->other != 0, false);
         break;
@@ -476,6 +501,9 @@ static unsigned draw_other(enum fault_kind kind)
     case FAULT_RECOVERY: return (unsigned)random_below(RANDOM_FAULTS, 20);
     case FAULT_AGENT_DISK: return (unsigned)random_below(RANDOM_FAULTS, 5);
     case FAULT_LOSSY_NETWORK: return (unsigned)random_between(RANDOM_FAULTS, 1, 5);
+    case FAULT_SLOW_NETWORK:
+    case FAULT_SLOW_NODE: return (unsigned)random_between(RANDOM_FAULTS, 50, 700);
+    case FAULT_SLOW_REPLIES: return (unsigned)random_between(RANDOM_FAULTS, 300, 8000);
     case FAULT_SLOW_DISK: return (unsigned)random_between(RANDOM_FAULTS, 20, 2500);
     case FAULT_CLOCK_RATE: return (unsigned)random_between(RANDOM_FAULTS, 0, 2 * RATE_ZERO);
     case FAULT_CLOCK_STEP:

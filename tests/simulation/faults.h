@@ -16,6 +16,9 @@ enum fault_kind {
     FAULT_CUT_SERVER,     /* a server from the others; nodes reach it */
     FAULT_ISOLATE_SERVER, /* from everybody */
     FAULT_LOSSY_NETWORK,  /* `target` is the severity */
+    FAULT_SLOW_NETWORK,   /* every message takes `other` ms longer */
+    FAULT_SLOW_NODE,      /* the same for the messages to and from a node */
+    FAULT_SLOW_REPLIES,   /* the same for the messages to a node, which may outlast a lease */
     FAULT_KILL_SERVER,    /* restarts when the fault ends */
     FAULT_KILL_LEADER,
     FAULT_KILL_ALL_SERVERS,

@@ -8,6 +8,7 @@
 static struct {
     unsigned cuts[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX];
     moment last[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX]; /* delivery of a stream's last one */
+    moment delays[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX];
     moment healed[NETWORK_MACHINES_MAX][NETWORK_MACHINES_MAX];
     struct network_conditions conditions;
     moment conditions_since;
@@ -35,11 +36,21 @@ bool network_is_cut(unsigned from, unsigned to)
     return network.cuts[from][to] > 0;
 }
 
+void network_change_delay(unsigned from, unsigned to, moment delay, bool add)
+{
+    if (add) {
+        network.delays[from][to] += delay;
+    } else {
+        network.delays[from][to] -= delay;
+        network.healed[from][to] = world_now();
+    }
+}
+
 bool network_is_good_since(unsigned from, unsigned to, moment since)
 {
     return !network_is_cut(from, to) && network.healed[from][to] <= since &&
-           network.conditions.delay_max == 0 && network.conditions.lost == 0 &&
-           network.conditions_since <= since;
+           network.delays[from][to] == 0 && network.conditions.delay_max == 0 &&
+           network.conditions.lost == 0 && network.conditions_since <= since;
 }
 
 void network_set_conditions(const struct network_conditions *conditions)
@@ -66,6 +77,7 @@ bool network_send(unsigned from, unsigned to, enum network_way way, struct proce
         return false;
     }
     moment at = world_now() + LATENCY_US + random_below(RANDOM_NETWORK, JITTER_US);
+    at += network.delays[from][to];
     if (conditions->delay_max > 0) at += random_below(RANDOM_NETWORK, conditions->delay_max);
     if (way == NETWORK_STREAM) {
         at = MAX(at, network.last[from][to] + 1);

@@ -12,6 +12,8 @@ void network_open(void);
 void network_cut(unsigned from, unsigned to);
 void network_heal(unsigned from, unsigned to);
 bool network_is_cut(unsigned from, unsigned to);
+/* Adds `delay` to every message on the link, or removes a delay that was added before. */
+void network_change_delay(unsigned from, unsigned to, moment delay, bool add);
 /* Whether the link has been neither cut, slow nor lossy since that moment. */
 bool network_is_good_since(unsigned from, unsigned to, moment since);
 /* The faults that a link applies to each message. All zero means a healthy link. */
