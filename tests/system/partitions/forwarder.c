@@ -1,9 +1,10 @@
 /* forwarder.c — forwards frames between two network devices, and delays, duplicates or reorders
  * them. It is for kernels without netem.
  *
- *   forwarder DEVICE DEVICE [delay=MS] [jitter=MS] [duplicate=PERCENT] [seed=N]
+ *   forwarder DEVICE DEVICE [delay=MS] [jitter=MS] [duplicate=PERCENT] [seed=N] [observer=N]
  *
  * Each frame waits for `delay` plus a random part of `jitter`, so frames can overtake each other.
+ * ARP is not delayed, nor are the packets of the host whose address ends in the byte `observer`.
  * Nothing else may respond on either device. Frames keep their virtio header, which describes
  * pending checksum and segmentation offloads. */
 #include <arpa/inet.h>
@@ -12,7 +13,9 @@
 #include <linux/if_packet.h>
 #include <linux/virtio_net.h>
 #include <net/if.h>
+#include <netinet/ip.h>
 #include <poll.h>
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -110,7 +113,22 @@ static long option(int argc, char **argv, const char *name)
 struct fault {
     uint64_t delay_ns, jitter_ns;
     long duplicate; /* of 100 */
+    uint8_t observer;
 };
+
+static bool is_delayed(const unsigned char *bytes, size_t size, const struct fault *fault)
+{
+    struct __attribute__((packed)) {
+        struct virtio_net_hdr offloads;
+        struct ethhdr ethernet;
+        struct iphdr ip;
+    } headers;
+    if (size < sizeof headers) return false;
+    memcpy(&headers, bytes, sizeof headers);
+    return headers.ethernet.h_proto == htons(ETH_P_IP) &&
+           (uint8_t)ntohl(headers.ip.saddr) != fault->observer &&
+           (uint8_t)ntohl(headers.ip.daddr) != fault->observer;
+}
 
 /* All that has come in at `source`. */
 static void take(int source, int target, const struct fault *fault)
@@ -120,8 +138,8 @@ static void take(int source, int target, const struct fault *fault)
     while ((size = recv(source, bytes, sizeof bytes, 0)) > 0) {
         for (int copies = 1 + (random() % 100 < fault->duplicate); copies > 0; copies--) {
             uint64_t jitter = fault->jitter_ns > 0 ? (uint64_t)random() % fault->jitter_ns : 0;
-            struct frame frame = {now_ns() + fault->delay_ns + jitter, target, (size_t)size,
-                                  malloc((size_t)size)};
+            uint64_t delay = is_delayed(bytes, (size_t)size, fault) ? fault->delay_ns + jitter : 0;
+            struct frame frame = {now_ns() + delay, target, (size_t)size, malloc((size_t)size)};
             if (frame.bytes == NULL) exit(1);
             memcpy(frame.bytes, bytes, (size_t)size);
             push(&frame);
@@ -144,14 +162,13 @@ static void send_due(void)
 int main(int argc, char **argv)
 {
     if (argc < 3) {
-        fprintf(
-            stderr,
-            "usage: forwarder DEVICE DEVICE [delay=MS] [jitter=MS] [duplicate=PERCENT] [seed=N]\n");
+        fprintf(stderr, "usage: forwarder DEVICE DEVICE [delay=MS] [jitter=MS] [duplicate=PERCENT] "
+                        "[seed=N] [observer=N]\n");
         return 2;
     }
     struct fault fault = {(uint64_t)option(argc, argv, "delay") * 1000000u,
                           (uint64_t)option(argc, argv, "jitter") * 1000000u,
-                          option(argc, argv, "duplicate")};
+                          option(argc, argv, "duplicate"), (uint8_t)option(argc, argv, "observer")};
     srandom((unsigned)option(argc, argv, "seed"));
     int ends[2] = {open_device(argv[1]), open_device(argv[2])};
     if (ends[0] < 0 || ends[1] < 0) return 1;

@@ -4,6 +4,7 @@ process's namespace. Faults are injected into links, machines and processes. Not
 process's namespaces is changed. Needs root."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -15,9 +16,13 @@ from tests.lib.cluster import SHORT_LEASE_MS, Cluster
 from tests.lib.credentials import Credentials
 from tests.lib.harness import DEADLINE_S, call, expect, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
+from tests.lib.slow_disk import SlowDisk
+from tests.system.partitions.name_servers import NameServers
 from tests.system.partitions.watch import Census, WitnessReader
 
 NET = "10.77.0"
+OBSERVER = 254  # the last byte of the test's own address
+NAME_SERVERS = [f"{NET}.252", f"{NET}.253"]
 HTTP_PORT, RAFT_PORT = 4700, 4701
 # Seconds: K of the lease's arithmetic, and what placing and starting may take.
 KILL_BUDGET = 0.5
@@ -76,7 +81,7 @@ class Wires:
         self.rules, self.slow = [], {}  # slow: machine → its forwarder
         for command in (
             "link add name br0 type bridge",
-            f"addr add {NET}.254/24 dev br0",
+            f"addr add {NET}.{OBSERVER}/24 dev br0",
             "link set dev br0 up",
         ):
             call("ip", *command.split())
@@ -114,11 +119,11 @@ class Wires:
             "chain forward {",
             "type filter hook forward priority 0; policy accept;",
         ]
-        for source, target, chance, only in self.rules:
+        for source, target, chance, condition in self.rules:
             match = (f'iifname "{self._port(source)}" ' if source else "") + (
                 f'oifname "{self._port(target)}" ' if target else ""
             )
-            match += f"meta l4proto {only} " if only else ""
+            match += condition
             lines.append(
                 match + (f"numgen random mod 100 < {chance} " if chance < 100 else "") + "drop"
             )
@@ -127,7 +132,15 @@ class Wires:
     def sever(self, pairs, chance=100, only=None):
         """Drops what goes from the first to the second of each pair (None: any), `chance` of 100
         packets. `only`: a protocol, such as "udp"."""
-        self.rules += [(source, target, chance, only) for source, target in pairs]
+        condition = f"meta l4proto {only} " if only else ""
+        self.rules += [(source, target, chance, condition) for source, target in pairs]
+        self._apply()
+
+    def limit_size(self, machine, size):
+        """Silently drops the machine's packets of more than `size` bytes, like a tunnel on which
+        path MTU discovery fails."""
+        for pair in ((machine, None), (None, machine)):
+            self.rules.append((*pair, 100, f"meta length > {size} "))
         self._apply()
 
     def cut(self, *machines):
@@ -144,7 +157,7 @@ class Wires:
 
     def slow_down(self, machine, *options):
         """All that this machine sends and hears passes through a forwarder: delay, jitter (and so
-        another order), duplicates."""
+        another order), duplicates. The test's own packets are not delayed."""
         outer, port = machine + "x", machine + "y"
         call("ip", "link", "set", "dev", machine, "nomaster")
         call("ip", "link", "add", "name", outer, "type", "veth", "peer", "name", port)
@@ -157,7 +170,7 @@ class Wires:
         call("ip", "link", "set", "dev", outer, "up")
         with open(self.log, "ab") as log:
             self.slow[machine] = subprocess.Popen(
-                [self.forwarder, machine, outer, *options],
+                [self.forwarder, machine, outer, f"observer={OBSERVER}", *options],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -185,6 +198,10 @@ class Machines(Cluster):
     `closed`: TLS and tokens on every port, as in closed.py.
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the
     folder `workspace`.
+    `host_names`: the programs know each other by names, which `name_servers` resolve.
+    `slow_disks`: enables `set_flush_ms`.
+    `lease_ms`: None selects the product's default.
+    `census_every`: the seconds between two rounds of the census.
     """
 
     def __init__(
@@ -201,6 +218,9 @@ class Machines(Cluster):
         closed=False,
         private_disks=False,
         server_flags=(),
+        host_names=False,
+        slow_disks=False,
+        census_every=0.02,
     ):
         super().__init__(tools, directory, 0, servers, agents)
         self.lease_ms, self.clock = lease_ms, f"{self.build}/tests/system/partitions/clock.so"
@@ -215,7 +235,11 @@ class Machines(Cluster):
         self.servers = [f"s{number}" for number in range(1, servers + 1)]
         self.agents = [f"n{number}" for number in range(1, agents + 1)]
         self.forwarder_path = f"{self.build}/tests/system/partitions/forwarder"
-        self.wires, self.census = None, None
+        self.wires, self.census, self.census_every = None, None, census_every
+        self.name_servers, self.host_names = None, {}  # address → name
+        if host_names:
+            self.host_names = {self.host(m): f"{m}.brood.test" for m in self.servers + self.agents}
+        self.slow_disks, self.disks = slow_disks, {}
         self.cgroup = os.path.join(cgroup_root(), os.path.basename(directory))
         self.witness_reader = WitnessReader(self.witness_dir, self.offsets)
 
@@ -234,8 +258,14 @@ class Machines(Cluster):
                 place = os.path.join(self.data, "server-" + machine[1:])
                 os.makedirs(place)
                 call("mount", "-t", "tmpfs", "-o", "size=128m", "none", place)
+        if self.host_names:
+            for address in NAME_SERVERS:
+                call("ip", "addr", "add", f"{address}/24", "dev", "br0")
+            hosts = {name: address for address, name in self.host_names.items()}
+            self.name_servers = NameServers(self.directory, NAME_SERVERS, hosts)
         super().start()
-        self.census = Census(self.cgroup, self.agents, self.may_overlap)
+        self.lease_ms = self.lease_ms or self.api("GET", "/v1/cluster")["lease_ms"]
+        self.census = Census(self.cgroup, self.agents, self.may_overlap, self.census_every)
 
     def host(self, machine):
         return f"{NET}.{int(machine[1:]) + (0 if machine[0] == 's' else 100)}"
@@ -250,20 +280,22 @@ class Machines(Cluster):
         server = super().new_server(number)
         if self.closed:
             programs.CLOSED[server.http] = self
-            security = self.authority.flags("server", number, "--host", self.host(f"s{number}"))
+            hosts = ["--host", self.host(f"s{number}"), "--host", f"s{number}.brood.test"]
+            security = self.authority.flags("server", number, *hosts)
             security += ["--admin-token-file", self.token_file]
         else:
             security = self.credentials.flags(f"s{number}", tls=self.sealed)
         server.wrapper = self._enter(f"s{number}")
         server.flags = [
             *security,
-            "--lease-ms",
-            str(self.lease_ms),
+            *(["--lease-ms", str(self.lease_ms)] if self.lease_ms else []),
             "--pid-file",
             f"{self.data}/server-{number}.pid",
             *self.server_flags,
         ]
-        return server
+        if self.slow_disks:
+            self.disks[f"s{number}"] = SlowDisk(self, server)
+        return self._with_host_names(server)
 
     def new_agent(self, node):
         agent = super().new_agent(node)
@@ -277,7 +309,15 @@ class Machines(Cluster):
             "--warden-pid-file",
             f"{self.data}/warden-{node}.pid",
         ]
-        return agent
+        return self._with_host_names(agent)
+
+    def _with_host_names(self, program):
+        def name(match):
+            return self.host_names.get(match[0], match[0])
+
+        for words in (program.arguments, program.flags):
+            words[:] = [re.sub(r"[\d.]+(?=:)", name, word) for word in words]
+        return program
 
     def _enter(self, machine):
         """The command that runs its arguments in the machine's cgroup and namespaces."""
@@ -367,6 +407,11 @@ class Machines(Cluster):
                 file.write("1")
         for machine in machines:
             self.program(machine).process.wait()
+
+    def set_flush_ms(self, milliseconds):
+        """Every flush of every server takes this long from now on."""
+        for disk in self.disks.values():
+            disk.set_flush_ms(milliseconds)
 
     def crash(self, unit):
         """kill -9 of one program, as server-1, agent-n1 or warden-n1. Returns the pid that it

@@ -12,6 +12,7 @@ from tests.lib.writer import Writer
 pytestmark = pytest.mark.manual
 
 NAMES = 6
+LONGEST_FAULT = 1.8  # leases
 
 
 def percentile(values, share):
@@ -164,8 +165,7 @@ def halt(cluster, unit):
 
 
 def random_fault(cluster, dice):
-    """Chooses a fault that affects only a minority of the servers, so that the promises apply
-    throughout."""
+    """Chooses a fault. At most one server fails."""
     node = dice.choice(cluster.agents)
     server = dice.choice(cluster.servers)
     leader = f"s{cluster.wait_leader()}"
@@ -178,7 +178,29 @@ def random_fault(cluster, dice):
     def crashes(*units):
         return lambda: [cluster.crash(unit) for unit in units], lambda: None
 
+    def leader_off_with(set_level, level):
+        """The leader's machine fails while another fault has this level instead of 0."""
+        fail, mend = off(leader)
+        return lambda: (set_level(level), fail()), lambda: (set_level(0), mend())
+
+    def distant(machines, delay_ms):
+        return lambda: [wires.slow_down(m, f"delay={delay_ms}") for m in machines], wires.speed_up
+
+    # These faults may outlast a short lease, and nothing can move until they end.
+    whole_fault = LONGEST_FAULT * cluster.lease_ms / 1000
     faults = [
+        Fault(f"{node} 600 ms away", *distant([node], 300), False, whole_fault),
+        Fault("servers 300 ms apart", *distant(cluster.servers, 75), True, whole_fault),
+        Fault(
+            f"small MTU at {node}",
+            lambda: wires.limit_size(node, 400),
+            wires.mend,
+            False,
+            whole_fault,
+        ),
+        Fault(
+            "pause the network", lambda: wires.sever([(None, None)]), wires.mend, True, whole_fault
+        ),
         Fault(f"cut {node}", lambda: wires.cut(node), wires.mend),
         Fault(f"cut leader {leader}", lambda: wires.cut(leader), wires.mend, True),
         Fault(f"cut leader {leader} and {node}", lambda: wires.cut(leader, node), wires.mend, True),
@@ -235,6 +257,12 @@ def random_fault(cluster, dice):
             True,
         ),
     ]
+    if cluster.slow_disks:
+        steps = leader_off_with(cluster.set_flush_ms, dice.choice((200, 500, 2000)))
+        faults.append(Fault(f"slow flushes, {leader} off", *steps, True, whole_fault))
+    if cluster.name_servers:
+        steps = leader_off_with(cluster.name_servers.silence, dice.choice((1, 2)))
+        faults.append(Fault(f"silent name servers, {leader} off", *steps, True))
     return dice.choice(faults)
 
 
@@ -256,7 +284,7 @@ def suffer(cluster, dice):
     fault = random_fault(cluster, dice)
     before = {name: (child["node"], child["epoch"]) for name, child in cluster.places().items()}
     cluster.witness_reader.mark()
-    lasted = dice.uniform(0.1, 1.8) * cluster.lease_ms / 1000
+    lasted = dice.uniform(0.1, LONGEST_FAULT) * cluster.lease_ms / 1000
     fault.apply()
     time.sleep(lasted)
     fault.mend()
@@ -296,6 +324,7 @@ def random_round(cluster, number, dice, seconds):
 
 @pytest.mark.timeout(2000)
 @pytest.mark.parameters(rounds=10, seconds=60, lease=3.0)
+@pytest.mark.cluster(host_names=True, slow_disks=True)
 def test_random_faults_break_no_guarantee(cluster, options):
     cluster.witnesses(NAMES)
     say(

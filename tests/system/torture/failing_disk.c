@@ -44,6 +44,7 @@ struct steering {
     uint32_t times;   /* so many fail; then kind is NONE again */
     uint32_t hits;    /* how many have failed since the start */
     uint32_t seen[TARGETS];
+    uint32_t flush_ms; /* added to every flush and synchronous write (tests/lib/slow_disk.py) */
 };
 
 static struct steering *steering;
@@ -151,6 +152,20 @@ static size_t shortened(size_t size)
     return size <= 512 ? size / 2 : size / 2 / 512 * 512;
 }
 
+/* ---- slow flushes */
+
+static unsigned flush_us(void)
+{
+    return steering != NULL ? 1000 * __atomic_load_n(&steering->flush_ms, __ATOMIC_RELAXED) : 0;
+}
+
+static void delay_if_synchronous(int file)
+{
+    if (flush_us() == 0) return;
+    int flags = fcntl(file, F_GETFL);
+    if (flags >= 0 && (flags & O_DSYNC)) usleep(flush_us());
+}
+
 /* ---- the log: io_submit and io_getevents */
 
 #define REPORTED_MAX 64
@@ -212,6 +227,13 @@ static long failing_submit(long context, long count, struct iocb **blocks)
     if (count != 1 || blocks[0]->aio_lio_opcode != IOCB_CMD_PWRITEV)
         return submit(context, count, blocks);
     /* RWF_NOWAIT: it may be refused, and is then submitted again by another thread. */
+    if (flush_us() > 0) {
+        if (blocks[0]->aio_rw_flags & RWF_NOWAIT) {
+            errno = EAGAIN;
+            return -1;
+        }
+        usleep(flush_us());
+    }
     enum kind kind = next_fault((int)blocks[0]->aio_fildes);
     long result;
     switch (kind) {
@@ -258,6 +280,7 @@ long syscall(long number, ...)
 
 ssize_t write(int file, const void *bytes, size_t size)
 {
+    delay_if_synchronous(file);
     enum kind kind = next_fault(file);
     if (kind == KIND_NONE) return real_write(file, bytes, size);
     if (kind == KIND_SHORT) return real_write(file, bytes, shortened(size));
@@ -268,6 +291,7 @@ ssize_t write(int file, const void *bytes, size_t size)
 
 ssize_t writev(int file, const struct iovec *parts, int count)
 {
+    delay_if_synchronous(file);
     enum kind kind = next_fault(file);
     if (kind == KIND_NONE) return real_writev(file, parts, count);
     if (kind == KIND_SHORT) return real_write(file, parts->iov_base, shortened(parts->iov_len));
@@ -278,6 +302,7 @@ ssize_t writev(int file, const struct iovec *parts, int count)
 
 static ssize_t failing_pwrite(int file, const void *bytes, size_t size, off_t offset)
 {
+    delay_if_synchronous(file);
     enum kind kind = next_fault(file);
     if (kind == KIND_NONE) return real_pwrite(file, bytes, size, offset);
     if (kind == KIND_SHORT) return real_pwrite(file, bytes, shortened(size), offset);
@@ -308,6 +333,7 @@ int posix_fallocate(int file, off_t offset, off_t size)
 static int failing_sync(int file, int (*sync)(int file))
 {
     enum kind kind = next_fault(file);
+    if (flush_us() > 0) usleep(flush_us());
     int result = sync(file);
     if (kind == KIND_NONE || kind == KIND_SHORT) return result;
     errno = error_of(kind);
