@@ -550,7 +550,8 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
 
 bool spec_ends_with_lease(const Brood__ChildSpec *spec)
 {
-    return spec->partition == BROOD__PARTITION_POLICY__FENCE;
+    return spec->partition == BROOD__PARTITION_POLICY__FENCE ||
+           spec->partition == BROOD__PARTITION_POLICY__AUTO;
 }
 
 bool spec_uses_notify(const Brood__ChildSpec *spec)
