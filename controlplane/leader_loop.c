@@ -181,6 +181,14 @@ static void lock_leases(struct leader_loop *loop)
     leases_configure(loop->leases, shared_state_peek(loop->state), clock_boot_ms());
 }
 
+/* The oldest assignment that the agent lacks, or 0. The node's newest index does not tell: that
+ * child may have left the node before the agent polled, and the agent then never receives it. */
+static uint64_t find_pending_index(const struct state *state, const struct lease_renewal *renewal)
+{
+    g_autoptr(GPtrArray) pending = state_assigned(state, renewal->node, renewal->assignments_index);
+    return pending->len > 0 ? ((const struct child_record *)pending->pdata[0])->wanted_index : 0;
+}
+
 void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
 {
     g_assert(operation->kind == OPERATION_RENEWAL);
@@ -200,9 +208,16 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
         return;
     }
     lock_leases(loop);
-    result->grant =
-        leases_renew(loop->leases, renewal, loop->term, clock_boot_ms(), clock_wall_ms());
+    uint64_t now_ms = clock_boot_ms();
+    bool admitted = leases_admit(loop->leases, renewal, find_pending_index(state, renewal), loop->term, now_ms);
+    if (admitted)
+        result->grant = leases_renew(loop->leases, renewal, loop->term, now_ms, clock_wall_ms());
     shared_state_unlock(loop->state);
+    if (!admitted) {
+        fault_set(&result->fault, FAULT_UNAVAILABLE, "", "the node's lease is not renewed: %s",
+                  leases_describe_lag(loop->leases, node->name));
+        return;
+    }
     if (result->grant == NULL) {
         trace_note(TRACE_LEASE, "%s renewal refused: lease expired", node->name);
         fault_set(&result->fault, FAULT_CONFLICT, "",

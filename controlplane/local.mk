@@ -41,6 +41,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/problems.c controlplane/decide/problems.h \
 	controlplane/decide/rebalance.c controlplane/decide/rebalance.h \
 	controlplane/decide/rebalance_moves.c \
+	controlplane/decide/receipts.c controlplane/decide/receipts.h \
 	controlplane/decide/reconciler.c controlplane/decide/reconciler.h \
 	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \

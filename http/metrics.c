@@ -140,6 +140,18 @@ static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
                  tolerance->nodes_at_risk);
 }
 
+static void append_round_trip(GString *out, struct http_thread *thread, const struct state *state)
+{
+    uint64_t slowest_ms = 0;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        struct lease_status status = cluster_leases_status(thread, at.node);
+        slowest_ms = MAX(slowest_ms, status.round_trip_ms);
+    }
+    append_seconds(out, "brood_slowest_renewal_seconds",
+                   "The longest round trip among the nodes' last lease renewals (leader only).",
+                   slowest_ms * 1000);
+}
+
 /* The metrics that every server reports. A follower leaves out the alarms that its state may no
  * longer justify. */
 static void append_alarms(GString *out, struct request *request)
@@ -155,6 +167,7 @@ static void append_alarms(GString *out, struct request *request)
     message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
     warnings_each(thread, state, request->caller.rules, tolerance, count_alarm,
                   &(struct alarm_counts){warnings, 0});
+    if (thread->status.leads) append_round_trip(out, thread, state);
     request_read_unlock(request);
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
                  request->shown_index);

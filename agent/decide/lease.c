@@ -1,4 +1,5 @@
 #include "agent/decide/lease.h"
+#include "agent/warden/protocol.h"
 #include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
 #include <glib.h>
@@ -75,7 +76,7 @@ bool lease_may_vouch(const struct lease *lease, uint64_t now_ms)
 bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease)
 {
     uint64_t margin = lease->kill_budget_ms;
-    uint64_t stopping = lease->lease_ms / 10 + lease->lease_ms / 3;
+    uint64_t stopping = warden_kill_margin_ms(lease->lease_ms) + warden_stop_grace_ms(lease->lease_ms);
     if (ends_with_lease && stopping > margin) margin = stopping;
     return lease->end_ms > now_ms && lease->end_ms - now_ms > margin;
 }

@@ -68,6 +68,7 @@ struct renewer {
     struct lease_view view;
     bool view_changed, given_up;
     atomic_bool leaving, reports_pending;
+    _Atomic uint64_t assignments_index, fenced_ms; /* 0: none */
     struct pulse pulse; /* of the owner's loop */
 };
 
@@ -248,6 +249,9 @@ static void send_renewal(void *data)
     MESSAGE_SET(&request, session, renewer->session);
     add_pulse(renewer, &request);
     request.has_reports_pending = request.reports_pending = renewer->reports_pending;
+    MESSAGE_SET(&request, assignments_index, renewer->assignments_index);
+    uint64_t fenced_ms = renewer->fenced_ms;
+    if (fenced_ms != 0) MESSAGE_SET(&request, since_fence_ms, clock_boot_ms() - fenced_ms);
     request.waited_ms = (int64_t)waits_longest(waits_for);
     request.has_waited_ms = request.waited_ms >= REPORTED_STALL_MS;
     if (request.has_waited_ms) request.waits_for = waits_for;
@@ -364,6 +368,16 @@ void renewer_leave(struct renewer *renewer)
 {
     renewer->leaving = true;
     renewer_stop(renewer);
+}
+
+void renewer_set_assignments_index(struct renewer *renewer, uint64_t index)
+{
+    renewer->assignments_index = index;
+}
+
+void renewer_note_fence(struct renewer *renewer)
+{
+    renewer->fenced_ms = clock_boot_ms();
 }
 
 void renewer_set_reports_pending(struct renewer *renewer, bool pending)

@@ -48,6 +48,11 @@ void renewer_begin(struct renewer *renewer, const char *cluster_id, uint64_t ses
 void renewer_stop(struct renewer *renewer);
 /* Releases the lease permanently. After this returns, the node no longer vouches for others. */
 void renewer_leave(struct renewer *renewer);
+/* The index of the last assignments of this session, or 0. Renewals cite it, so that the leader
+ * notices if assignments do not arrive. */
+void renewer_set_assignments_index(struct renewer *renewer, uint64_t index);
+/* A child has just been fenced. Renewals say how long ago, for the leader's warning. */
+void renewer_note_fence(struct renewer *renewer);
 /* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader
  * then keeps a silent node's children `unknown`. */
 void renewer_set_reports_pending(struct renewer *renewer, bool pending);

@@ -142,6 +142,7 @@ static void apply_assignments(struct session *session, const Brood__Assignments 
                               bool whole)
 {
     session->index = assignments->index;
+    renewer_set_assignments_index(session->renewer, session->index);
     if (assignments->index > session->min_index) session->min_index = assignments->index;
     session->hooks.assignments(assignments, whole, session->hooks.data);
 }
@@ -460,6 +461,7 @@ static void apply_registration(struct session *session, const Brood__AgentRegist
     adopt_cluster(session, registered->cluster_id);
     session->id = registered->session;
     session->index = 0;
+    renewer_set_assignments_index(session->renewer, 0);
     session->min_index = registered->index;
     session->behind = 0;
     session->report_sequence = 0;
@@ -646,6 +648,11 @@ void session_start(struct session *session, const char *cluster_id,
 struct lease_view session_lease_view(const struct session *session)
 {
     return renewer_view(session->renewer);
+}
+
+void session_note_fence(struct session *session)
+{
+    renewer_note_fence(session->renewer);
 }
 
 uint64_t session_id(const struct session *session)

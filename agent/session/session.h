@@ -59,6 +59,8 @@ void session_start(struct session *session, const char *cluster_id,
                    const struct warden_lease *inherited, const char *listen, const char *advertise);
 /* The lease at this moment. */
 struct lease_view session_lease_view(const struct session *session);
+/* Lets the leader know that a child has just been stopped because the lease was expiring. */
+void session_note_fence(struct session *session);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);

@@ -1,9 +1,9 @@
 /* lease_clock.h — the arithmetic of the lease: when to stop and kill the fenced children. Pure: the
- * caller passes the time. All in milliseconds of CLOCK_BOOTTIME.
+ * caller passes the time. All in milliseconds of CLOCK_BOOTTIME. M is warden_kill_margin_ms.
  *
  *   now ───────── stop ─────────── kill ──── end
- *                  │<─min(shutdown,►│<─T/10─►│
- *                  │       T/3)     │        └ by now nothing of it lives
+ *                  │<─min(shutdown,►│<── M ─►│
+ *                  │       2 M)     │        └ by now nothing of it lives
  *                  └ asked to end   └ killed                                             */
 #ifndef BROOD_WARDEN_LEASE_CLOCK_H
 #define BROOD_WARDEN_LEASE_CLOCK_H

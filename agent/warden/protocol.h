@@ -56,6 +56,21 @@ static inline const char *warden_fenced_prefix(uint32_t protocol)
     return protocol >= 4 ? WARDEN_FENCED_PREFIX : "fenced/";
 }
 
+/* The kill margin M: how long before the end of a lease of length T the fence kills. A process does
+ * not die more slowly under a longer lease, so M is 750 ms, within the range of T/20 to T/10. */
+static inline uint64_t warden_kill_margin_ms(uint64_t lease_ms)
+{
+    const uint64_t usual_ms = 750;
+    if (lease_ms / 10 < usual_ms) return lease_ms / 10;
+    return lease_ms / 20 > usual_ms ? lease_ms / 20 : usual_ms;
+}
+
+/* The longest time between the fence's stop signal and its kill. */
+static inline uint64_t warden_stop_grace_ms(uint64_t lease_ms)
+{
+    return 2 * warden_kill_margin_ms(lease_ms);
+}
+
 enum warden_message_kind {
     /* agent → warden */
     WARDEN_START = 1, /* struct warden_start, then its strings */

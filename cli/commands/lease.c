@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TIMEOUT_DEFAULT_MS 30000
+#define TIMEOUT_DEFAULT_MS 60000 /* a dead node is lost first, and replaced as a witness */
 #define POLL_MS 100
 #define MINUTE_MS 60000
 #define HOUR_MS (60 * MINUTE_MS)

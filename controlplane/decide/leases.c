@@ -1,4 +1,5 @@
 #include "controlplane/decide/leases.h"
+#include "controlplane/decide/receipts.h"
 #include "controlplane/decide/witness_reports.h"
 #include "lib/base/message.h"
 #include "lib/model/lease_terms.h"
@@ -23,6 +24,8 @@ struct lease {
     bool over;                 /* leases_each has reported it */
     bool reports_pending;      /* at the last renewal */
     struct agent_stall stall;
+    struct receipts receipts; /* kept across sessions, since a registration repairs no network */
+    uint64_t fence_recent_until_ms;
 };
 
 struct leases {
@@ -128,11 +131,16 @@ static uint64_t silence_ms(const struct lease *lease)
     return lease->granted_ms + lease->silent_after_ms;
 }
 
+static const char *describe_lag(const struct leases *leases, const struct lease *lease)
+{
+    return receipts_describe_lag(&lease->receipts, (uint64_t)leases->terms->lease_ms);
+}
+
 /* A node whose lease is assumed may have been dead for the whole of an outage. So it gets only the
  * time that a live one needs to find the leader and renew, rather than half a lease. */
 static uint64_t stale_ms(const struct leases *leases, const struct lease *lease)
 {
-    if (agent_stall_hangs(&lease->stall)) return 0;
+    if (agent_stall_hangs(&lease->stall) || describe_lag(leases, lease) != NULL) return 0;
     if (!lease->assumed) return silence_ms(lease);
     int64_t due_ms = leases->terms->renew_ms + MAX(leases->terms->lease_ms / 6, FIND_LEADER_MIN_MS);
     return MIN(lease->granted_ms + (uint64_t)due_ms, silence_ms(lease));
@@ -173,6 +181,7 @@ static struct lease *extend(struct leases *leases, const char *node, uint64_t se
         lease->reports_pending = false;
     }
     lease->session = session;
+    if (lease->over) lease->receipts = (struct receipts){0};
     lease->over = lease->assumed = false;
     lease->outage_from_ms = now_ms;
     /* The grant may be lost, so a longer lease counts only once the node has the terms. */
@@ -189,11 +198,6 @@ void leases_assume(struct leases *leases, const char *node, uint64_t session, ui
     watch_staleness(leases, lease);
 }
 
-void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
-{
-    extend(leases, node, session, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
-}
-
 struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseRequest *request)
 {
     struct lease_renewal renewal = {
@@ -203,6 +207,10 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
         .reports_pending = request->reports_pending,
         .unreachable = request->unreachable,
         .stall = {.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms},
+        .has_receipts = request->has_assignments_index,
+        .assignments_index = request->assignments_index,
+        .has_fenced = request->has_since_fence_ms,
+        .since_fence_ms = request->since_fence_ms,
     };
     if (request->witness != NULL) renewal.witness = *request->witness;
     g_strlcpy(renewal.node, node, sizeof renewal.node);
@@ -404,6 +412,10 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
     status->isolated = lease->isolated_ms != 0 && lease->heard_ms >= lease->isolated_ms + lease_ms;
     status->stuck =
         status->state == LEASE_UNCONFIRMED && now_ms >= end_ms(leases, lease) + lease_ms;
+    if (status->state != LEASE_RUNS) return true;
+    status->round_trip_ms = lease->receipts.round_trip_ms;
+    status->slow = receipts_are_slow(&lease->receipts);
+    status->fenced = now_ms < lease->fence_recent_until_ms;
     return true;
 }
 
@@ -461,6 +473,69 @@ void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, vo
 bool leases_all_run(const struct leases *leases, uint64_t now_ms)
 {
     return now_ms < leases->first_stale_ms;
+}
+
+/* ---- nodes that do not receive */
+
+/* Records a request, and returns whether it may extend the lease. A refusal only serves to move the
+ * node's children. So there is none during maintenance, and if the witnesses cannot confirm the
+ * loss, the node gets another grant, with which it can show that it has recovered. */
+static bool admit(struct leases *leases, struct lease *lease, struct receipt receipt,
+                  uint64_t now_ms)
+{
+    uint64_t lease_ms = (uint64_t)leases->terms->lease_ms;
+    receipts_note(&lease->receipts, receipt, lease_ms, now_ms);
+    watch_staleness(leases, lease);
+    if (receipts_are_overdue(&lease->receipts, lease_ms) && !lease->over &&
+        leases->terms->longest->maintenance_ms == 0 && now_ms < end_ms(leases, lease) + lease_ms) {
+        lease->heard_ms = lease->alive_ms = now_ms; /* it must not pass for dead or rebooted */
+        return false;
+    }
+    lag_await(&lease->receipts.grants, now_ms);
+    return true;
+}
+
+bool leases_admit(struct leases *leases, const struct lease_renewal *renewal,
+                  uint64_t pending_index, uint64_t term, uint64_t now_ms)
+{
+    struct lease *lease = find(leases, renewal->node);
+    if (lease == NULL) return true;
+    if (renewal->has_fenced && renewal->since_fence_ms < RECENT_FENCE_MS)
+        lease->fence_recent_until_ms = now_ms + RECENT_FENCE_MS - renewal->since_fence_ms;
+    struct receipt receipt = {.stamp_ms = UINT64_MAX, .assignments_index = UINT64_MAX};
+    if (!renewal->has_receipts) return admit(leases, lease, receipt, now_ms);
+
+    const Brood__WitnessReport *report = &renewal->witness;
+    receipt.stamp_ms = report->term == term ? MIN(report->stamp_ms, now_ms) : 0;
+    /* The age of the cited grant, less the time for which the node has held it. */
+    uint64_t age_ms = receipt.stamp_ms != 0 ? now_ms - receipt.stamp_ms : 0;
+    receipt.round_trip_ms = age_ms - MIN(age_ms, report->since_stamp_ms);
+    /* A stalled agent reads no assignments. It has its own reason, and keeps its children. */
+    if (pending_index != 0 && renewal->stall.stalled_ms == 0)
+        receipt.assignments_index = renewal->assignments_index;
+    bool admitted = admit(leases, lease, receipt, now_ms);
+    lag_await(&lease->receipts.assignments, pending_index);
+    return admitted;
+}
+
+/* An agent that receives no response registers again and again. It takes no lease from a
+ * registration, so the lease of the former session still bounds what it holds. */
+void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms)
+{
+    struct lease *lease = find(leases, node);
+    if (lease != NULL && lease->session != session &&
+        !admit(leases, lease, (struct receipt){0}, now_ms)) {
+        lease->session = session;
+        lease->applied_version = 0;
+        return;
+    }
+    extend(leases, node, session, now_ms, (uint64_t)lease_terms_duration_ms(leases->terms));
+}
+
+const char *leases_describe_lag(const struct leases *leases, const char *node)
+{
+    const struct lease *lease = find(leases, node);
+    return lease != NULL ? describe_lag(leases, lease) : NULL;
 }
 
 /* ---- the brake */

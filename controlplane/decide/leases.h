@@ -27,7 +27,8 @@ void leases_configure(struct leases *leases, const struct state *state, uint64_t
 void leases_clear(struct leases *leases);
 /* Another leader may have granted the longest possible lease to this session at `now_ms`. */
 void leases_assume(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
-/* The session has registered at `now_ms`, which counts as a grant. */
+/* The session has registered at `now_ms`, which counts as a grant unless leases_admit would refuse
+ * one. */
 void leases_grant(struct leases *leases, const char *node, uint64_t session, uint64_t now_ms);
 void leases_forget(struct leases *leases, const char *node);
 
@@ -50,8 +51,18 @@ struct lease_renewal {
     uint32_t unreachable;
     Brood__WitnessReport witness; /* `term` is 0 if the request has none */
     struct agent_stall stall;
+    bool has_receipts, has_fenced; /* whether the request has the next two fields */
+    uint64_t assignments_index, since_fence_ms;
 };
 struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseRequest *request);
+
+/* Records what the node has received (receipts.h), and returns whether leases_renew should follow.
+ * If not, the renewal extends nothing, as if it had been dropped, and the node is eventually lost.
+ * `pending_index` is that of an assignment which the node lacks according to the renewal, or 0. */
+bool leases_admit(struct leases *leases, const struct lease_renewal *renewal,
+                  uint64_t pending_index, uint64_t term, uint64_t now_ms);
+/* As receipts_describe_lag; also NULL if the node is unknown. */
+const char *leases_describe_lag(const struct leases *leases, const char *node);
 
 /* Grants a renewal, as the leader of Raft's `term`. `wall_ms` is the time of day, and only decides
  * how much of a maintenance window is left. Returns the grant without `assignments_index` and the
@@ -74,7 +85,7 @@ enum node_reports {
     /* Not known yet, so the node's state should stay as it is: the agent has more to report, or it
      * has not had the time to renew since an election or a gap between ticks. */
     NODE_REPORTS_AWAITED,
-    /* A child could have ended without the leader being told: the agent hangs, or its renewal is
+    /* A child could have ended without the leader being told: the agent hangs or lags, or its renewal is
      * overdue. This says nothing about the end of the lease. */
     NODE_REPORTS_STALE,
 };
@@ -95,6 +106,8 @@ uint64_t leases_end_ms(const struct leases *leases, const char *node, uint64_t s
 bool leases_may_have_heard(const struct leases *leases, const char *node, uint64_t session,
                            int64_t within_ms, uint64_t now_ms);
 
+#define RECENT_FENCE_MS 600000
+
 enum lease_state {
     LEASE_RUNS,
     LEASE_SILENT,      /* no renewal for T/2; the node may begin to stop its children */
@@ -110,6 +123,10 @@ struct lease_status {
      * joined has not probed yet, and a witness that has just started cannot report yet. */
     bool isolated; /* it reaches too few witnesses to have its lease extended */
     bool stuck;    /* LEASE_UNCONFIRMED */
+    /* The margins of a lease that runs. */
+    uint64_t round_trip_ms; /* of the last renewal; 0: not known */
+    bool slow;              /* as receipts_are_slow */
+    bool fenced;            /* it has fenced a child within RECENT_FENCE_MS */
 };
 /* False if the session is unknown. Changes nothing. */
 bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,

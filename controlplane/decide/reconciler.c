@@ -457,6 +457,7 @@ static void watch_lease(const char *name, uint64_t session, enum lease_state lea
     } else {
         return;
     }
+    if (reason == NULL) reason = g_strdup(leases_describe_lag(watch->leases, name));
     Brood__NodeChange *change = commands_add_node_change(watch->commands, node, kind, reason);
     if (kind == BROOD__NODE_CHANGE__KIND__LOST &&
         watch->now_ms < watch->reconciler->outage_until_ms)

@@ -17,13 +17,16 @@ static unsigned spare_servers(const struct tolerance_input *input)
     return up > quorum ? (unsigned)(up - quorum) : 0;
 }
 
-static bool is_same_machine(const char *one, const char *other)
+/* `address` is that of a witness socket, which is always numeric. Either argument may be NULL. */
+static bool is_same_machine(const char *address, char **hosts)
 {
-    char hosts[2][ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
-    if (one == NULL || !address_split(one, hosts[0], port) || !address_split(other, hosts[1], port))
-        return false;
-    return g_str_equal(hosts[0], hosts[1]) ||
-           (address_host_is_loopback(hosts[0]) && address_host_is_loopback(hosts[1]));
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    if (address == NULL || hosts == NULL || !address_split(address, host, port)) return false;
+    for (; *hosts != NULL; hosts++)
+        if (g_str_equal(host, *hosts) ||
+            (address_host_is_loopback(host) && address_host_is_loopback(*hosts)))
+            return true;
+    return false;
 }
 
 static unsigned count_slots(uint32_t slots)
@@ -34,12 +37,12 @@ static unsigned count_slots(uint32_t slots)
     return count;
 }
 
-static uint32_t witnesses_beside(const Brood__LeaseTerms *terms, const char *address)
+static uint32_t witnesses_beside(const Brood__LeaseTerms *terms, char **hosts)
 {
     uint32_t slots = 0;
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
         const Brood__Witness *witness = lease_terms_witness(terms, slot);
-        if (witness != NULL && is_same_machine(witness->address, address)) slots |= 1u << slot;
+        if (witness != NULL && is_same_machine(witness->address, hosts)) slots |= 1u << slot;
     }
     return slots;
 }
@@ -50,16 +53,16 @@ static bool shares_machines(const struct tolerance_input *input, uint32_t down)
 {
     g_autoptr(GPtrArray) lost = g_ptr_array_new();
     for (unsigned i = 0; i <= spare_servers(input); i++) {
-        const char *worst = NULL;
+        char **worst = NULL;
         uint32_t most = 0;
         for (size_t j = 0; j < input->server_count; j++) {
             const struct tolerance_server *server = &input->servers[j];
-            uint32_t slots = witnesses_beside(input->terms, server->address) & ~down;
+            uint32_t slots = witnesses_beside(input->terms, server->hosts) & ~down;
             if (!server->reachable || count_slots(slots) <= count_slots(most)) continue;
-            worst = server->address;
+            worst = server->hosts;
             most = slots;
         }
-        if (worst != NULL) g_ptr_array_add(lost, (char *)worst);
+        if (worst != NULL) g_ptr_array_add(lost, worst);
         down |= most;
     }
     if (lease_terms_have_quorum(input->terms, down)) return false;

@@ -11,7 +11,7 @@
 
 /* A server that votes. */
 struct tolerance_server {
-    const char *address; /* host:port; an equal host means the same machine */
+    char **hosts; /* its numeric addresses, without ports, ending with NULL; NULL: not known */
     bool reachable;
 };
 

@@ -2,6 +2,7 @@
 #include "controlplane/blobs/blob_upkeep.h"
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/tolerance.h"
+#include "http/api/cluster_leases.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "lib/base/address.h"
@@ -273,28 +274,35 @@ static void of_foreign_agents(const struct alarms *alarms, bool authenticated)
     if (text != NULL) raise_alarm(alarms, "foreign_agents", "%s", text);
 }
 
+/* The first nodes that an alarm concerns, and how many there are. The names are borrowed. */
+struct node_list {
+    char *names[LIMIT_NODES_NAMED];
+    size_t count;
+};
+
+static void node_list_add(struct node_list *list, const struct node_record *node)
+{
+    if (list->count < LIMIT_NODES_NAMED) list->names[list->count] = node->name;
+    list->count++;
+}
+
+static char *node_list_text(const struct node_list *list)
+{
+    return node_names_text(list->names, MIN(list->count, LIMIT_NODES_NAMED), list->count);
+}
+
 static void of_unconfirmed_leases(const struct alarms *alarms, const struct state *state)
 {
-    const struct leases *leases = leader_loop_leases(alarms->thread->plane->leader);
-    uint64_t now_ms = clock_boot_ms();
-    char *names[LIMIT_NODES_NAMED];
-    size_t count = 0;
-
-    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
-        struct lease_status status;
-        if (!leases_status(leases, at.node->name, at.node->session, now_ms, &status) ||
-            !status.stuck)
-            continue;
-        if (count < LIMIT_NODES_NAMED) names[count] = at.node->name;
-        count++;
-    }
-    if (count == 0) return;
-    g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
+    struct node_list stuck = {0};
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (cluster_leases_status(alarms->thread, at.node).stuck) node_list_add(&stuck, at.node);
+    if (stuck.count == 0) return;
+    g_autofree char *nodes = node_list_text(&stuck);
     raise_alarm(alarms, "lease_unconfirmed",
                 "the children on %s are not moved, because they may still be running. Too few "
                 "witnesses can reach the leader to confirm that the lease has expired. If a node "
                 "is dead, run 'brood nodes confirm-dead %s'",
-                nodes, count == 1 ? names[0] : "NODE");
+                nodes, stuck.count == 1 ? stuck.names[0] : "NODE");
 }
 
 static void of_unsettled_era(const struct alarms *alarms, const struct state *state)
@@ -418,6 +426,35 @@ static void of_long_leases(const struct alarms *warnings, const struct state *st
     }
 }
 
+static void of_lease_margins(const struct alarms *warnings, const struct state *state)
+{
+    struct node_list slow = {0}, fenced = {0};
+    uint64_t slowest_ms = 0;
+
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        struct lease_status status = cluster_leases_status(warnings->thread, at.node);
+        if (status.fenced) node_list_add(&fenced, at.node);
+        if (!status.slow) continue;
+        node_list_add(&slow, at.node);
+        slowest_ms = MAX(slowest_ms, status.round_trip_ms);
+    }
+    if (slow.count > 0) {
+        g_autofree char *nodes = node_list_text(&slow);
+        raise_alarm(warnings, "slow_renewals",
+                    "lease renewals take up to %.1f s on %s, so a shorter interruption than usual "
+                    "would stop children. Check the network and the load, or lengthen the lease "
+                    "with 'brood cluster set --lease'",
+                    (double)slowest_ms / 1000, nodes);
+    }
+    if (fenced.count > 0) {
+        g_autofree char *nodes = node_list_text(&fenced);
+        raise_alarm(warnings, "recent_fences",
+                    "children were stopped on %s in the last %d minutes, because the lease was not "
+                    "renewed in time. Check the network and the agent's log",
+                    nodes, RECENT_FENCE_MS / 60000);
+    }
+}
+
 /* Neither witnesses nor confirm-dead shorten this wait: any node may hold such a lease. */
 static void of_recovered_window(const struct alarms *warnings, const struct state *state)
 {
@@ -467,8 +504,7 @@ static bool advertises_loopback(const Brood__AgentRegistration *registration)
 static void of_loopback_nodes(const struct alarms *warnings, const struct state *state)
 {
     g_auto(GStrv) servers = state_server_addresses(state);
-    char *names[LIMIT_NODES_NAMED];
-    size_t count = 0;
+    struct node_list loopback = {0};
     bool is_local = true;
 
     for (char **server = servers; *server != NULL; server++)
@@ -476,11 +512,10 @@ static void of_loopback_nodes(const struct alarms *warnings, const struct state 
     if (is_local) return;
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         if (node_is_gone(at.node) || !advertises_loopback(at.node->registration)) continue;
-        if (count < LIMIT_NODES_NAMED) names[count] = at.node->name;
-        count++;
+        node_list_add(&loopback, at.node);
     }
-    if (count == 0) return;
-    g_autofree char *nodes = node_names_text(names, MIN(count, LIMIT_NODES_NAMED), count);
+    if (loopback.count == 0) return;
+    g_autofree char *nodes = node_list_text(&loopback);
     raise_alarm(warnings, "loopback_nodes",
                 "some nodes advertise a loopback address: %s. Other machines cannot reach the "
                 "children on these nodes or read their output. Set each agent's --http (and "
@@ -517,6 +552,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
         g_autofree char *risk = tolerance_describe_risk(tolerance);
         raise_alarm(&warnings, "nodes_at_risk", "%s", risk);
     }
+    of_lease_margins(&warnings, state);
     of_tokens(&warnings, state, viewer);
     of_loopback_nodes(&warnings, state);
     of_foreign_agents(&warnings, false); /* a stranger must not be able to raise an alarm */

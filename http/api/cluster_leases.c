@@ -3,18 +3,19 @@
 #include "controlplane/decide/tolerance.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
+#include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/model/lease_terms.h"
 
-/* False if the node holds no lease. One that has just registered has no status yet. */
-static bool get_live_status(struct http_thread *thread, const struct node_record *node,
-                            struct lease_status *status)
+struct lease_status cluster_leases_status(struct http_thread *thread, const struct node_record *node)
 {
-    *status = (struct lease_status){.state = LEASE_RUNS};
+    struct lease_status status = {.state = LEASE_RUNS}; /* if it has only just registered */
+    if (node_is_gone(node)) return (struct lease_status){.state = LEASE_OVER};
     leases_status(leader_loop_leases(thread->plane->leader), node->name, node->session,
-                  clock_boot_ms(), status);
-    return !node_is_gone(node) && status->state != LEASE_OVER;
+                  clock_boot_ms(), &status);
+    return status;
 }
 
 Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const struct state *state)
@@ -22,19 +23,23 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
     if (!thread->status.leads) return NULL;
     struct server_peer peers[PEERS_MAX];
     struct tolerance_server servers[PEERS_MAX];
+    g_autoptr(GPtrArray) resolved = g_ptr_array_new_with_free_func((GDestroyNotify)g_strfreev);
     g_autofree struct tolerance_node *nodes = g_new(struct tolerance_node, state_node_count(state));
     struct tolerance_input input = {
         .terms = state_lease_terms(state), .servers = servers, .nodes = nodes};
 
     size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
     for (size_t i = 0; i < count; i++) {
+        char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
         if (!g_str_equal(peers[i].role, "voter")) continue;
+        GStrv hosts = address_split(peers[i].raft, host, port) ? resolver_find(host).addresses : NULL;
+        g_ptr_array_add(resolved, hosts);
         servers[input.server_count++] =
-            (struct tolerance_server){peers[i].raft, peers[i].reachable};
+            (struct tolerance_server){hosts, peers[i].reachable};
     }
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
-        struct lease_status status;
-        if (!get_live_status(thread, at.node, &status) || status.state != LEASE_RUNS) continue;
+        struct lease_status status = cluster_leases_status(thread, at.node);
+        if (status.state != LEASE_RUNS) continue;
         const Brood__Witness *witness = at.node->registration->witness;
         nodes[input.node_count++] = (struct tolerance_node){
             .name = at.node->name,
@@ -53,8 +58,8 @@ static void describe_progress(Brood__Cluster *cluster, struct http_thread *threa
     cluster->lease_pending = g_new(char *, LIMIT_NODES_NAMED);
     for (struct node_cursor at = {0};
          cluster->n_lease_pending < LIMIT_NODES_NAMED && state_next_node(state, &at);) {
-        struct lease_status status;
-        if (get_live_status(thread, at.node, &status) &&
+        struct lease_status status = cluster_leases_status(thread, at.node);
+        if (status.state != LEASE_OVER &&
             (!published || status.applied_version != version))
             cluster->lease_pending[cluster->n_lease_pending++] = g_strdup(at.node->name);
     }

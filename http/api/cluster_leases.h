@@ -3,6 +3,7 @@
 #ifndef BROOD_HTTP_API_CLUSTER_LEASES_H
 #define BROOD_HTTP_API_CLUSTER_LEASES_H
 
+#include "controlplane/decide/leases.h"
 #include "raft_fsm/store/state.h"
 
 struct http_thread;
@@ -13,5 +14,8 @@ void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread
                              const struct state *state);
 /* For message_free; NULL unless this server leads. */
 Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const struct state *state);
+
+/* The node's lease as this server knows it. Only the leader's result has any details. */
+struct lease_status cluster_leases_status(struct http_thread *thread, const struct node_record *node);
 
 #endif
