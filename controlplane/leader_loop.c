@@ -209,7 +209,8 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
     }
     lock_leases(loop);
     uint64_t now_ms = clock_boot_ms();
-    bool admitted = leases_admit(loop->leases, renewal, find_pending_index(state, renewal), loop->term, now_ms);
+    bool admitted =
+        leases_admit(loop->leases, renewal, find_pending_index(state, renewal), loop->term, now_ms);
     if (admitted)
         result->grant = leases_renew(loop->leases, renewal, loop->term, now_ms, clock_wall_ms());
     shared_state_unlock(loop->state);

@@ -76,7 +76,8 @@ bool lease_may_vouch(const struct lease *lease, uint64_t now_ms)
 bool lease_may_start(const struct lease *lease, uint64_t now_ms, bool ends_with_lease)
 {
     uint64_t margin = lease->kill_budget_ms;
-    uint64_t stopping = warden_kill_margin_ms(lease->lease_ms) + warden_stop_grace_ms(lease->lease_ms);
+    uint64_t stopping =
+        warden_kill_margin_ms(lease->lease_ms) + warden_stop_grace_ms(lease->lease_ms);
     if (ends_with_lease && stopping > margin) margin = stopping;
     return lease->end_ms > now_ms && lease->end_ms - now_ms > margin;
 }

@@ -69,7 +69,7 @@ struct renewer {
     bool view_changed, given_up;
     atomic_bool leaving, reports_pending;
     _Atomic uint64_t assignments_index, fenced_ms; /* 0: none */
-    struct pulse pulse; /* of the owner's loop */
+    struct pulse pulse;                            /* of the owner's loop */
 };
 
 /* ---------------------------------------------------------------- to the owner */

@@ -7,7 +7,8 @@
 
 bool lease_clock_set(struct lease_clock *lease, uint64_t now_ms, uint64_t end_ms, uint64_t lease_ms)
 {
-    if (lease_ms == 0 || lease_ms > LEASE_CLOCK_MAX_MS || end_ms <= warden_kill_margin_ms(lease_ms) ||
+    if (lease_ms == 0 || lease_ms > LEASE_CLOCK_MAX_MS ||
+        end_ms <= warden_kill_margin_ms(lease_ms) ||
         end_ms > now_ms + LEASE_CLOCK_MAX_MS + LIMIT_MAINTENANCE_MS)
         return false;
     *lease = (struct lease_clock){.end_ms = end_ms, .lease_ms = lease_ms};

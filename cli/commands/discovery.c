@@ -47,7 +47,7 @@ static const struct cli_option dns_options[] = {
     {"listen", 0, OPTION_TEXT(&options.listen, "IP:PORT"),
      "Listen address for UDP and TCP (default: " LISTEN_DEFAULT ")"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
-     "How long clients may cache an answer (default: the node lease duration)"},
+     "How long clients may cache an answer (default: half the node lease)"},
     {"max-stale", 0, OPTION_DURATION(&options.max_stale_ms),
      "How long to serve cached records while no server is reachable (default: 7d; 0: no limit)"},
     {0},

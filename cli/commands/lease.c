@@ -21,7 +21,7 @@ static struct {
 
 static const struct cli_option wait_options[] = {
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
-     "Maximum time to wait for the nodes (default: 30s)"},
+     "Maximum time to wait for the nodes (default: 1m)"},
     {0},
 };
 

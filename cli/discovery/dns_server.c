@@ -98,6 +98,7 @@ static void connection_send(struct connection *connection, const void *bytes, si
 static bool try_respond(struct dns_server *server, const struct origin *origin,
                         const uint8_t *bytes, size_t size, bool may_wait)
 {
+    /* The servers take as long to notice a dead node. */
     int64_t ttl_ms = server->ttl_ms >= 0 ? server->ttl_ms : view_lease_ms(server->view) / 2;
     const struct dns_query query = {.bytes = bytes,
                                     .size = size,

@@ -7,7 +7,7 @@
 
 struct dns_server;
 /* `servers` provides the loop, the client and the endpoints. `listen` is a numeric host:port. A
- * negative `ttl_ms` selects the cluster's lease. Returns NULL with an error that names the address.
+ * negative `ttl_ms` selects half of the lease. Returns NULL with an error that names the address.
  */
 struct dns_server *dns_server_open(struct view_options servers, const char *listen, int64_t ttl_ms,
                                    GError **error);

@@ -85,8 +85,8 @@ enum node_reports {
     /* Not known yet, so the node's state should stay as it is: the agent has more to report, or it
      * has not had the time to renew since an election or a gap between ticks. */
     NODE_REPORTS_AWAITED,
-    /* A child could have ended without the leader being told: the agent hangs or lags, or its renewal is
-     * overdue. This says nothing about the end of the lease. */
+    /* A child could have ended without the leader being told: the agent hangs or lags, or its
+     * renewal is overdue. This says nothing about the end of the lease. */
     NODE_REPORTS_STALE,
 };
 /* NODE_REPORTS_AWAITED if the node is unknown. */

@@ -9,7 +9,8 @@
 #include "lib/base/threads/resolver.h"
 #include "lib/model/lease_terms.h"
 
-struct lease_status cluster_leases_status(struct http_thread *thread, const struct node_record *node)
+struct lease_status cluster_leases_status(struct http_thread *thread,
+                                          const struct node_record *node)
 {
     struct lease_status status = {.state = LEASE_RUNS}; /* if it has only just registered */
     if (node_is_gone(node)) return (struct lease_status){.state = LEASE_OVER};
@@ -32,10 +33,10 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
     for (size_t i = 0; i < count; i++) {
         char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
         if (!g_str_equal(peers[i].role, "voter")) continue;
-        GStrv hosts = address_split(peers[i].raft, host, port) ? resolver_find(host).addresses : NULL;
+        GStrv hosts =
+            address_split(peers[i].raft, host, port) ? resolver_find(host).addresses : NULL;
         g_ptr_array_add(resolved, hosts);
-        servers[input.server_count++] =
-            (struct tolerance_server){hosts, peers[i].reachable};
+        servers[input.server_count++] = (struct tolerance_server){hosts, peers[i].reachable};
     }
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         struct lease_status status = cluster_leases_status(thread, at.node);
@@ -59,8 +60,7 @@ static void describe_progress(Brood__Cluster *cluster, struct http_thread *threa
     for (struct node_cursor at = {0};
          cluster->n_lease_pending < LIMIT_NODES_NAMED && state_next_node(state, &at);) {
         struct lease_status status = cluster_leases_status(thread, at.node);
-        if (status.state != LEASE_OVER &&
-            (!published || status.applied_version != version))
+        if (status.state != LEASE_OVER && (!published || status.applied_version != version))
             cluster->lease_pending[cluster->n_lease_pending++] = g_strdup(at.node->name);
     }
     MESSAGE_SET(cluster, lease_settled,

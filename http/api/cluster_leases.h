@@ -16,6 +16,7 @@ void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread
 Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const struct state *state);
 
 /* The node's lease as this server knows it. Only the leader's result has any details. */
-struct lease_status cluster_leases_status(struct http_thread *thread, const struct node_record *node);
+struct lease_status cluster_leases_status(struct http_thread *thread,
+                                          const struct node_record *node);
 
 #endif

@@ -356,7 +356,8 @@ static void node_lose(struct state *state, const Brood__NodeChange *command,
                       struct node_record *next)
 {
     bool flaps = !command->widespread && flapping_note_loss(next, state->at_ms);
-    node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST, command->reason != NULL ? command->reason : "its lease expired");
+    node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST,
+                   command->reason != NULL ? command->reason : "its lease expired");
     if (flaps) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "set_aside", next->name, (int)next->state,
                         (int)next->state, next->aside_reason);

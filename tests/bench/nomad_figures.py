@@ -21,7 +21,7 @@ STARTS = 5
 REPLICAS = 4
 LEADER_KILLS = 3
 USAGE_S = 5  # brood's period for sampling resource usage
-OUTAGE_S = 12  # of each of two phases; longer than brood's lease of 7.5 s
+OUTAGE_S = 20  # of each of two phases; longer than brood's lease of 15 s
 CLUSTER_LIMIT_S = 600
 
 # figure: (its label in the table, its unit)

@@ -13,8 +13,8 @@
 
 /* Tests start their children under a lease that lasts an hour, and then shorten it. The warden's
  * margins are fractions of the lease's length T, so with T = HOUR_MS no stall can exceed them. */
-#define KILL_MARGIN_MS (HOUR_MS / 10)
-#define STOP_MARGIN_MS (KILL_MARGIN_MS + HOUR_MS / 3)
+#define KILL_MARGIN_MS (HOUR_MS / 20)
+#define STOP_MARGIN_MS (KILL_MARGIN_MS + HOUR_MS / 10)
 #define SOON_MS 300
 /* Tests of the guardian have to wait out a margin, so their T is short. The exact deadlines are
  * tested in tests/unit/agent/warden and in the simulation. */

@@ -524,7 +524,7 @@ START_TEST(the_warden_never_allocates_heap_memory)
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
     rig_send(rig, "rubbish", 7);
-    rig_lease(rig, rig_now_ms() + HOUR_MS / 5, HOUR_MS); /* time to stop, but not to kill */
+    rig_lease(rig, rig_now_ms() + HOUR_MS / 10, HOUR_MS); /* time to stop, but not to kill */
     rig_expect(rig, WARDEN_EXITED, "fenced");
     rig_expect(rig, WARDEN_EMPTY, "fenced");
     rig_lease(rig, rig_now_ms(), 1000);

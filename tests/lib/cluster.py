@@ -26,7 +26,7 @@ from tests.lib.harness import (
 )
 from tests.lib.programs import UNREACHABLE, Agent, Program, Server, connect, fetch, send_request
 
-# A node keeps its children through a stall of 0.46 leases. The short lease is for tests that wait
+# A node keeps its children through a stall of 0.6 leases. The short lease is for tests that wait
 # for a lease to expire.
 LEASE_MS, SHORT_LEASE_MS = 7500, 4000
 # Longer than the product's default, so that a busy machine does not cause elections. A leader that

@@ -67,7 +67,7 @@ class Agent:
         self.min_index = response["index"]
         self.lease = response["lease_ms"] / 1000
         self.poll_s, self.period = self.lease * 2 / 3, self.lease / 5
-        self.granted, self.terms_version = monotonic(), 0
+        self.granted, self.terms_version, self.index = monotonic(), 0, 0
 
     def lease_request(self):
         if not self.terms_version:
@@ -75,6 +75,7 @@ class Agent:
         term, stamp_ms, received = self.grant
         return (
             f'{{"session":{self.session},"terms_version":{self.terms_version},"terms_applied":true,'
+            f'"assignments_index":{self.index},'
             f'"witness":{{"term":{term},"stamp_ms":{stamp_ms},'
             f'"since_stamp_ms":{int((monotonic() - received) * 1000)},"since_vouch_ms":1000000}}}}'
         )
@@ -148,6 +149,7 @@ class Agent:
                 await self.loop.sleep(RETRY_S)
                 continue
             index, self.min_index = shown, max(shown, self.min_index)
+            self.index = index
             for name, (epoch, want) in zip(NAME.findall(body), WANT.findall(body), strict=True):
                 self.assign(name.decode(), int(epoch), want == b"up")
 

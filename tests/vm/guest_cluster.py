@@ -20,7 +20,7 @@ class GuestCluster(Cluster):
     def __init__(self, tools, directory, guest, agents):
         super().__init__(tools, directory, PORT, servers=1, agents=agents)
         self.guest, self.package = guest, tools.package
-        self.lease_ms = int(7500 * self.slow)  # the default, unless --slow is given
+        self.lease_ms = int(7500 * self.slow)
 
     def configure(self, role, settings):
         """Overrides settings in the guest's server.conf or agent.conf."""

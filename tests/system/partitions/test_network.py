@@ -53,6 +53,10 @@ def test_children_of_a_partitioned_node_fail_over_in_time(cluster):
     now = pids(cluster)
     for name, pid in others.items():
         expect_equal(now[name], pid, f"{name} on another node")
+    wait_until(
+        "brood status warns of the fence",
+        lambda: "children were stopped on n1" in cluster.run("status").stdout,
+    )
 
 
 def test_a_node_is_fenced_after_a_one_way_partition_in_either_direction(cluster):
@@ -422,6 +426,10 @@ def test_a_node_that_misses_the_end_of_an_outage_is_fenced_and_replaced(cluster)
     now = pids(cluster)
     for name in before.keys() - names:
         expect_equal(now[name], before[name], f"{name} on another node")
+    wait_until(
+        "brood status warns of the fence",
+        lambda: "children were stopped on n1" in cluster.run("status").stdout,
+    )
     remark(f"{len(names)} names after {max(moved.values()):.2f} s")
 
 

@@ -105,10 +105,11 @@ GRANT_S = 0.1  # allowed from sending a renewal to its grant
 def blip_s(lease_s):
     """How long a cut of a node's wire is bridged for sure. The last grant that came through counts
     from a send up to T/20 (and the time of a grant) before the cut; children are asked to end
-    T/10 + T/3 before the lease does; and once the wire is whole, the next attempt is sent within
+    3 M before the lease does; and once the wire is whole, the next attempt is sent within
     T/20, and is granted:
-        T - T/10 - T/3 - T/20 - T/20 - two grants"""
-    return lease_s * (1 - 1 / 10 - 1 / 3 - 1 / 20 - 1 / 20) - 2 * GRANT_S
+        T - 3 M - T/20 - T/20 - two grants"""
+    kill_margin_s = min(max(0.75, lease_s / 20), lease_s / 10)
+    return lease_s * (1 - 1 / 20 - 1 / 20) - 3 * kill_margin_s - 2 * GRANT_S
 
 
 @pytest.mark.timeout(900)

@@ -100,6 +100,118 @@ static struct lease_status status_of_x(void)
     return status;
 }
 
+/* ---------------------------------------------------------------- receipts */
+
+#define DEAF UINT64_MAX
+
+static struct lease_renewal join_x(void)
+{
+    struct lease_renewal renewal = renewal_of('x', 0);
+    renewal.has_receipts = true;
+    leases_grant(leases, "x", SESSION, now_ms);
+    return renewal;
+}
+
+/* Sends the renewal on every tick, and returns the number of grants. A DEAF node cites no newer
+ * grant than `renewal` does. */
+static unsigned repeat(struct lease_renewal renewal, uint64_t round_trip_ms, uint64_t pending_index,
+                       uint64_t period_ms)
+{
+    unsigned grants = 0;
+    for (uint64_t end_ms = now_ms + period_ms; now_ms < end_ms;) {
+        tick("", 0);
+        if (round_trip_ms != DEAF) renewal.witness.stamp_ms = now_ms - round_trip_ms;
+        grants += leases_admit(leases, &renewal, pending_index, TERM, now_ms) && renew(renewal) > 0;
+    }
+    return grants;
+}
+
+START_TEST(a_node_whose_grants_do_not_arrive_gets_a_reason_and_is_then_lost)
+{
+    struct lease_renewal renewal = join_x();
+    ck_assert_uint_eq(repeat(renewal, DEAF, 0, 5000), 50);
+    ck_assert_int_eq(leases_node_reports(leases, "x", now_ms), NODE_REPORTS_CURRENT);
+    ck_assert_uint_eq(repeat(renewal, DEAF, 0, TICK_MS), 1);
+    ck_assert(!leases_all_run(leases, now_ms));
+    ck_assert_int_eq(leases_node_reports(leases, "x", now_ms), NODE_REPORTS_STALE);
+    ck_assert_ptr_nonnull(strstr(leases_describe_lag(leases, "x"), "its lease"));
+    ck_assert_uint_eq(repeat(renewal, DEAF, 0, 4900), 49);
+    /* The last grant may have arrived after all. */
+    ck_assert_uint_eq(repeat(renewal, DEAF, 0, OVER_MS - TICK_MS), 0);
+    ck_assert(leases_is_renewing(leases, "x", SESSION, now_ms));
+    ck_assert_int_eq(look(), LEASE_SILENT);
+    tick("", 0);
+    ck_assert_int_eq(look(), LEASE_OVER);
+}
+END_TEST
+
+START_TEST(a_node_without_its_assignments_is_refused_until_it_catches_up)
+{
+    struct lease_renewal renewal = join_x();
+    ck_assert_uint_eq(repeat(renewal, 0, 42, 25000), 200);
+    ck_assert_ptr_nonnull(strstr(leases_describe_lag(leases, "x"), "assignments"));
+    renewal.assignments_index = 42;
+    ck_assert_uint_eq(repeat(renewal, 0, 43, TICK_MS), 1);
+    ck_assert_int_eq(leases_node_reports(leases, "x", now_ms), NODE_REPORTS_CURRENT);
+}
+END_TEST
+
+START_TEST(a_stalled_agent_or_a_withdrawn_assignment_is_no_lag)
+{
+    struct lease_renewal renewal = join_x();
+    repeat(renewal, 0, 42, 1000);
+    ck_assert_uint_eq(repeat(renewal, 0, 0, 30000), 300);
+    renewal.stall.stalled_ms = AGENT_HANGS_MS;
+    ck_assert_uint_eq(repeat(renewal, 0, 43, 30000), 300);
+}
+END_TEST
+
+START_TEST(a_grant_that_is_lost_at_the_start_of_an_outage_is_no_lag)
+{
+    struct lease_renewal renewal = join_x();
+    repeat(renewal, DEAF, 0, TICK_MS);
+    now_ms += 60000;
+    ck_assert_uint_eq(repeat(renewal, DEAF, 0, TICK_MS), 1);
+    ck_assert_ptr_null(leases_describe_lag(leases, "x"));
+}
+END_TEST
+
+START_TEST(a_refused_node_gets_another_grant_if_its_loss_cannot_be_confirmed)
+{
+    store(terms_new(10000, "abc", NULL));
+    struct lease_renewal renewal = join_x();
+    repeat(renewal, DEAF, 0, 10000);
+    ck_assert_uint_eq(repeat(renewal, DEAF, 0, OVER_MS + 10000), 1);
+    ck_assert_uint_eq(repeat(renewal, 0, 0, 1000), 10);
+}
+END_TEST
+
+START_TEST(a_node_that_only_ever_registers_is_lost)
+{
+    for (uint64_t session = 1; look() != LEASE_OVER; session++, tick("", 0)) {
+        ck_assert_uint_le(now_ms, START_MS + 10000 + OVER_MS);
+        leases_grant(leases, "x", session, now_ms);
+    }
+}
+END_TEST
+
+START_TEST(only_lasting_slowness_and_recent_fences_are_reported)
+{
+    struct lease_renewal renewal = join_x();
+    repeat(renewal, 499, 0, 20000);
+    repeat(renewal, 2000, 0, 10000);
+    ck_assert(!status_of_x().slow && !status_of_x().fenced);
+    renewal.has_fenced = true;
+    renewal.since_fence_ms = RECENT_FENCE_MS - 1000;
+    repeat(renewal, 2000, 0, TICK_MS);
+    ck_assert(status_of_x().slow && status_of_x().fenced);
+    ck_assert_uint_eq(status_of_x().round_trip_ms, 2000);
+    renewal.since_fence_ms = RECENT_FENCE_MS;
+    repeat(renewal, 0, 0, 1000);
+    ck_assert(!status_of_x().slow && !status_of_x().fenced);
+}
+END_TEST
+
 /* ---------------------------------------------------------------- without witnesses */
 
 START_TEST(a_lease_is_over_only_after_the_agents_own_end)
@@ -511,6 +623,13 @@ int main(void)
     tcase_add_test(tests, a_delayed_renewal_is_no_sign_of_a_clone);
     tcase_add_test(tests, an_expired_lease_cannot_be_renewed);
     tcase_add_test(tests, a_stall_of_the_leader_expires_no_lease);
+    tcase_add_test(tests, a_node_whose_grants_do_not_arrive_gets_a_reason_and_is_then_lost);
+    tcase_add_test(tests, a_node_without_its_assignments_is_refused_until_it_catches_up);
+    tcase_add_test(tests, a_stalled_agent_or_a_withdrawn_assignment_is_no_lag);
+    tcase_add_test(tests, a_grant_that_is_lost_at_the_start_of_an_outage_is_no_lag);
+    tcase_add_test(tests, a_refused_node_gets_another_grant_if_its_loss_cannot_be_confirmed);
+    tcase_add_test(tests, a_node_that_only_ever_registers_is_lost);
+    tcase_add_test(tests, only_lasting_slowness_and_recent_fences_are_reported);
     tcase_add_test(tests, waiting_for_a_commit_extends_no_lease);
     tcase_add_test(tests, lease_scans_are_skipped_until_a_lease_can_be_silent);
     tcase_add_loop_test(tests, a_grant_carries_the_terms_unless_the_node_has_them, 0, 2);

@@ -12,6 +12,7 @@
 /* Server i is on 10.0.0.i, and node i on 10.0.1.i. The first five nodes are the witnesses. */
 static struct {
     char names[NODES_MAX][16], addresses[NODES_MAX][32], server_addresses[7][32];
+    char *server_hosts[7][3];
     struct tolerance_server servers[7];
     struct tolerance_node nodes[NODES_MAX];
     Brood__Witness witnesses[LIMIT_WITNESSES], *members[LIMIT_WITNESSES];
@@ -23,8 +24,10 @@ static struct {
 static void set_up(unsigned servers, unsigned nodes)
 {
     for (unsigned i = 0; i < servers; i++) {
-        g_snprintf(rig.server_addresses[i], 32, "10.0.0.%u:4701", i + 1);
-        rig.servers[i] = (struct tolerance_server){rig.server_addresses[i], true};
+        g_snprintf(rig.server_addresses[i], 32, "10.0.0.%u", i + 1);
+        rig.server_hosts[i][0] = (char *)"2001:db8::1"; /* a name may have several addresses */
+        rig.server_hosts[i][1] = rig.server_addresses[i];
+        rig.servers[i] = (struct tolerance_server){rig.server_hosts[i], true};
     }
     brood__witness_set__init(&rig.set);
     rig.set.members = rig.members;

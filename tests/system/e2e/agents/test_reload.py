@@ -134,7 +134,7 @@ def test_a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(clust
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=20000)
+@pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=14000)
 def test_a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
     child = cluster.put(cluster.witness_spec("web"))["pid"]
     with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
@@ -162,7 +162,9 @@ def test_a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(clus
 def test_a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(cluster):
     cluster.put(cluster.witness_spec("web"))
     agent = cluster.pid("agent-n1")
-    with replaced(cluster.brood, f"#!/bin/sh\nsleep {min(cluster.lease_ms / 2500, 14)}; exit 80\n"):
+    with replaced(
+        cluster.brood, f"#!/bin/sh\nsleep {min(0.6 * cluster.lease_ms / 1000, 14)}; exit 80\n"
+    ):
         expect_failure(cluster, "too slow")
     expect(process_alive(agent), "a failed reload has ended the agent")
 

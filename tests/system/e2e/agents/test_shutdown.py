@@ -68,7 +68,7 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
     cluster.kill("server-1")
     wait_until("the other is fenced", lambda: not process_alive(fenced["pid"]))
     wait_until("the fence kills", lambda: "lease expired: stopping the children" in log.read_text())
-    # That is a tenth of the lease before its end.
+    # That is at most a tenth of the lease before its end.
     rest_of_lease = cluster.lease_ms / 10 / 1000
     assert_stays("the held child keeps running", lambda: len(starts()) <= 1, rest_of_lease)
     crash()

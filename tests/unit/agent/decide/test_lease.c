@@ -60,9 +60,9 @@ START_TEST(nothing_is_started_near_the_end)
     struct lease lease = granted_at(8000);
     ck_assert(lease_may_start(&lease, 19499, false));
     ck_assert(!lease_may_start(&lease, 19500, false));
-    /* What ends with the lease needs a tenth and a third of it. */
-    ck_assert(lease_may_start(&lease, 14799, true));
-    ck_assert(!lease_may_start(&lease, 14800, true));
+    /* What ends with the lease needs three kill margins. */
+    ck_assert(lease_may_start(&lease, 17749, true));
+    ck_assert(!lease_may_start(&lease, 17750, true));
     ck_assert(!lease_may_start(&lease, 30000, true));
 }
 END_TEST

@@ -20,24 +20,26 @@
 START_TEST(stop_kill_and_guard_deadlines_are_derived_from_the_lease)
 {
     struct lease_clock fence = {0};
-    ck_assert(lease_clock_set(&fence, 1000, 11000, 10000));
+    ck_assert(lease_clock_set(&fence, 1000, 10750, 10000));
     ck_assert_uint_eq(lease_clock_kill_ms(&fence), 10000);
-    ck_assert_uint_eq(lease_clock_guard_ms(&fence), 10500);
+    ck_assert_uint_eq(lease_clock_guard_ms(&fence), 10375);
     ck_assert_uint_eq(lease_clock_stop_ms(&fence, 0), 10000);
     ck_assert_uint_eq(lease_clock_stop_ms(&fence, 1000), 9000);
-    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 5000), 6667); /* a third of the lease at most */
-    ck_assert_uint_eq(lease_clock_stop_ms(&fence, -1), 6667);
-    ck_assert(lease_clock_allows(&fence, 6666, -1));
-    ck_assert(!lease_clock_allows(&fence, 6667, -1));
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, 5000), 8500); /* two kill margins at most */
+    ck_assert_uint_eq(lease_clock_stop_ms(&fence, -1), 8500);
+    ck_assert(lease_clock_allows(&fence, 8499, -1));
+    ck_assert(!lease_clock_allows(&fence, 8500, -1));
     ck_assert(lease_clock_allows(&fence, 9999, 0));
     ck_assert(!lease_clock_allows(&fence, 10000, 0));
+    ck_assert_uint_eq(lease_clock_kill_ms(&(struct lease_clock){2000, 2000}), 1800);
+    ck_assert_uint_eq(lease_clock_kill_ms(&(struct lease_clock){60000, 60000}), 57000);
 }
 END_TEST
 
 START_TEST(the_timeout_of_the_watchdog_follows_the_lease_within_bounds)
 {
     ck_assert_int_eq(lease_clock_watchdog_s(LIMIT_LEASE_MIN_MS), 5);
-    ck_assert_int_eq(lease_clock_watchdog_s(7500), 7);
+    ck_assert_int_eq(lease_clock_watchdog_s(LIMIT_LEASE_DEFAULT_MS), 7);
     ck_assert_int_eq(lease_clock_watchdog_s(LIMIT_LEASE_MAX_MS), 30);
 }
 END_TEST

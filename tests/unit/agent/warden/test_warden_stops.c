@@ -106,7 +106,7 @@ START_TEST(fencing_signals_a_child_without_scanning_all_processes)
     pid_t pid = start_sleeper();
     struct process *process = add_left(pid);
     int status;
-    lease_until(clock_boot_ms() + LEASE_MS / 5); /* it is asked to end a third before that */
+    lease_until(clock_boot_ms() + LEASE_MS / 10); /* time to stop, but not to kill */
     stop_on_tick(clock_boot_ms());
     ck_assert(process->fenced);
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
@@ -165,7 +165,7 @@ START_TEST(a_killed_process_that_outlives_the_lease_is_unkillable)
         stop_child(&(struct warden_stop){.identity = {.name = "web"}});
         process_report_unkillable(process);
     }
-    tick(end_ms - LEASE_MS / 10);
+    tick(end_ms - LEASE_MS / 20);
     tick(end_ms - 1);
     ck_assert(!fence_has_unkillable());
     tick(end_ms);
@@ -184,7 +184,7 @@ START_TEST(an_unkillable_process_that_needed_no_fence_does_not_count)
     uint64_t end_ms = clock_boot_ms() + LEASE_MS;
     struct process *process = add_stuck(end_ms);
     process->ends_with_lease = _i == 0;
-    tick(end_ms - LEASE_MS / 10);
+    tick(end_ms - LEASE_MS / 20);
     process_kill(process);
     process_report_unkillable(process);
     if (_i == 0) lease_until(end_ms + LEASE_MS);
@@ -199,9 +199,9 @@ START_TEST(a_kill_after_the_end_of_the_lease_is_given_time)
     uint64_t end_ms = clock_boot_ms() + LEASE_MS, resumed_ms = end_ms + 60000;
     struct process *process = add_stuck(end_ms);
     tick(resumed_ms);
-    tick(resumed_ms + LEASE_MS / 10 - 1);
+    tick(resumed_ms + LEASE_MS / 20 - 1);
     ck_assert(process->kill_sent && !process->unkillable && !fence_has_unkillable());
-    tick(resumed_ms + LEASE_MS / 10);
+    tick(resumed_ms + LEASE_MS / 20);
     ck_assert(fence_has_unkillable());
 }
 END_TEST
