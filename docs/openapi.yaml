@@ -3856,7 +3856,7 @@ components:
         schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a job that runs at the given times. It needs either `cron` or `every_ms`, and cannot be combined with `count` or `retain_ms`."}
         on_demand: {"type": "object", "allOf": [{"$ref": "#/components/schemas/OnDemand"}], "nullable": true, "description": "The limits of a service whose workers are started by their first call. It requires `count: on_demand`."}
         placement: {"$ref": "#/components/schemas/Placement"}
-        partition: {"type": "string", "enum": ["fence", "hold", "overlap"], "x-default": "fence", "description": "What happens when the node is cut off. `fence` stops the child and then starts it elsewhere. `hold` keeps it running and does not move it. `overlap` keeps it running and also starts it elsewhere."}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "What happens when the node is cut off. `fence` stops the child and then starts it elsewhere. `hold` keeps it running and does not move it. `overlap` keeps it running and also starts it elsewhere. `auto` holds a child that is bound to its data or runs on the cluster's only node, and fences any other."}
         limits: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Limits"}], "nullable": true, "description": "Resource limits. The node enforces the limits on memory, CPU and processes with cgroups if it can. Otherwise it uses rlimits, which are weaker. The field `limits_in_force` in the child's status shows the mechanism in use."}
         logs: {"$ref": "#/components/schemas/LogLimits"}
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
@@ -4043,7 +4043,7 @@ components:
               advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
               server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
               node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
-          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
+          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), slow_renewals, recent_fences (nodes have stopped children because their leases were expiring), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
         maintenance:
           type: "object"
@@ -4303,10 +4303,11 @@ components:
         index: {"type": "integer", "format": "int64"}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "terms", "assignments_index", "servers", "leader", "term", "stamp_ms"]
+      required: ["duration_ms", "terms", "may_leave", "assignments_index", "servers", "leader", "term", "stamp_ms"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
         terms: {"$ref": "#/components/schemas/LeaseTerms"}
+        may_leave: {"type": "boolean", "nullable": true, "description": "The node is shutting down, and has no witness role left to hand over."}
         assignments_index: {"type": "integer", "format": "int64"}
         servers: {"type": "array", "items": {"type": "string"}}
         leader: {"type": "string", "description": "The server that granted the lease."}
@@ -4331,9 +4332,12 @@ components:
             stamp_ms: {"type": "integer", "format": "int64", "description": "From the last grant."}
             since_stamp_ms: {"type": "integer", "format": "int64", "description": "Time since the agent received that grant."}
             since_vouch_ms: {"type": "integer", "format": "int64", "description": "Time since it last vouched, or since it started."}
+        stragglers: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The exceptions to that report: tags of the nodes that have not regained the leader after an outage, and for which the agent still vouches."}
         unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`."}
         reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived."}
         credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader raises the alarm `agent_credentials_refused`."}
+        assignments_index: {"type": "integer", "format": "int64", "description": "The index of the last assignments that the agent has received in this session, or 0. If it is present, the leader checks that the node receives its assignments and its grants."}
+        since_fence_ms: {"type": "integer", "format": "int64", "description": "Time since the node last stopped a child because its lease was expiring."}
     LeaseTerms:
       type: "object"
       nullable: true
@@ -4357,6 +4361,7 @@ components:
             members: {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}
           nullable: true
           description: "Set while the witnesses change; a node then needs both sets to vouch."
+        handing_over: {"type": "boolean", "nullable": true, "description": "A live node has been removed from the witnesses, but other nodes may still hold a version that depends on it."}
         longest:
           type: "object"
           properties:
@@ -4365,6 +4370,8 @@ components:
             max_outage_ms: {"type": "integer", "format": "int64"}
           description: "The longest durations of all versions that a node may still hold."
         request_key: {"type": "string", "nullable": true, "description": "Authenticates requests to witnesses; only agents receive it."}
+        unfenced_node: {"type": "string", "nullable": true, "description": "The node whose children with `partition: auto` may outlive its lease, because it is or was the only node."}
+        fence_suspended: {"type": "boolean", "nullable": true, "description": "Whether that node is to keep them running. If not, it has yet to confirm that it fences them again."}
     Limits:
       type: "object"
       description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
@@ -4572,7 +4579,7 @@ components:
         prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints of the same form. Nodes that meet them are preferred."}
         apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Names of children, or `group:NAME`. The child is not placed on a node that runs one of them."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "If true, the child starts only on the node that has its data. The default is true if `directories` has an entry of the type `state`, and false otherwise."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "If true, the child starts only on the node that has its data. The default is true if `directories` has an entry of the type `state`, and false otherwise. Unbinding restarts a permanent child that has `partition: auto`."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread", "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     Placing:
       type: "object"

@@ -68,7 +68,7 @@ START_TEST(a_lease_that_no_cluster_can_grant_is_refused)
 {
     struct lease_clock fence = {.end_ms = 11000, .lease_ms = 10000};
     ck_assert(!lease_clock_set(&fence, 1000, UINT64_MAX, 10000));
-    ck_assert(!lease_clock_set(&fence, 1000, 1000, 10000)); /* its kill would be at time 0 */
+    ck_assert(!lease_clock_set(&fence, 1000, 750, 10000)); /* its kill would be at time 0 */
     ck_assert(!lease_clock_set(&fence, 1000, 12000, 0));
     ck_assert(!lease_clock_set(&fence, 1000, 12000, LEASE_CLOCK_MAX_MS + 1));
     ck_assert_uint_eq(fence.end_ms, 11000);
