@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <uv.h>
 
 #define SERVER_DEFAULT "127.0.0.1:4700"
 #define RETRY_MS 5000             /* an election takes one or two seconds */
@@ -503,13 +502,18 @@ bool api_get(struct api *api, const char *path, struct api_response *response)
     return api_send(api, &(struct api_request){.method = "GET", .path = path}, response);
 }
 
-/* Turns a successful response into a failure. Returns NULL. */
-static void *fail_decoding(struct api_response *response, const char *field, const char *detail)
+bool api_call(struct api *api, const char *method, const char *pattern, const char *name,
+              const char *body, struct api_response *response)
 {
-    response->exit_code = EXIT_FAILED;
-    response->error = g_strdup_printf("cannot parse the server's response: %s%s%s", field,
-                                      *field != '\0' ? ": " : "", detail);
-    return NULL;
+    g_auto(GStrv) parts = g_strsplit(pattern, "{}", 2);
+    g_autofree char *path = api_path(parts[0], name, parts[1]);
+    return api_send(api, &(struct api_request){.method = method, .path = path, .body = body},
+                    response);
+}
+
+bool api_read(struct api *api, const char *pattern, const char *name, struct api_response *response)
+{
+    return api_call(api, "GET", pattern, name, NULL, response);
 }
 
 void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type)
@@ -517,25 +521,11 @@ void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor
     if (response->exit_code != EXIT_DONE) return NULL;
     struct fault fault;
     void *message = json_decode_tolerant(type, response->body, strlen(response->body), &fault);
-    return message != NULL ? message : fail_decoding(response, fault.field, fault.detail);
-}
-
-GPtrArray *api_decode_items(struct api_response *response, const ProtobufCMessageDescriptor *type)
-{
-    if (response->exit_code != EXIT_DONE) return NULL;
-    const cJSON *items = json_member(response->json, "items");
-    if (!cJSON_IsArray(items)) return fail_decoding(response, "/items", "must be an array");
-    g_autoptr(GPtrArray) messages = g_ptr_array_new_with_free_func(message_free);
-    for (const cJSON *item = items->child; item != NULL; item = item->next) {
-        struct fault fault;
-        void *message = json_decode_tolerant_tree(type, item, &fault);
-        if (message == NULL) {
-            g_autofree char *field = g_strdup_printf("/items/%u%s", messages->len, fault.field);
-            return fail_decoding(response, field, fault.detail);
-        }
-        g_ptr_array_add(messages, message);
-    }
-    return g_steal_pointer(&messages);
+    if (message != NULL) return message;
+    response->exit_code = EXIT_FAILED;
+    response->error = g_strdup_printf("cannot parse the server's response: %s%s%s", fault.field,
+                                      *fault.field != '\0' ? ": " : "", fault.detail);
+    return NULL;
 }
 
 bool api_decode_cluster(struct api_response *response)

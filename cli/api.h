@@ -70,15 +70,18 @@ struct api_request {
  * EXIT_DONE. */
 bool api_send(struct api *api, const struct api_request *request, struct api_response *response);
 bool api_get(struct api *api, const char *path, struct api_response *response);
+/* api_send for the usual request about one object. In `pattern`, such as "/v1/nodes/{}/drain", the
+ * braces stand for `name`, which is percent-encoded. `body` may be NULL. */
+bool api_call(struct api *api, const char *method, const char *pattern, const char *name,
+              const char *body, struct api_response *response);
+bool api_read(struct api *api, const char *pattern, const char *name,
+              struct api_response *response);
 
 /* Decodes the body of a response as a message of `type`, which the caller frees with message_free.
  * The server may be of a later release, so unknown fields are ignored, and an optional enum with an
  * unknown value stays unset. Returns NULL if the request has failed or the body does not fit the
  * type; `response` then has the error and the exit code, for api_fail. */
 void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type);
-/* The same for the `items` of a list, such as the result of pages_get. The array owns its messages;
- * the caller releases it with g_ptr_array_unref. */
-GPtrArray *api_decode_items(struct api_response *response, const ProtobufCMessageDescriptor *type);
 
 /* api_decode for GET /v1/cluster, into `response->cluster`. Returns whether it has succeeded. */
 bool api_decode_cluster(struct api_response *response);

@@ -44,6 +44,7 @@ struct command {
     bool has_config_file; /* accepts --config; see config_file.h */
     bool is_unparsed;     /* all words are arguments, even those that look like options */
     int (*run)(const struct invocation *call); /* returns the exit code */
+    const void *data;                          /* for a `run` that several commands share */
 };
 
 #define COMMAND(row) extern const struct command row;
@@ -81,6 +82,8 @@ enum options_result global_options_parse(int end, char *const *argv, GError **er
 
 /* Prints "brood: …" on stderr; returns `exit_code`. */
 int command_fail(enum exit_code exit_code, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* The same, but is false, so that a check can end with `return command_reject(…)`. */
+#define command_reject(...) (command_fail(__VA_ARGS__), false)
 /* Prints the command's usage line in that way; returns EXIT_USAGE. */
 int command_fail_usage(const struct invocation *call);
 

@@ -12,13 +12,10 @@ static void append_page(cJSON *whole, cJSON *page, const char *key)
 {
     cJSON *items = json_member(whole, key);
     cJSON *more = json_member(page, key);
-    for (cJSON *item = cJSON_DetachItemFromArray(more, 0); item != NULL;
-         item = cJSON_DetachItemFromArray(more, 0)) {
+    for (cJSON *item; (item = cJSON_DetachItemFromArray(more, 0)) != NULL;)
         cJSON_AddItemToArray(items, item);
-    }
     cJSON *cursor = cJSON_DetachItemFromObjectCaseSensitive(page, "next_cursor");
-    cJSON_DeleteItemFromObjectCaseSensitive(whole, "next_cursor");
-    cJSON_AddItemToObject(whole, "next_cursor", cursor == NULL ? cJSON_CreateNull() : cursor);
+    json_put(whole, "next_cursor", cursor == NULL ? cJSON_CreateNull() : cursor);
 }
 
 static bool get(struct api *api, const char *path, const char *key, uint64_t index,

@@ -78,9 +78,7 @@ static int follow(struct api *api, const cJSON *deployments, enum goal goal, boo
 {
     int64_t deadline_ms = wait_deadline(wait_options.timeout_ms);
     g_autoptr(GString) ids = g_string_new(NULL);
-    const cJSON *begun = NULL;
-    cJSON_ArrayForEach(begun, deployments)
-    {
+    JSON_EACH (begun, deployments) {
         const char *id = json_string_or_empty(begun, "id");
         g_string_append_printf(ids, "%s%s", ids->len > 0 ? " " : "", id);
         if (waits) continue;
@@ -91,8 +89,8 @@ static int follow(struct api *api, const cJSON *deployments, enum goal goal, boo
     int worst = EXIT_DONE;
     rollout_catch_interrupts(ids->str);
     api_learn_servers(api);
-    for (begun = deployments->child; begun != NULL && worst != EXIT_NO_SERVER;
-         begun = begun->next) {
+    JSON_EACH (begun, deployments) {
+        if (worst == EXIT_NO_SERVER) break;
         struct wait wait = {.goal = goal,
                             .name = service,
                             .deployment = json_string_or_empty(begun, "id"),

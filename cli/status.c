@@ -52,9 +52,7 @@ static bool has_responded(const struct status_known *known, uint64_t server)
  * or node. A follower's own response is newer than the leader's copy, and replaces it. */
 static void add_leader_problems(cJSON *status, const struct status_known *known, bool alarms)
 {
-    const cJSON *problem = NULL;
-    cJSON_ArrayForEach(problem, json_member(known->problems, "items"))
-    {
+    JSON_EACH (problem, json_member(known->problems, "items")) {
         if (json_true(problem, "alarm") != alarms) continue;
         uint64_t follower = follower_of(known, problem);
         if (follower != 0 && has_responded(known, follower)) continue;
@@ -118,10 +116,9 @@ static void note_node(cJSON *status, const cJSON *node)
 /* Failed scheduled jobs are reported as problems instead. */
 static void note_failed_jobs(cJSON *status, const cJSON *jobs)
 {
-    const cJSON *job = NULL, *first = NULL;
+    const cJSON *first = NULL;
     int count = 0;
-    cJSON_ArrayForEach(job, jobs)
-    {
+    JSON_EACH (job, jobs) {
         if (cJSON_IsObject(json_member(job, "schedule"))) continue;
         if (count++ == 0) first = job;
     }
@@ -167,11 +164,10 @@ static char *count_text(int count, const char *one, const char *many)
 
 static void summarise(cJSON *status, const struct status_known *known)
 {
-    const cJSON *item = NULL;
     int ready = 0, children = 0;
-    cJSON_ArrayForEach(item, known->nodes) ready += json_is(item, "state", "ready");
-    cJSON_ArrayForEach(item, known->supervisors)
-    {
+    JSON_EACH (item, known->nodes)
+        ready += json_is(item, "state", "ready");
+    JSON_EACH (item, known->supervisors) {
         const cJSON *counts = json_member(item, "counts");
         children += (int)json_number(counts, "specs");
     }
@@ -198,7 +194,6 @@ static void conclude(cJSON *status)
 cJSON *status_assemble(const struct status_known *known)
 {
     cJSON *status = status_new();
-    const cJSON *item = NULL;
     add_leader_problems(status, known, true);
     add_warnings(status, known->cluster, NULL);
     for (size_t i = 0; i < known->server_count; i++)
@@ -210,8 +205,10 @@ cJSON *status_assemble(const struct status_known *known)
     if (json_number(known->problems, "omitted") > 0)
         add_note(status, "too many problems to list: %.0f omitted",
                  json_number(known->problems, "omitted"));
-    cJSON_ArrayForEach(item, known->nodes) note_node(status, item);
-    cJSON_ArrayForEach(item, known->paused) note_paused(status, item);
+    JSON_EACH (item, known->nodes)
+        note_node(status, item);
+    JSON_EACH (item, known->paused)
+        note_paused(status, item);
     note_failed_jobs(status, known->failed_jobs);
     summarise(status, known);
     conclude(status);

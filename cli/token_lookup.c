@@ -13,10 +13,8 @@ bool token_parse(const char *text, const char *source, char **secret)
     g_autofree char *bare = g_strstrip(g_strdup(text));
     char hash[TOKEN_HASH_SIZE];
     struct fault fault;
-    if (!token_hash(bare, hash, &fault)) {
-        command_fail(EXIT_DENIED, "%s: %s", source, fault.detail);
-        return false;
-    }
+    if (!token_hash(bare, hash, &fault))
+        return command_reject(EXIT_DENIED, "%s: %s", source, fault.detail);
     *secret = g_steal_pointer(&bare);
     return true;
 }
@@ -27,8 +25,7 @@ bool token_read_file(const char *path, bool required, char **secret)
     g_autoptr(GError) error = NULL;
     if (!required && !g_file_test(path, G_FILE_TEST_EXISTS)) return true;
     if (g_file_get_contents(path, &text, NULL, &error)) return token_parse(text, path, secret);
-    command_fail(EXIT_DENIED, "cannot read the token: %s", error->message);
-    return false;
+    return command_reject(EXIT_DENIED, "cannot read the token: %s", error->message);
 }
 
 static bool read_and_keep_path(const char *file, bool required, char **secret, char **path)
@@ -77,8 +74,7 @@ bool token_submit(struct api *api, const char *path, Brood__TokenRequest request
     char hash[TOKEN_HASH_SIZE] = "";
     token_hash(secret, hash, NULL);
     request.sha256 = hash;
-    size_t size = 0;
-    g_autofree char *body = json_encode_text(&request.base, &size);
+    g_autofree char *body = json_encode_text(&request.base, NULL);
     return api_send(api, &(struct api_request){.method = "POST", .path = path, .body = body},
                     response);
 }

@@ -6,7 +6,6 @@
 #include "http/http_thread.h"
 #include "lib/httpd/listener.h"
 
-#include <glib.h>
 #include <signal.h>
 #include <unistd.h>
 

@@ -357,10 +357,7 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
     thread->client = client_open(&thread->loop, error);
     if (thread->client == NULL) goto close_driver;
     client_set_tls(thread->client, server->options.tls);
-    if (start_thread(thread, error)) {
-        thread->started = true;
-        return true;
-    }
+    if (start_thread(thread, error)) return true;
     client_close(thread->client, client_closed, thread);
 close_driver:
     http_driver_close(thread->driver);
@@ -375,7 +372,7 @@ free_waiters:
 
 void http_thread_stop(struct http_thread *thread)
 {
-    if (!thread->started) return;
+    if (thread->thread == NULL) return;
     g_mutex_lock(&thread->mutex);
     thread->close_requested = true;
     uv_async_send(&thread->async);
@@ -384,9 +381,7 @@ void http_thread_stop(struct http_thread *thread)
 
 void http_thread_join(struct http_thread *thread)
 {
-    if (!thread->started) return;
-    g_thread_join(thread->thread);
-    thread->started = false;
+    g_clear_pointer(&thread->thread, g_thread_join);
 }
 
 void http_thread_clear(struct http_thread *thread)

@@ -29,8 +29,7 @@ struct http_thread {
     struct http_server *server;
     struct controlplane *plane;
 
-    GThread *thread;
-    bool started;
+    GThread *thread; /* NULL: it does not run */
     uv_loop_t loop;
     uv_timer_t wait_timer; /* the next waiter that is due */
     uv_async_t async;

@@ -637,7 +637,6 @@ void metrics_get(struct request *request)
     append_responses(out, request->thread->server);
     append_audit(out, request->thread->server->audit);
     append_durations(out, request->thread->server);
-    size_t size = out->len;
     response_text(request, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8",
-                  g_string_free(out, FALSE), size);
+                  g_string_free(out, FALSE));
 }

@@ -55,6 +55,14 @@ void reading_pause(struct request *request, uint64_t pause_ms,
     request_wait(request, then);
 }
 
+bool reading_interest(struct request *request, struct waiter_interest *interest)
+{
+    const struct route *route = request->route;
+    *interest = (struct waiter_interest){
+        .kind = route->waiter, .name = request->arguments[0], .state = -1, .topics = route->topics};
+    return true;
+}
+
 static void show(struct request *request, enum wake_reason reason)
 {
     (void)reason; /* a timeout also shows the current state */
@@ -141,8 +149,7 @@ static void index_heard(struct request *request, enum wake_reason reason)
 void reading_check_index(struct request *request, uint64_t index, const char *field,
                          void (*then)(struct request *request))
 {
-    uint64_t revision = request_revision(request);
-    if (index <= revision) {
+    if (index <= request_revision(request)) {
         then(request);
         return;
     }
@@ -166,12 +173,8 @@ static void block_after_index(struct request *request)
     struct waiter_interest *interest = &request->waiter.interest;
     bool changed = true;
 
-    if (!request->has_index) {
-        request->route->handle(request);
-        return;
-    }
     interest->state = -1;
-    if (!request->route->interest(request, interest)) return;
+    if (request->has_index && !request->route->interest(request, interest)) return;
     if (request->index > 0 && request->wait_ms > 0) {
         changed = has_changed(request_read_lock(request), interest, request->index);
         request_read_unlock(request);
@@ -356,11 +359,12 @@ bool list_has_room(struct list *list)
     return !list->more;
 }
 
-void list_add(struct list *list, const char *name, const char *text, size_t size)
+void list_add(struct list *list, const char *name, char *text)
 {
     g_assert(list->count < list->limit);
     if (list->count > 0) g_string_append_c(list->text, ',');
-    g_string_append_len(list->text, text, (gssize)size);
+    g_string_append(list->text, text);
+    g_free(text);
     g_free(list->last);
     list->last = g_strdup(name);
     list->count++;
@@ -368,9 +372,7 @@ void list_add(struct list *list, const char *name, const char *text, size_t size
 
 void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message)
 {
-    size_t size = 0;
-    g_autofree char *text = json_encode_text(message, &size);
-    list_add(list, name, text, size);
+    list_add(list, name, json_encode_text(message, NULL));
 }
 
 void list_clear(struct list *list)
@@ -392,8 +394,6 @@ void list_respond(struct list *list)
     } else {
         g_string_append(text, "null}");
     }
-    size_t size = text->len;
-    response_json(list->request, MHD_HTTP_OK, g_string_free(g_steal_pointer(&list->text), FALSE),
-                  size);
+    response_json(list->request, MHD_HTTP_OK, g_string_free(g_steal_pointer(&list->text), FALSE));
     list_clear(list);
 }

@@ -9,6 +9,8 @@
 /* Waits as the parameters require, then calls the route's handler; or forwards the read; or
  * responds with a problem. */
 void reading_begin(struct request *request);
+/* A route's `interest` that is its `waiter` and `topics`, for the name in the path if any. */
+bool reading_interest(struct request *request, struct waiter_interest *interest);
 /* Calls `then` after `pause_ms`; sooner if the client disconnects, or events are missed. */
 void reading_pause(struct request *request, uint64_t pause_ms,
                    void (*then)(struct request *request, enum wake_reason reason));
@@ -38,8 +40,8 @@ bool list_open(struct list *list, struct request *request);
 void list_set_key(struct list *list, const char *key, const char *name);
 /* Is there room for one more? False also notes that there is more to come. */
 bool list_has_room(struct list *list);
-/* Adds the JSON text of the item called `name`. */
-void list_add(struct list *list, const char *name, const char *text, size_t size);
+/* Adds the JSON text of the item called `name`, and frees that text. */
+void list_add(struct list *list, const char *name, char *text);
 void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);
 /* Responds, and clears the list. */
 void list_respond(struct list *list);

@@ -12,6 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* A number that is 0 in a record is null in the API. */
+#define SET_NONZERO(message, field, value)                                                         \
+    ((message)->has_##field = ((message)->field = (value)) != 0)
+
 struct child_view child_view_acquire(const struct state *state, const struct child_record *child)
 {
     if (child == NULL) return (struct child_view){NULL, NULL};
@@ -35,7 +39,6 @@ GArray *child_views_new(void)
 /* The JSON cached in a record, in one allocation that is freed with it. It includes the node's
  * address and containment, which can change without the child: `stamp` detects that. */
 struct cached {
-    size_t size;
     uint64_t stamp;
     char text[];
 };
@@ -49,29 +52,23 @@ static uint64_t node_stamp(const struct node_record *node)
            1;
 }
 
-typedef char *(*renderer)(const struct child_record *child, const struct node_record *node,
-                          size_t *size);
+typedef char *(*renderer)(const struct child_record *child, const struct node_record *node);
 
 static const char *render_cached(char *const *slot, const struct child_record *child,
-                                 const struct node_record *node, renderer render, size_t *size,
-                                 bool *cached)
+                                 const struct node_record *node, renderer render, bool *cached)
 {
     char **place = (char **)slot; /* the record is immutable except for this cache */
     const struct cached *known = (const void *)g_atomic_pointer_get(place);
-    struct cached *next = NULL;
 
     *cached = true;
-    if (known != NULL && known->stamp == node_stamp(node)) {
-        *size = known->size;
-        return known->text;
-    }
-    char *text = render(child, node, size);
+    if (known != NULL && known->stamp == node_stamp(node)) return known->text;
+    char *text = render(child, node);
     *cached = false;
     if (known != NULL) return text; /* others may be reading what is kept */
-    next = g_malloc(sizeof *next + *size + 1);
-    next->size = *size;
+    size_t size = strlen(text) + 1;
+    struct cached *next = g_malloc(sizeof *next + size);
     next->stamp = node_stamp(node);
-    memcpy(next->text, text, *size + 1);
+    memcpy(next->text, text, size);
     if (!g_atomic_pointer_compare_and_exchange(place, NULL, (char *)next)) {
         g_free(next);
         return text;
@@ -102,8 +99,7 @@ static void fill_exit(const struct child_record *child, Brood__LastExit *message
     message->code = child->exit_code;
     message->signal = (char *)child->exit_signal;
     MESSAGE_SET(message, oom, child->exit_oom);
-    message->has_at = child->exit_at_ms != 0;
-    message->at = child->exit_at_ms;
+    SET_NONZERO(message, at, child->exit_at_ms);
 }
 
 /* The last report of a silent node may no longer be true. */
@@ -116,18 +112,12 @@ static void fill_place(const struct child_record *child, const struct node_recor
                        Brood__Child *message)
 {
     message->node = (char *)child->node;
-    message->has_epoch = child->epoch != 0;
-    message->epoch = child->epoch;
-    message->has_incarnation = child->incarnation != 0;
-    message->incarnation = child->incarnation;
-    message->has_fence = child_fencing_token(child) != 0;
-    message->fence = child_fencing_token(child);
-    message->has_pid = child->pid != 0;
-    message->pid = child->pid;
-    message->has_started_at = child->started_at_ms != 0;
-    message->started_at = child->started_at_ms;
-    message->has_restart_at = child->rare->restart_at_ms != 0;
-    message->restart_at = child->rare->restart_at_ms;
+    SET_NONZERO(message, epoch, child->epoch);
+    SET_NONZERO(message, incarnation, child->incarnation);
+    SET_NONZERO(message, fence, child_fencing_token(child));
+    SET_NONZERO(message, pid, child->pid);
+    SET_NONZERO(message, started_at, child->started_at_ms);
+    SET_NONZERO(message, restart_at, child->rare->restart_at_ms);
     if (child->node != NULL && node != NULL) {
         message->address = node->registration->address;
         MESSAGE_SET(message, containment, node->registration->containment);
@@ -161,8 +151,7 @@ static void fill_runs(const struct child_record *child, Brood__Child *message)
 {
     message->run = (Brood__Run *)child_newest_run(child);
     message->failed_run = (Brood__Run *)child_run(child, child->rare->failed_run);
-    message->has_succeeded_at = child->rare->succeeded_at_ms != 0;
-    message->succeeded_at = child->rare->succeeded_at_ms;
+    SET_NONZERO(message, succeeded_at, child->rare->succeeded_at_ms);
 }
 
 /* Returns `status`, or NULL if the child has no schedule. */
@@ -182,8 +171,7 @@ static Brood__ScheduleStatus *fill_schedule(const struct child_record *child,
     return status;
 }
 
-char *render_child_text(const struct child_record *child, const struct node_record *node,
-                        size_t *size)
+char *render_child_text(const struct child_record *child, const struct node_record *node)
 {
     Brood__Child message = BROOD__CHILD__INIT;
     Brood__LastExit last_exit;
@@ -219,9 +207,8 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     }
     MESSAGE_SET(&message, ready, is_ready(child));
     if (child->rare->status_text != NULL) message.status_text = child->rare->status_text;
-    message.has_create_index = message.has_modify_index = true;
-    message.create_index = child->create_index;
-    message.modify_index = child->modify_index;
+    MESSAGE_SET(&message, create_index, child->create_index);
+    MESSAGE_SET(&message, modify_index, child->modify_index);
     message.limits_in_force = child->rare->limits_in_force;
     message.n_limits_in_force = child->rare->n_limits_in_force;
     message.has_failure = child->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
@@ -247,13 +234,12 @@ char *render_child_text(const struct child_record *child, const struct node_reco
     message.binding = fill_binding(child, &binding);
     fill_runs(child, &message);
     message.schedule = fill_schedule(child, &schedule);
-    char *text = json_encode_text(&message.base, size);
+    char *text = json_encode_text(&message.base, NULL);
     arena_end(&arena);
     return text;
 }
 
-char *render_name_text(const struct child_record *child, const struct node_record *node,
-                       size_t *size)
+char *render_name_text(const struct child_record *child, const struct node_record *node)
 {
     Brood__Name message = BROOD__NAME__INIT;
     g_autofree Brood__PortEntry *ports = g_new(Brood__PortEntry, child->port_count + 1);
@@ -266,23 +252,18 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.address = child->node != NULL && node != NULL ? node->registration->address : NULL;
     message.n_ports = child->port_count;
     message.ports = pointers;
-    message.has_epoch = child->epoch != 0;
-    message.epoch = child->epoch;
-    message.has_fence = child_fencing_token(child) != 0;
-    message.fence = child_fencing_token(child);
-    message.has_pid = child->pid != 0;
-    message.pid = child->pid;
+    SET_NONZERO(&message, epoch, child->epoch);
+    SET_NONZERO(&message, fence, child_fencing_token(child));
+    SET_NONZERO(&message, pid, child->pid);
     MESSAGE_SET(&message, state, child->state);
     MESSAGE_SET(&message, ready, is_ready(child));
-    Brood__ChildSpec *spec = spec_unpack(child->spec);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
-    char *text = json_encode_text(&message.base, size);
-    message_free(spec);
-    return text;
+    return json_encode_text(&message.base, NULL);
 }
 
-char *render_external_name(const struct name_record *record, size_t *size)
+char *render_external_name(const struct name_record *record)
 {
     Brood__Name message = BROOD__NAME__INIT;
 
@@ -292,32 +273,30 @@ char *render_external_name(const struct name_record *record, size_t *size)
     message.ports = record->spec->ports;
     message.n_meta = record->spec->n_meta;
     message.meta = record->spec->meta;
-    message.has_ttl_ms = message.has_external = true;
-    message.ttl_ms = record->spec->ttl_ms;
-    message.external = true;
+    MESSAGE_SET(&message, ttl_ms, record->spec->ttl_ms);
+    MESSAGE_SET(&message, external, true);
     /* An external name counts as ready for as long as it is refreshed. */
-    message.has_state = message.has_ready = true;
-    message.state = BROOD__CHILD_STATE__RUNNING;
-    message.ready = true;
-    return json_encode_text(&message.base, size);
+    MESSAGE_SET(&message, state, BROOD__CHILD_STATE__RUNNING);
+    MESSAGE_SET(&message, ready, true);
+    return json_encode_text(&message.base, NULL);
 }
 
 const char *render_child(const struct child_record *child, const struct node_record *node,
-                         size_t *size, bool *cached)
+                         bool *cached)
 {
-    return render_cached(&child->rendered_child, child, node, render_child_text, size, cached);
+    return render_cached(&child->rendered_child, child, node, render_child_text, cached);
 }
 
 const char *render_name(const struct child_record *child, const struct node_record *node,
-                        size_t *size, bool *cached)
+                        bool *cached)
 {
-    return render_cached(&child->rendered_name, child, node, render_name_text, size, cached);
+    return render_cached(&child->rendered_name, child, node, render_name_text, cached);
 }
 
 /* ------------------------------------------------------------------ the others */
 
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
-                  int64_t lease_remaining_ms, size_t *size)
+                  int64_t lease_remaining_ms)
 {
     struct node_memory memory = state_node_memory(state, node);
     Brood__Node message = BROOD__NODE__INIT;
@@ -328,59 +307,38 @@ char *render_node(const struct state *state, const struct node_record *node, con
     bool aside = node->aside_reason != NULL;
     message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
     if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
-    message.has_eligible = message.has_set_aside = message.has_penalty = true;
-    message.eligible =
-        node->eligible && (!aside || node_is_flapping(node)) && !node->draining && !node->leaving;
-    message.set_aside = aside;
-    message.penalty = state_node_penalty(state, node->name, NULL, state_at_ms(state));
-    message.has_drain_deadline_at = node->drain_until_ms != 0;
-    message.drain_deadline_at = node->drain_until_ms;
+    MESSAGE_SET(&message, eligible,
+                node->eligible && (!aside || node_is_flapping(node)) && !node->draining &&
+                    !node->leaving);
+    MESSAGE_SET(&message, set_aside, aside);
+    MESSAGE_SET(&message, penalty, state_node_penalty(state, node->name, NULL, state_at_ms(state)));
+    SET_NONZERO(&message, drain_deadline_at, node->drain_until_ms);
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;
     message.lease_remaining_ms = lease_remaining_ms;
     MESSAGE_SET(&message, children, (uint32_t)state_node_child_count(state, node->name));
     MESSAGE_SET(&message, memory_committed_bytes, memory.assigned + memory.reserved);
     MESSAGE_SET(&message, session, node->session);
-    message.has_create_index = message.has_modify_index = true;
-    message.create_index = node->create_index;
-    message.modify_index = node->modify_index;
-    return json_encode_text(&message.base, size);
+    MESSAGE_SET(&message, create_index, node->create_index);
+    MESSAGE_SET(&message, modify_index, node->modify_index);
+    return json_encode_text(&message.base, NULL);
 }
 
-struct count_entries {
-    Brood__CountEntry *entries;
-    Brood__CountEntry **pointers;
-    size_t count;
-};
-
-static void add_count(struct count_entries *counts, const char *key, size_t value)
+static void add_count(GPtrArray *entries, const char *key, size_t value)
 {
-    Brood__CountEntry *entry = &counts->entries[counts->count];
-    brood__count_entry__init(entry);
-    entry->key = (char *)key;
+    Brood__CountEntry *entry = message_new(&brood__count_entry__descriptor);
+    entry->key = g_strdup(key);
     entry->value = (uint32_t)value;
-    counts->pointers[counts->count++] = entry;
+    g_ptr_array_add(entries, entry);
 }
 
 /* In the order of their names. */
-static void add_node_counts(struct count_entries *counts, GHashTable *by_node)
+static void add_node_counts(GPtrArray *entries, GHashTable *by_node)
 {
     guint count;
     g_autofree gpointer *nodes = g_hash_table_get_keys_as_array(by_node, &count);
     qsort(nodes, count, sizeof *nodes, compare_strings);
     for (guint i = 0; i < count; i++)
-        add_count(counts, nodes[i], GPOINTER_TO_SIZE(g_hash_table_lookup(by_node, nodes[i])));
-}
-
-static struct count_entries count_entries_new(size_t size)
-{
-    return (struct count_entries){.entries = g_new(Brood__CountEntry, size + 1),
-                                  .pointers = g_new(Brood__CountEntry *, size + 1)};
-}
-
-static void count_entries_clear(struct count_entries *counts)
-{
-    g_free(counts->entries);
-    g_free(counts->pointers);
+        add_count(entries, nodes[i], GPOINTER_TO_SIZE(g_hash_table_lookup(by_node, nodes[i])));
 }
 
 static void show_plan(const struct supervisor_record *supervisor,
@@ -388,20 +346,18 @@ static void show_plan(const struct supervisor_record *supervisor,
 {
     plan->step = (char *)(supervisor->step == SIBLINGS_STOPPING ? "stopping" : "starting");
     plan->reason = supervisor->restart_reason;
-    plan->has_begun_at = plan->has_waiting = true;
-    plan->begun_at = supervisor->restart_begun_ms;
-    plan->waiting = counts->waiting;
+    MESSAGE_SET(plan, begun_at, supervisor->restart_begun_ms);
+    MESSAGE_SET(plan, waiting, counts->waiting);
 }
 
 char *render_supervisor(const struct supervisor_record *supervisor,
-                        const struct supervisor_counts *counts, char **order, size_t *size)
+                        const struct supervisor_counts *counts, char **order)
 {
     Brood__Supervisor message = BROOD__SUPERVISOR__INIT;
     Brood__Supervisor__Counts shown = BROOD__SUPERVISOR__COUNTS__INIT;
     Brood__Supervisor__Plan plan = BROOD__SUPERVISOR__PLAN__INIT;
-    size_t nodes = counts->by_node != NULL ? g_hash_table_size(counts->by_node) : 0;
-    struct count_entries by_state = count_entries_new(CHILD_STATES);
-    struct count_entries by_node = count_entries_new(nodes);
+    g_autoptr(GPtrArray) by_state = g_ptr_array_new_with_free_func(message_free);
+    g_autoptr(GPtrArray) by_node = g_ptr_array_new_with_free_func(message_free);
 
     message_borrow_fields(&message.base, &supervisor->spec->base);
     message.reason = supervisor->reason;
@@ -413,53 +369,40 @@ char *render_supervisor(const struct supervisor_record *supervisor,
     }
     for (int i = 0; i < CHILD_STATES; i++)
         if (counts->by_state[i] > 0)
-            add_count(&by_state, render_child_state((Brood__ChildState)i), counts->by_state[i]);
-    if (nodes > 0) add_node_counts(&by_node, counts->by_node);
-    shown.by_state = by_state.pointers;
-    shown.n_by_state = by_state.count;
-    shown.by_node = by_node.pointers;
-    shown.n_by_node = by_node.count;
-    shown.has_specs = shown.has_active = shown.has_stopped = shown.has_failed = true;
-    shown.specs = counts->specs;
-    shown.active = counts->active;
-    shown.stopped = counts->stopped;
-    shown.failed = counts->failed;
+            add_count(by_state, render_child_state((Brood__ChildState)i), counts->by_state[i]);
+    if (counts->by_node != NULL) add_node_counts(by_node, counts->by_node);
+    shown.by_state = (Brood__CountEntry **)by_state->pdata;
+    shown.n_by_state = by_state->len;
+    shown.by_node = (Brood__CountEntry **)by_node->pdata;
+    shown.n_by_node = by_node->len;
+    MESSAGE_SET(&shown, specs, counts->specs);
+    MESSAGE_SET(&shown, active, counts->active);
+    MESSAGE_SET(&shown, stopped, counts->stopped);
+    MESSAGE_SET(&shown, failed, counts->failed);
     message.counts = &shown;
-    message.has_create_index = message.has_modify_index = true;
-    message.create_index = supervisor->create_index;
-    message.modify_index = supervisor->modify_index;
-    char *text = json_encode_text(&message.base, size);
-    count_entries_clear(&by_state);
-    count_entries_clear(&by_node);
-    return text;
+    MESSAGE_SET(&message, create_index, supervisor->create_index);
+    MESSAGE_SET(&message, modify_index, supervisor->modify_index);
+    return json_encode_text(&message.base, NULL);
 }
 
-char *render_group(const char *name, size_t members, size_t running, size_t *size)
+char *render_group(const char *name, size_t members, size_t running)
 {
     Brood__Group message = BROOD__GROUP__INIT;
 
     message.name = (char *)name;
-    message.has_members = message.has_running = true;
-    message.members = (uint32_t)members;
-    message.running = (uint32_t)running;
-    return json_encode_text(&message.base, size);
+    MESSAGE_SET(&message, members, (uint32_t)members);
+    MESSAGE_SET(&message, running, (uint32_t)running);
+    return json_encode_text(&message.base, NULL);
 }
 
-char *render_event(const struct event *event, size_t *size)
+char *render_event(const struct event *event)
 {
     Brood__Event message;
     event_to_message(event, &message);
-    return json_encode_text(&message.base, size);
+    return json_encode_text(&message.base, NULL);
 }
 
 const char *render_child_state(Brood__ChildState state)
 {
     return json_enum_name(&brood__child_state__descriptor, (int)state);
-}
-
-int render_child_state_from_name(const char *name)
-{
-    for (int state = 0; state < CHILD_STATES; state++)
-        if (strcmp(render_child_state((Brood__ChildState)state), name) == 0) return state;
-    return -1;
 }

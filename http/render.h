@@ -19,28 +19,24 @@ GArray *child_views_new(void);
 /* With `*cached` the text is cached in the record and lives as long as that; otherwise the caller
  * frees it with g_free. `node` is the child's, or NULL. */
 typedef const char *child_renderer(const struct child_record *child, const struct node_record *node,
-                                   size_t *size, bool *cached);
+                                   bool *cached);
 child_renderer render_child, render_name;
 /* New text, for g_free. For lists, which would otherwise leave a kilobyte cached in every record.
  */
-char *render_child_text(const struct child_record *child, const struct node_record *node,
-                        size_t *size);
-char *render_name_text(const struct child_record *child, const struct node_record *node,
-                       size_t *size);
-char *render_external_name(const struct name_record *record, size_t *size);
+char *render_child_text(const struct child_record *child, const struct node_record *node);
+char *render_name_text(const struct child_record *child, const struct node_record *node);
+char *render_external_name(const struct name_record *record);
 
 /* With the read lock held. `stall` is the reason where the state has none, or NULL;
  * `lease_remaining_ms` -1: not known. */
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
-                  int64_t lease_remaining_ms, size_t *size);
+                  int64_t lease_remaining_ms);
 /* With the read lock held, because `counts` points into the state. `order` may be NULL. */
 char *render_supervisor(const struct supervisor_record *supervisor,
-                        const struct supervisor_counts *counts, char **order, size_t *size);
-char *render_group(const char *name, size_t members, size_t running, size_t *size);
-char *render_event(const struct event *event, size_t *size);
+                        const struct supervisor_counts *counts, char **order);
+char *render_group(const char *name, size_t members, size_t running);
+char *render_event(const struct event *event);
 
 const char *render_child_state(Brood__ChildState state);
-/* -1 when there is no such state. */
-int render_child_state_from_name(const char *name);
 
 #endif

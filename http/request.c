@@ -11,6 +11,7 @@
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
@@ -383,14 +384,6 @@ cJSON *request_parse_body(struct request *request)
     return body;
 }
 
-bool request_check_json(struct request *request)
-{
-    cJSON *body = request_parse_body(request);
-    if (body == NULL) return false;
-    cJSON_Delete(body);
-    return true;
-}
-
 uint64_t request_age_ms(const struct request *request)
 {
     return (uv_hrtime() - request->started_ns) / 1000000;
@@ -399,11 +392,9 @@ uint64_t request_age_ms(const struct request *request)
 bool request_check_empty(struct request *request)
 {
     if (request->body == NULL) return true;
-    cJSON *body = request_parse_body(request);
+    g_autoptr(cJSON) body = request_parse_body(request);
     if (body == NULL) return false;
-    bool empty = cJSON_IsObject(body) && body->child == NULL;
-    cJSON_Delete(body);
-    return empty ||
+    return (cJSON_IsObject(body) && body->child == NULL) ||
            response_problem(request, FAULT_INVALID, "", "this request does not accept a body");
 }
 
@@ -547,11 +538,11 @@ static bool parse_etag(const char *text, uint64_t *index)
     return *end == '\0';
 }
 
-bool request_condition(struct request *request, Brood__Condition *storage,
-                       Brood__Condition **condition)
+bool request_condition(struct request *request, Brood__Condition **condition)
 {
     const char *match = request_header(request, MHD_HTTP_HEADER_IF_MATCH);
     const char *none_match = request_header(request, MHD_HTTP_HEADER_IF_NONE_MATCH);
+    Brood__Condition *storage = &request->condition;
     uint64_t index = 0;
 
     *condition = NULL;

@@ -90,8 +90,9 @@ struct request {
     void *data; /* see request_set_data */
     GDestroyNotify data_free;
 
-    char *owned_name; /* see request_set_name */
-    char *raw;        /* the target as it came, for forwarding */
+    Brood__Condition condition; /* see request_condition */
+    char *owned_name;           /* see request_set_name */
+    char *raw;                  /* the target as it came, for forwarding */
     char parsed[];
 };
 
@@ -132,8 +133,6 @@ void *request_decode_tolerant(struct request *request, const ProtobufCMessageDes
 /* The body as a tree for cJSON_Delete; a missing body is an error. NULL after responding with a
  * problem. */
 cJSON *request_parse_body(struct request *request);
-/* The same, without keeping the tree. */
-bool request_check_json(struct request *request);
 
 /* Since its first line was read. */
 uint64_t request_age_ms(const struct request *request);
@@ -164,10 +163,9 @@ void request_renew(struct request *request, const char *node, const Brood__Lease
 /* The same for work of any other thread, which ends it by calling the operation's `done`. */
 struct operation *request_start_operation(struct request *request, operation_finished finished);
 
-/* Reads If-Match and If-None-Match: sets `*condition` to `storage`, or to NULL if there is neither.
+/* Reads If-Match and If-None-Match: sets `*condition`, which the request owns; NULL with neither.
  * The state machine evaluates it. False after responding with a problem. */
-bool request_condition(struct request *request, Brood__Condition *storage,
-                       Brood__Condition **condition);
+bool request_condition(struct request *request, Brood__Condition **condition);
 /* Proposes the command, which stays the caller's, with the request's Idempotency-Key; with ?dry_run
  * only tries it. Then responds with a refusal, or calls `done`, which borrows the result. */
 void request_write(struct request *request, Brood__Command *command, write_done done);

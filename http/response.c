@@ -61,11 +61,11 @@ static bool is_known(const struct request *request)
 }
 
 /* Takes ownership of `text`. */
-static char *indent_if_pretty(const struct request *request, char *text, size_t *size)
+static char *indent_if_pretty(const struct request *request, char *text)
 {
     if (!request->pretty) return text;
     g_autofree char *compact = text;
-    return json_text_indent(compact, *size, size);
+    return json_text_indent(compact, strlen(compact), &(size_t){0});
 }
 
 static void finish(struct request *request, unsigned status, const char *type,
@@ -107,51 +107,41 @@ void response_empty(struct request *request, unsigned status)
            MHD_create_response_from_buffer(0, (void *)"", MHD_RESPMEM_PERSISTENT));
 }
 
-void response_text(struct request *request, unsigned status, const char *type, char *text,
-                   size_t size)
+void response_text(struct request *request, unsigned status, const char *type, char *text)
 {
     finish(request, status, type,
-           MHD_create_response_from_buffer_with_free_callback(size, text, g_free));
+           MHD_create_response_from_buffer_with_free_callback(strlen(text), text, g_free));
 }
 
-void response_json(struct request *request, unsigned status, char *text, size_t size)
+void response_json(struct request *request, unsigned status, char *text)
 {
     if (is_known(request)) {
         g_free(text);
         response_empty(request, MHD_HTTP_NOT_MODIFIED);
         return;
     }
-    text = indent_if_pretty(request, text, &size);
-    response_text(request, status, "application/json", text, size);
+    response_text(request, status, "application/json", indent_if_pretty(request, text));
 }
 
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message)
 {
-    size_t size = 0;
-    char *text = json_encode_text(message, &size);
-    response_json(request, status, text, size);
-}
-
-static void release_child(void *child)
-{
-    child_unref(child);
+    response_json(request, status, json_encode_text(message, NULL));
 }
 
 void response_child(struct request *request, unsigned status, struct child_view view,
                     child_renderer *render)
 {
     g_assert(view.child != NULL);
-    size_t size;
     bool cached;
-    char *text = (char *)render(view.child, view.node, &size, &cached);
+    char *text = (char *)render(view.child, view.node, &cached);
     request->etag = view.child->modify_index;
     if (cached && !request->pretty &&
         !is_known(request)) { /* sent from the record, without a copy */
         finish(request, status, "application/json",
                MHD_create_response_from_buffer_with_free_callback_cls(
-                   size, text, release_child, g_steal_pointer(&view.child)));
+                   strlen(text), text, (GDestroyNotify)child_unref, g_steal_pointer(&view.child)));
     } else {
-        response_json(request, status, cached ? g_strndup(text, size) : text, size);
+        response_json(request, status, cached ? g_strdup(text) : text);
     }
     child_view_clear(&view);
 }
@@ -162,6 +152,27 @@ void response_action(struct request *request, unsigned status, const char *actio
     response.name = (char *)request->arguments[0];
     response.action = (char *)action;
     response_message(request, status, &response.base);
+}
+
+void response_put_action(struct request *request, unsigned status,
+                         const struct apply_result *result)
+{
+    response_action(request, status,
+                    result->created   ? "create"
+                    : result->changed ? "update"
+                                      : "none");
+}
+
+void response_written(struct request *request, struct apply_result *result)
+{
+    (void)result;
+    response_empty(request, MHD_HTTP_NO_CONTENT);
+}
+
+void response_deleted(struct request *request, struct apply_result *result)
+{
+    if (request->dry_run) response_action(request, MHD_HTTP_OK, "delete");
+    else response_written(request, result);
 }
 
 void response_stream(struct request *request, const char *type, size_t block_size,
@@ -179,15 +190,13 @@ void response_stream(struct request *request, const char *type, size_t block_siz
 
 void response_problem_document(struct request *request, Brood__Problem problem)
 {
-    size_t size = 0;
     problem.request_id = request->id;
     const char *answer = request->maybe_delivered > 0 ? "\"unknown\"" : "\"no\"";
     Brood__JsonValue *delivered = JSON_VALUE(answer, strlen(answer));
     if (request->route != NULL && request->route->delivers) problem.delivered = delivered;
     if (request->maybe_delivered > 0) problem.retryable = false;
-    char *text = json_encode_text(&problem.base, &size);
-    text = indent_if_pretty(request, text, &size);
-    response_text(request, problem.status, PROBLEM_CONTENT_TYPE, text, size);
+    char *text = json_encode_text(&problem.base, NULL);
+    response_text(request, problem.status, PROBLEM_CONTENT_TYPE, indent_if_pretty(request, text));
 }
 
 bool response_fault(struct request *request, const struct fault *fault)
@@ -214,12 +223,11 @@ void response_refusal(struct request *request, const struct apply_result *result
     g_autofree char *text = NULL;
     Brood__Problem problem = problem_from_fault(&result->fault);
     Brood__JsonValue object = BROOD__JSON_VALUE__INIT;
-    size_t size = 0;
 
     if (result->child != NULL) {
         struct child_view view = child_view_acquire(request_read_lock(request), result->child);
         request_read_unlock(request);
-        text = render_child_text(view.child, view.node, &size);
+        text = render_child_text(view.child, view.node);
         child_view_clear(&view);
         problem.child = &object;
         request->etag = result->child->modify_index;
@@ -227,27 +235,27 @@ void response_refusal(struct request *request, const struct apply_result *result
         message_autofree Brood__Service *service =
             service_describe(request_read_lock(request), result->service);
         request_read_unlock(request);
-        text = json_encode_text(&service->base, &size);
+        text = json_encode_text(&service->base, NULL);
         problem.service = &object;
         request->etag = result->service->modify_index;
     } else if (result->supervisor != NULL) {
         struct supervisor_counts counts =
             state_supervisor_counts(request_read_lock(request), result->supervisor->name);
-        text = render_supervisor(result->supervisor, &counts, NULL, &size);
+        text = render_supervisor(result->supervisor, &counts, NULL);
         request_read_unlock(request); /* not sooner: `counts` points into the state */
         problem.supervisor = &object;
         request->etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
-        text = render_node(request_read_lock(request), result->node, NULL, -1, &size);
+        text = render_node(request_read_lock(request), result->node, NULL, -1);
         request_read_unlock(request);
         problem.node = &object;
         request->etag = result->node->modify_index;
     } else if (result->name != NULL) {
-        text = render_external_name(result->name, &size);
+        text = render_external_name(result->name);
         problem.name = &object;
         request->etag = result->name->modify_index;
     }
     request->shown_index = result->revision; /* the reads above saw a newer one */
-    object = *JSON_VALUE(text, size);
+    object = *JSON_VALUE(text, text != NULL ? strlen(text) : 0);
     response_problem_document(request, problem);
 }

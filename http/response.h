@@ -10,11 +10,17 @@
 
 /* JSON text; takes ownership of it (g_free). With request->etag set it carries an ETag, and a read
  * whose If-None-Match names it is 304. */
-void response_json(struct request *request, unsigned status, char *text, size_t size);
+void response_json(struct request *request, unsigned status, char *text);
 /* A message as JSON. */
 void response_message(struct request *request, unsigned status, const ProtobufCMessage *message);
 /* An ActionResponse: what a write does, or would do, to the object in the path. */
 void response_action(struct request *request, unsigned status, const char *action);
+/* The same for a PUT with this result: "create", "update" or "none". */
+void response_put_action(struct request *request, unsigned status,
+                         const struct apply_result *result);
+/* write_done callbacks that respond with 204. The second gives a dry run the action "delete". */
+void response_written(struct request *request, struct apply_result *result);
+void response_deleted(struct request *request, struct apply_result *result);
 /* A child with its ETag. Takes ownership of the view's references. */
 void response_child(struct request *request, unsigned status, struct child_view view,
                     child_renderer *render);
@@ -25,8 +31,7 @@ void response_stream(struct request *request, const char *type, size_t block_siz
 /* No body: 204, or 304. */
 void response_empty(struct request *request, unsigned status);
 /* Text of any type; takes ownership of it. */
-void response_text(struct request *request, unsigned status, const char *type, char *text,
-                   size_t size);
+void response_text(struct request *request, unsigned status, const char *type, char *text);
 
 /* The fault of a refused command, with the object concerned as a member of the problem. */
 void response_refusal(struct request *request, const struct apply_result *result);

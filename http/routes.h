@@ -70,9 +70,12 @@ struct route {
     bool leader_knows_more; /* needs the leader's own data, so ?consistent is forwarded too */
     /* Responds now or later. For a read, the state is as recent as the request requires. */
     void (*handle)(struct request *request);
+    int action; /* for a handler that several routes share: the `kind` of its command */
     /* Describes what a blocking query waits for; false after responding with a problem. NULL: the
      * route cannot block. */
     bool (*interest)(struct request *request, struct waiter_interest *interest);
+    enum waiter_kind waiter; /* for reading_interest, as is the next */
+    unsigned topics;
     /* For a body that is not JSON and not kept in memory: called once the headers are accepted, it
      * sets request->sink if there is a body. False with a fault. May be NULL. */
     bool (*receive)(struct request *request, struct fault *fault);

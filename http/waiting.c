@@ -121,11 +121,10 @@ static struct awaited render_awaited(struct request *request, const struct state
                                      const struct wait *wait)
 {
     const struct expectation *expected = &wait->expected;
-    size_t size;
     if (expected->goal == GOAL_DRAINED) {
         const struct node_record *node = state_node(state, expected->name);
-        return (struct awaited){
-            "node", .json = node != NULL ? render_node(state, node, NULL, -1, &size) : NULL};
+        return (struct awaited){"node",
+                                .json = node != NULL ? render_node(state, node, NULL, -1) : NULL};
     }
     if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
         return (struct awaited){
@@ -138,7 +137,7 @@ static struct awaited render_awaited(struct request *request, const struct state
         (workload.service != NULL || g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
         message_autofree Brood__Service *service = workload_describe(state, &workload);
         request->etag = service->modify_index;
-        return (struct awaited){"service", .json = json_encode_text(&service->base, &size)};
+        return (struct awaited){"service", .json = json_encode_text(&service->base, NULL)};
     }
     const struct child_record *child = state_child(state, expected->name);
     if (child == NULL) return (struct awaited){0};
@@ -147,8 +146,8 @@ static struct awaited render_awaited(struct request *request, const struct state
     if (!is_name && request->route->right == RIGHT_CALL)
         return (struct awaited){0}; /* that right does not reveal a spec */
     request->etag = child->modify_index;
-    return (struct awaited){
-        "child", .json = (is_name ? render_name_text : render_child_text)(child, node, &size)};
+    return (struct awaited){"child",
+                            .json = (is_name ? render_name_text : render_child_text)(child, node)};
 }
 
 /* `curl --retry` repeats a 504, which must not begin another deployment or run. */
@@ -199,7 +198,7 @@ static void respond_success(struct request *request, const struct wait *wait, co
     char *text =
         g_strdup_printf("%s\"outcome\":%s,\"detail\":%s%s%s}", head, outcome, detail,
                         result != NULL ? ",\"result\":" : "", result != NULL ? result : "");
-    response_json(request, wait->status, text, strlen(text));
+    response_json(request, wait->status, text);
 }
 
 static void respond_with_deployment(struct request *request, Brood__Deployment *deployment,

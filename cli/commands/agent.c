@@ -123,8 +123,7 @@ static bool open_tls(struct tls_watch **watch)
                                     .name = options.name};
     g_autoptr(GError) error = NULL;
     if (options.tls_ca == NULL || (*watch = tls_watch_open(&files, &error)) != NULL) return true;
-    command_fail(EXIT_FAILED, "%s", error->message);
-    return false;
+    return command_reject(EXIT_FAILED, "%s", error->message);
 }
 
 static bool may_give_files_to(gid_t group)
@@ -144,17 +143,15 @@ static bool resolve_log_group(void)
     if (options.log_group == NULL) return true;
     if (!g_ascii_string_to_unsigned(options.log_group, 10, 0, (gid_t)-1 - 1, &number, NULL)) {
         const struct group *group = getgrnam(options.log_group);
-        if (group == NULL) {
-            command_fail(EXIT_USAGE, "--log-group: group '%s' not found", options.log_group);
-            return false;
-        }
+        if (group == NULL)
+            return command_reject(EXIT_USAGE, "--log-group: group '%s' not found",
+                                  options.log_group);
         number = group->gr_gid;
     }
     log_gid = (gid_t)number;
     if (may_give_files_to(log_gid)) return true;
-    command_fail(EXIT_USAGE, "--log-group: the agent's user is not a member of '%s'",
-                 options.log_group);
-    return false;
+    return command_reject(EXIT_USAGE, "--log-group: the agent's user is not a member of '%s'",
+                          options.log_group);
 }
 
 /* Only warns: the administrator controls the modes of the parent directories, and an ACL may grant
@@ -175,48 +172,35 @@ static void warn_of_closed_directories(const char *directory)
 static bool check_options(void)
 {
     if (options.name == NULL) options.name = g_ascii_strdown(g_get_host_name(), -1);
-    if (!name_is_valid(options.name)) {
-        command_fail(EXIT_USAGE,
-                     "--name: invalid node name '%s': only a-z, 0-9, '.', '_' and '-' are allowed",
-                     options.name);
-        return false;
-    }
+    if (!name_is_valid(options.name))
+        return command_reject(
+            EXIT_USAGE,
+            "--name: invalid node name '%s': only a-z, 0-9, '.', '_' and '-' are allowed",
+            options.name);
     if (options.tls_ca != NULL && options.servers != NULL) {
         g_autofree char *given = options.servers;
         options.servers = endpoints_prefer_tls(given);
     }
     const char *fault = find_connection_fault();
-    if (fault != NULL) {
-        command_fail(EXIT_USAGE, "%s", fault);
-        return false;
-    }
-    if (options.data_dir == NULL) {
-        command_fail(EXIT_USAGE, "--data-dir is required");
-        return false;
-    }
-    if (options.weight < 1 || options.weight > LIMIT_NODE_WEIGHT) {
-        command_fail(EXIT_USAGE, "--weight must be between 1 and %d, not %d", LIMIT_NODE_WEIGHT,
-                     options.weight);
-        return false;
-    }
+    if (fault != NULL) return command_reject(EXIT_USAGE, "%s", fault);
+    if (options.data_dir == NULL) return command_reject(EXIT_USAGE, "--data-dir is required");
+    if (options.weight < 1 || options.weight > LIMIT_NODE_WEIGHT)
+        return command_reject(EXIT_USAGE, "--weight must be between 1 and %d, not %d",
+                              LIMIT_NODE_WEIGHT, options.weight);
     for (char **label = options.labels; label != NULL && *label != NULL; label++) {
         const char *equals = strchr(*label, '=');
-        if (equals == NULL || equals == *label) {
-            command_fail(EXIT_USAGE, "--label: invalid label '%s': expected KEY=VALUE", *label);
-            return false;
-        }
+        if (equals == NULL || equals == *label)
+            return command_reject(EXIT_USAGE, "--label: invalid label '%s': expected KEY=VALUE",
+                                  *label);
         g_autofree char *key = g_strndup(*label, (size_t)(equals - *label));
-        if (!label_is_valid(key)) {
-            command_fail(
+        if (!label_is_valid(key))
+            return command_reject(
                 EXIT_USAGE,
                 "--label: invalid key '%s': must be 1 to 63 letters, digits, '.', '_', '-' or '/'",
                 key);
-            return false;
-        }
-        if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, options.name) != 0) {
-            command_fail(EXIT_USAGE, "--label: '" LABEL_NODE "' is reserved for the node's name");
-            return false;
-        }
+        if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, options.name) != 0)
+            return command_reject(EXIT_USAGE,
+                                  "--label: '" LABEL_NODE "' is reserved for the node's name");
     }
     return resolve_log_group();
 }
@@ -372,25 +356,24 @@ static char *find_warden(GError **error)
     return path;
 }
 
-static void add(GPtrArray *arguments, const char *option, const char *value)
+static void add(GStrvBuilder *arguments, const char *option, const char *value)
 {
-    if (value == NULL) return;
-    g_ptr_array_add(arguments, g_strdup(option));
-    g_ptr_array_add(arguments, g_strdup(value));
+    if (value != NULL) g_strv_builder_add_many(arguments, option, value, NULL);
 }
 
-/* The warden's command line, with the worker's after "--"; for g_strfreev. */
-static char **warden_arguments(const char *warden, const char *program)
+/* The warden's command line, with the worker's after "--"; for g_strfreev. `program` is the path by
+ * which the warden starts the agent. NULL with an error. */
+static char **warden_arguments(const char *program, GError **error)
 {
-    GPtrArray *arguments = g_ptr_array_new();
-    g_ptr_array_add(arguments, g_strdup(warden));
+    g_autofree char *warden = find_warden(error);
+    if (warden == NULL) return NULL;
+    g_autoptr(GStrvBuilder) arguments = g_strv_builder_new();
+    g_strv_builder_add(arguments, warden);
     add(arguments, "--name", options.name);
     add(arguments, "--data-dir", options.data_dir);
     add(arguments, "--pid-file", options.warden_pid_file);
     add(arguments, "--watchdog", options.watchdog);
-    g_ptr_array_add(arguments, g_strdup("--"));
-    g_ptr_array_add(arguments, g_strdup(program));
-    g_ptr_array_add(arguments, g_strdup("agent-worker"));
+    g_strv_builder_add_many(arguments, "--", program, "agent-worker", NULL);
     add(arguments, "--name", options.name);
     add(arguments, "--servers", options.servers);
     add(arguments, "--data-dir", options.data_dir);
@@ -399,7 +382,7 @@ static char **warden_arguments(const char *warden, const char *program)
     add(arguments, "--tls-ca", options.tls_ca);
     add(arguments, "--tls-cert", options.tls_cert);
     add(arguments, "--tls-key", options.tls_key);
-    if (options.insecure) g_ptr_array_add(arguments, g_strdup("--insecure"));
+    if (options.insecure) g_strv_builder_add(arguments, "--insecure");
     for (char **label = options.labels; label != NULL && *label != NULL; label++)
         add(arguments, "--label", *label);
     add(arguments, "--secrets-key-file", options.secrets_key_file);
@@ -408,7 +391,7 @@ static char **warden_arguments(const char *warden, const char *program)
     add(arguments, "--stop-within", stop_within);
     g_autofree char *cache_size = g_strdup_printf("%" G_GUINT64_FORMAT, options.cache_bytes);
     add(arguments, "--artifact-cache-size", cache_size);
-    if (options.log_journal) g_ptr_array_add(arguments, g_strdup("--log-journal"));
+    if (options.log_journal) g_strv_builder_add(arguments, "--log-journal");
     /* As a number, so that a restart of the worker does not depend on the name service. */
     g_autofree char *log_group = g_strdup_printf("%u", (unsigned)log_gid);
     add(arguments, "--log-group", options.log_group != NULL ? log_group : NULL);
@@ -417,8 +400,7 @@ static char **warden_arguments(const char *warden, const char *program)
     add(arguments, "--agent-pid-file", options.agent_pid_file);
     add(arguments, "--warden-pid-file", options.warden_pid_file);
     add(arguments, "--watchdog", options.watchdog);
-    g_ptr_array_add(arguments, NULL);
-    return (char **)g_ptr_array_free(arguments, FALSE);
+    return g_strv_builder_end(arguments);
 }
 
 /* Returns the absolute path by which this program was started, for g_free. Symbolic links stay
@@ -434,26 +416,11 @@ static char *started_path(GError **error)
     return is_this_program ? g_steal_pointer(&path) : g_file_read_link("/proc/self/exe", error);
 }
 
-/* `program` is the path by which the warden starts the agent. Returns false after an error
- * message. */
-static bool make_warden_arguments(const char *program, char ***arguments)
-{
-    g_autoptr(GError) error = NULL;
-    g_autofree char *warden = find_warden(&error);
-    if (error != NULL) {
-        command_fail(EXIT_FAILED, "%s", error->message);
-        return false;
-    }
-    *arguments = warden_arguments(warden, program);
-    return true;
-}
-
 /* ---------------------------------------------------------------- the commands */
 
 static int run_agent(const struct invocation *call)
 {
     (void)call;
-    char **arguments = NULL;
     if (!prepare_options()) return EXIT_USAGE;
     struct tls_watch *tls = NULL;
     if (!open_tls(&tls)) return EXIT_FAILED; /* the warden would start the agent again and again */
@@ -472,13 +439,11 @@ static int run_agent(const struct invocation *call)
     if (exit_code != EXIT_DONE) return exit_code;
     g_autoptr(GError) error = NULL;
     g_autofree char *program = started_path(&error);
-    if (program == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    if (!make_warden_arguments(program, &arguments)) return EXIT_FAILED;
+    g_auto(GStrv) arguments = program != NULL ? warden_arguments(program, &error) : NULL;
+    if (arguments == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     log_flush();
     execv(arguments[0], arguments);
-    exit_code = command_fail(EXIT_FAILED, "cannot start %s: %s", arguments[0], g_strerror(errno));
-    g_strfreev(arguments);
-    return exit_code;
+    return command_fail(EXIT_FAILED, "cannot start %s: %s", arguments[0], g_strerror(errno));
 }
 
 const struct command agent_command = {
@@ -552,12 +517,13 @@ static int check_worker(const struct agent_options *settings)
 static int run_agent_worker(const struct invocation *call)
 {
     (void)call;
-    char **warden = NULL;
+    g_autoptr(GError) error = NULL;
     if (!prepare_options()) return EXIT_USAGE;
     g_autofree char *token = NULL;
     if (!node_token_read(options.data_dir, &token)) return EXIT_FAILED;
     /* The warden passes the installed path as argv[0], also when it runs the previous binary. */
-    if (!make_warden_arguments(program_invocation_name, &warden)) return EXIT_FAILED;
+    g_auto(GStrv) warden = warden_arguments(program_invocation_name, &error);
+    if (warden == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     signal(SIGPIPE, SIG_IGN);
     g_autofree char *libexec = g_path_get_dirname(warden[0]);
     g_autofree char *unpacker = g_build_filename(libexec, "brood-unpack", NULL);
@@ -584,7 +550,6 @@ static int run_agent_worker(const struct invocation *call)
     if (open_tls(&settings.tls))
         exit_code = only_checks ? check_worker(&settings) : agent_main(&settings);
     tls_watch_close(settings.tls);
-    g_strfreev(warden);
     return exit_code;
 }
 

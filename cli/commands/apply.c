@@ -65,9 +65,7 @@ static const struct column plan_columns[] = {
 static void print_plan(const cJSON *report)
 {
     g_autoptr(GString) remarks = g_string_new(NULL);
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(report, "plan"))
-    {
+    JSON_EACH (step, json_member(report, "plan")) {
         if (json_string(step, "reason") == NULL) continue;
         g_string_append_printf(remarks, "%s%s: %s\n", json_string(step, "name"),
                                json_true(step, "moves") ? " moves" : "",
@@ -76,8 +74,7 @@ static void print_plan(const cJSON *report)
     show_table(columns_table(plan_columns, json_member(report, "plan")));
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
            plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
-    cJSON_ArrayForEach(step, json_member(report, "supervisors"))
-    {
+    JSON_EACH (step, json_member(report, "supervisors")) {
         if (!json_is(step, "action", "none"))
             printf("; supervisor %s: %s", name_of(step), json_string_or_empty(step, "action"));
     }
@@ -120,10 +117,9 @@ static int apply(struct api *api, const struct manifest_set *set, int64_t deadli
     else if (output_is_for_people() && !options.dry_run)
         printf("Not waiting for the rollout; run 'brood ps' or 'brood deployments watch %s'\n", id);
     cJSON_AddNumberToObject(report, "exit_code", exit_code);
-    const cJSON *step = NULL;
     if (global_options.output == OUTPUT_JSON) show_json(report);
     if (global_options.output == OUTPUT_NAME)
-        cJSON_ArrayForEach(step, json_member(report, "plan"))
+        JSON_EACH (step, json_member(report, "plan"))
             puts(json_string_or_empty(step, "name"));
     return exit_code;
 }

@@ -102,14 +102,10 @@ static int run_blobs_remove(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
     for (int i = 0; i < call->count; i++) {
-        g_autofree char *path = api_path("/v1/blobs/", call->arguments[i], "");
         g_auto(api_response) response = {0};
-        if (!api_send(call->api, &(struct api_request){.method = "DELETE", .path = path},
-                      &response))
+        if (!api_call(call->api, "DELETE", "/v1/blobs/{}", call->arguments[i], NULL, &response))
             exit_code = api_fail(&response);
-        else if (global_options.output == OUTPUT_JSON)
-            printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", call->arguments[i]);
-        else if (global_options.output == OUTPUT_NAME) puts(call->arguments[i]);
+        else if (!output_is_for_people()) show_action(call->arguments[i], "delete", "removed");
     }
     return exit_code;
 }

@@ -1,7 +1,6 @@
 /* start, stop, restart, move, rm, signal, reload: operations on services and children by name. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "cli/output/table.h"
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
@@ -95,9 +94,9 @@ static void show_replicas(struct api *api, const struct resource *resource)
 {
     g_autofree char *path = resource_replicas_path(resource);
     g_auto(api_response) list = {0};
-    const cJSON *replica = NULL;
     if (!pages_get(api, path, 0, 0, &list)) return;
-    cJSON_ArrayForEach(replica, pages_items(&list)) show_state_line(name_of(replica), replica);
+    JSON_EACH (replica, pages_items(&list))
+        show_state_line(name_of(replica), replica);
 }
 
 static void show_result(struct api *api, const struct pending *pending, const struct action *action)
@@ -153,11 +152,9 @@ static int send_and_await(struct api *api, char **names, int count, const struct
     return worst;
 }
 
-static int run_start(const struct invocation *call)
+static int run_action(const struct invocation *call)
 {
-    static const struct action action = {
-        .method = "POST", .suffix = "/start", .accepted = "start requested", .goal = GOAL_RUNNING};
-    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
+    return send_and_await(call->api, call->arguments, call->count, call->command->data, NULL);
 }
 
 const struct command start_command = {
@@ -168,15 +165,9 @@ const struct command start_command = {
         "Starts children that were stopped or have exited, or all replicas of a service.",
     .arguments = {1, UNLIMITED},
     .options = {action_options},
-    .run = run_start,
+    .run = run_action,
+    .data = &(const struct action){"POST", "/start", "start requested", GOAL_RUNNING},
 };
-
-static int run_stop(const struct invocation *call)
-{
-    static const struct action action = {
-        .method = "POST", .suffix = "/stop", .accepted = "stop requested", .goal = GOAL_STOPPED};
-    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
-}
 
 const struct command stop_command = {
     .name = "stop",
@@ -187,15 +178,13 @@ const struct command stop_command = {
         "stay stopped until 'brood start'.",
     .arguments = {1, UNLIMITED},
     .options = {action_options},
-    .run = run_stop,
+    .run = run_action,
+    .data = &(const struct action){"POST", "/stop", "stop requested", GOAL_STOPPED},
 };
 
 static int restart_children(struct api *api, GPtrArray *names)
 {
-    static const struct action action = {.method = "POST",
-                                         .suffix = "/restart",
-                                         .accepted = "restart requested",
-                                         .goal = GOAL_RUNNING};
+    static const struct action action = {"POST", "/restart", "restart requested", GOAL_RUNNING};
     return send_and_await(api, (char **)names->pdata, (int)names->len, &action,
                           options.discard_state ? "{\"discard_state\":true}" : NULL);
 }
@@ -242,8 +231,7 @@ const struct command restart_command = {
 
 static int run_move(const struct invocation *call)
 {
-    static const struct action action = {
-        .method = "POST", .suffix = "/move", .accepted = "move requested", .goal = GOAL_MOVED};
+    static const struct action action = {"POST", "/move", "move requested", GOAL_MOVED};
     if (call->count == 2 && options.node != NULL)
         return command_fail(EXIT_USAGE, "the NODE argument and --to cannot be used together");
     const char *node = call->count == 2 ? call->arguments[1] : options.node;
@@ -268,13 +256,6 @@ const struct command move_command = {
     .run = run_move,
 };
 
-static int run_remove(const struct invocation *call)
-{
-    static const struct action action = {
-        .method = "DELETE", .suffix = "", .accepted = "removal requested", .goal = GOAL_REMOVED};
-    return send_and_await(call->api, call->arguments, call->count, &action, NULL);
-}
-
 static const struct cli_option remove_options[] = {
     {"purge", 0, OPTION_FLAG(&options.purge), "Erase the specs and secrets; this cannot be undone"},
     {0},
@@ -289,7 +270,8 @@ const struct command remove_command = {
         "has deployed NAME, 'brood rollback NAME' restores it within 24 hours.",
     .arguments = {1, UNLIMITED},
     .options = {remove_options, action_options},
-    .run = run_remove,
+    .run = run_action,
+    .data = &(const struct action){"DELETE", "", "removal requested", GOAL_REMOVED},
 };
 
 static int run_signal(const struct invocation *call)
@@ -307,11 +289,9 @@ static int run_signal(const struct invocation *call)
     g_autofree char *text = cJSON_PrintUnformatted(body);
     g_auto(api_response) response = {0};
     struct api_request request = {.method = "POST", .path = path, .body = text};
-    if (!api_send(call->api, &request, &response)) exit_code = api_fail(&response);
-    else if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: %s sent\n", name, signal);
-    return exit_code;
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    g_autofree char *outcome = g_strconcat(signal, " sent", NULL);
+    return show_outcome(name, response.body, outcome);
 }
 
 const struct command signal_command = {
@@ -336,10 +316,7 @@ static const struct cli_option reload_options[] = {
 
 static int run_reload(const struct invocation *call)
 {
-    static const struct action action = {.method = "POST",
-                                         .suffix = "/reload",
-                                         .accepted = "reload requested",
-                                         .goal = GOAL_RELOADED};
+    static const struct action action = {"POST", "/reload", "reload requested", GOAL_RELOADED};
     int exit_code = EXIT_DONE;
     for (int i = 0; i < call->count && exit_code == EXIT_DONE; i++)
         exit_code = send_and_await(call->api, call->arguments + i, 1, &action, NULL);

@@ -114,9 +114,11 @@ const struct command deployments_watch_command = {
     .run = run_deployments_watch,
 };
 
-static int run_deployments_pause(const struct invocation *call)
+/* `data` is the end of the path. Only a rollout that continues can be waited for. */
+static int run_steer(const struct invocation *call)
 {
-    return rollout_steer(call->api, call->arguments, "/pause", NULL, false);
+    bool waits = call->command == &deployments_resume_command && !wait_options.no_wait;
+    return rollout_steer(call->api, call->arguments, call->command->data, NULL, waits);
 }
 
 const struct command deployments_pause_command = {
@@ -126,13 +128,9 @@ const struct command deployments_pause_command = {
     .description = "Pauses a rollout. No more children are replaced until the rollout is\n"
                    "resumed.",
     .arguments = {1, UNLIMITED},
-    .run = run_deployments_pause,
+    .run = run_steer,
+    .data = "/pause",
 };
-
-static int run_deployments_resume(const struct invocation *call)
-{
-    return rollout_steer(call->api, call->arguments, "/resume", NULL, !wait_options.no_wait);
-}
 
 const struct command deployments_resume_command = {
     .name = "deployments resume",
@@ -142,13 +140,9 @@ const struct command deployments_resume_command = {
                    "'brood apply'.",
     .arguments = {1, UNLIMITED},
     .options = {rollout_wait_options},
-    .run = run_deployments_resume,
+    .run = run_steer,
+    .data = "/resume",
 };
-
-static int run_deployments_abort(const struct invocation *call)
-{
-    return rollout_steer(call->api, call->arguments, "/abort", NULL, false);
-}
 
 const struct command deployments_abort_command = {
     .name = "deployments abort",
@@ -156,7 +150,8 @@ const struct command deployments_abort_command = {
     .usage = "DEPLOYMENT... [OPTION...]",
     .description = "Aborts a rollout without rolling it back. Each child keeps its current spec.",
     .arguments = {1, UNLIMITED},
-    .run = run_deployments_abort,
+    .run = run_steer,
+    .data = "/abort",
 };
 
 /* ---------------------------------------------------------------- promote */

@@ -256,10 +256,8 @@ static bool dev_lock(const char *directory, int *lock)
 {
     g_autofree char *path = g_strconcat(directory, "/dev.lock", NULL);
     *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (*lock < 0) {
-        command_fail(EXIT_FAILED, "cannot open %s: %s", path, g_strerror(errno));
-        return false;
-    }
+    if (*lock < 0)
+        return command_reject(EXIT_FAILED, "cannot open %s: %s", path, g_strerror(errno));
     if (flock(*lock, LOCK_EX | LOCK_NB) == 0) return true;
     command_fail(EXIT_CONFLICT, "another 'brood dev' is already running in %s", directory);
     close(*lock);
@@ -388,22 +386,17 @@ static const struct cli_option dev_options[] = {
 
 static bool check_options(void)
 {
-    if (options.servers < 1 || options.servers > 9) {
-        command_fail(EXIT_USAGE,
-                     "--servers must be between 1 and 9 (an odd number is recommended)");
-        return false;
-    }
-    if (options.agents < 0 || options.agents > DEV_UNITS_MAX) {
-        command_fail(EXIT_USAGE, "--agents must be between 0 and %d", DEV_UNITS_MAX);
-        return false;
-    }
+    if (options.servers < 1 || options.servers > 9)
+        return command_reject(EXIT_USAGE,
+                              "--servers must be between 1 and 9 (an odd number is recommended)");
+    if (options.agents < 0 || options.agents > DEV_UNITS_MAX)
+        return command_reject(EXIT_USAGE, "--agents must be between 0 and %d", DEV_UNITS_MAX);
     int blocks = MAX(options.servers, options.agents);
-    if (options.http_port < 1 || options.http_port + DEV_BLOCK * blocks > 65535) {
-        command_fail(EXIT_USAGE,
-                     "invalid --http-port %d: all ports of the cluster must be between 1 and 65535",
-                     options.http_port);
-        return false;
-    }
+    if (options.http_port < 1 || options.http_port + DEV_BLOCK * blocks > 65535)
+        return command_reject(
+            EXIT_USAGE,
+            "invalid --http-port %d: all ports of the cluster must be between 1 and 65535",
+            options.http_port);
     return true;
 }
 

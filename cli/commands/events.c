@@ -70,19 +70,13 @@ static void on_events(const char *bytes, size_t size, void *data)
 
 static char *events_path(const struct events *events)
 {
-    GString *path = g_string_new("/v1/events?");
-    if (events->has_after)
-        g_string_append_printf(path, "after=%" G_GUINT64_FORMAT "&", events->after);
-    if (options.topic != NULL) {
-        g_autofree char *topic = url_encode(options.topic);
-        g_string_append_printf(path, "topic=%s&", topic);
-    }
-    if (options.name != NULL) {
-        g_autofree char *name = url_encode(options.name);
-        g_string_append_printf(path, "name=%s&", name);
-    }
-    g_string_append(path, options.follow ? "follow=true" : "follow=false");
-    return g_string_free(path, FALSE);
+    g_autofree char *after = g_strdup_printf("%" G_GUINT64_FORMAT, events->after);
+    const struct api_filter filters[] = {{"after", events->has_after ? after : NULL},
+                                         {"topic", options.topic},
+                                         {"name", options.name},
+                                         {"follow", options.follow ? "true" : "false"},
+                                         {0}};
+    return api_list_path("/v1/events", filters);
 }
 
 /* With --follow, resumes on another server after a failure: all servers have the same events at the
@@ -115,18 +109,12 @@ static int read_events(struct api *api, struct events *events)
 
 static int run_events(const struct invocation *call)
 {
-    struct events events = {0};
-    if (options.after != NULL) {
-        if (!g_ascii_string_to_unsigned(options.after, 10, 0, G_MAXUINT64, &events.after, NULL))
-            return command_fail(EXIT_USAGE, "--after: invalid index '%s'", options.after);
-        events.has_after = true;
-    }
-    events.line = g_string_new(NULL);
-    events.output = g_string_new(NULL);
-    int exit_code = read_events(call->api, &events);
-    g_string_free(events.line, TRUE);
-    g_string_free(events.output, TRUE);
-    return exit_code;
+    g_autoptr(GString) line = g_string_new(NULL), output = g_string_new(NULL);
+    struct events events = {.line = line, .output = output, .has_after = options.after != NULL};
+    if (events.has_after &&
+        !g_ascii_string_to_unsigned(options.after, 10, 0, G_MAXUINT64, &events.after, NULL))
+        return command_fail(EXIT_USAGE, "--after: invalid index '%s'", options.after);
+    return read_events(call->api, &events);
 }
 
 const struct command events_command = {

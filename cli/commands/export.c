@@ -1,6 +1,7 @@
 /* export: prints the current specs as manifests for apply. */
 #include "cli/command.h"
 #include "cli/manifest/manifest_vars.h"
+#include "cli/output/show.h"
 #include "lib/model/json/yaml.h"
 #include <stdio.h>
 
@@ -26,15 +27,11 @@ static int get_manifests(struct api *api, const char *name, cJSON *manifests)
 
 static void print(const cJSON *manifests)
 {
-    const cJSON *manifest = NULL;
     if (global_options.output == OUTPUT_JSON) {
-        char *text = cJSON_PrintUnformatted(manifests);
-        puts(text);
-        cJSON_free(text);
+        show_json(manifests);
         return;
     }
-    cJSON_ArrayForEach(manifest, manifests)
-    {
+    JSON_EACH (manifest, manifests) {
         g_autofree char *text = yaml_write(manifest);
         fputs(text, stdout);
     }

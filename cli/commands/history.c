@@ -24,8 +24,9 @@ static int get_generations(struct api *api, struct resource *resource,
 {
     int exit_code = resource_resolve(api, resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *path = api_path("/v1/services/", resource->name, "/revisions");
-    return api_get(api, path, response) ? EXIT_DONE : api_fail(response);
+    return api_read(api, "/v1/services/{}/revisions", resource->name, response)
+               ? EXIT_DONE
+               : api_fail(response);
 }
 
 /* NULL after an error message. */
@@ -43,8 +44,7 @@ static const cJSON *find_generation(const struct api_response *response,
 static bool parse_generation(const char *text, uint64_t *number)
 {
     if (g_ascii_string_to_unsigned(text, 10, 0, G_MAXINT64, number, NULL)) return true;
-    command_fail(EXIT_USAGE, "invalid revision number '%s'", text);
-    return false;
+    return command_reject(EXIT_USAGE, "invalid revision number '%s'", text);
 }
 
 static cJSON *diff_of(const cJSON *from, const cJSON *to)
@@ -61,9 +61,7 @@ static void cell_changes(struct table *table, const cJSON *generation)
     g_autoptr(GString) text = g_string_new(NULL);
     if (json_number(generation, "returns_to") > 0)
         g_string_printf(text, "back to %.0f:", json_number(generation, "returns_to"));
-    const cJSON *change = NULL;
-    cJSON_ArrayForEach(change, diff)
-    {
+    JSON_EACH (change, diff) {
         g_string_append_printf(text, "%s%s", text->len > 0 ? " " : "",
                                json_string(change, "field") + 1);
     }
@@ -89,9 +87,9 @@ static void cell_deployment(struct table *table, const cJSON *generation)
  * event is no longer kept. */
 static char *find_updater(struct api *api, const char *service, const cJSON *at)
 {
-    g_autofree char *path = api_path("/v1/events?topic=service&follow=false&name=", service, "");
     g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response)) return NULL;
+    if (!api_read(api, "/v1/events?topic=service&follow=false&name={}", service, &response))
+        return NULL;
     g_auto(GStrv) lines = g_strsplit(response.body, "\n", -1);
     for (char **line = lines; *line != NULL; line++) {
         g_autoptr(cJSON) event = cJSON_Parse(*line);
@@ -130,9 +128,7 @@ static void print_history(struct api *api, const struct resource *resource, cJSO
         {"CHANGES", NULL, cell_changes},
         {0},
     };
-    cJSON *generation = NULL;
-    cJSON_ArrayForEach(generation, generations)
-    {
+    JSON_EACH (generation, generations) {
         const char *id = json_string(generation, "deployment");
         g_autofree char *path = id == NULL ? NULL : api_path("/v1/deployments/", id, "");
         g_auto(api_response) response = {0};
@@ -216,17 +212,17 @@ static cJSON *diff_of_new(const Brood__ChildSpec *spec)
     Brood__ChildSpec blank = BROOD__CHILD_SPEC__INIT;
     blank.name = spec->name;
     blank.service = spec->service;
-    cJSON *diff = spec_diff(&blank, spec), *change = NULL;
-    cJSON_ArrayForEach(change, diff) cJSON_ReplaceItemInObject(change, "from", cJSON_CreateNull());
+    cJSON *diff = spec_diff(&blank, spec);
+    JSON_EACH (change, diff)
+        cJSON_ReplaceItemInObject(change, "from", cJSON_CreateNull());
     return diff;
 }
 
 /* Returns NULL if the difference cannot be determined. */
 static cJSON *diff_of_supervisor(struct api *api, const Brood__SupervisorSpec *spec)
 {
-    g_autofree char *path = api_path("/v1/supervisors/", spec->name, "");
     g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response)) return NULL;
+    if (!api_read(api, "/v1/supervisors/{}", spec->name, &response)) return NULL;
     message_autofree ProtobufCMessage *now =
         api_decode(&response, &brood__supervisor_spec__descriptor);
     message_autofree Brood__SupervisorSpec *next = supervisor_canonical_copy(spec);
@@ -271,16 +267,13 @@ static int find_differences(const struct invocation *call, cJSON **report)
 
 static void print_differences(const cJSON *report)
 {
-    const cJSON *step = NULL;
     g_autofree char *warnings = plan_warnings(report);
     fputs(warnings, stderr);
     if (global_options.output == OUTPUT_JSON) {
         show_json(report);
     } else if (global_options.output == OUTPUT_NAME) {
-        cJSON_ArrayForEach(step, json_member(report, "plan"))
-        {
+        JSON_EACH (step, json_member(report, "plan"))
             if (!json_is(step, "action", "none")) puts(json_string_or_empty(step, "name"));
-        }
     } else {
         enum plan_style style = terminal_has_colours() ? PLAN_COLOURED : PLAN_PLAIN;
         g_autofree char *text = plan_text(report, global_options.markdown ? PLAN_MARKDOWN : style);

@@ -251,10 +251,9 @@ static Brood__Verdict__Outcome await_goal(struct api *api, const char *name, enu
 /* The spec bounds the time that a start takes. On success, `response` holds the child. */
 static bool await_ready(struct api *api, const char *name, struct api_response *response)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "");
     for (int64_t grace_end_ms = monotonic_ms() + OUTCOME_GRACE_MS;;) {
         Brood__Verdict__Outcome outcome = await_goal(api, name, GOAL_RUNNING, POLL_MS, response);
-        if (outcome == OUTCOME(SUCCEEDED)) return api_get(api, path, response);
+        if (outcome == OUTCOME(SUCCEEDED)) return api_read(api, "/v1/children/{}", name, response);
         bool is_placing = outcome == OUTCOME(UNPLACED) && monotonic_ms() < grace_end_ms;
         if (interrupted || (outcome != OUTCOME(TIMED_OUT) && !is_placing)) return false;
     }

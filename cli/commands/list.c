@@ -131,16 +131,12 @@ static void filter_by_meta(struct api_response *response)
 static void warn_of_mixed(struct api *api, const cJSON *children)
 {
     g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, children)
-    {
+    JSON_EACH (item, children)
         if (replica_service(item) != NULL) g_hash_table_add(listed, (char *)replica_service(item));
-    }
     g_auto(api_response) services = {0};
     if (g_hash_table_size(listed) == 0 || !pages_get(api, "/v1/services", 0, 0, &services)) return;
     fflush(stdout);
-    cJSON_ArrayForEach(item, pages_items(&services))
-    {
+    JSON_EACH (item, pages_items(&services)) {
         if (!json_true(item, "mixed") || !g_hash_table_contains(listed, name_of(item))) continue;
         g_autofree char *detail = service_mixed_detail(item), *advice = service_mixed_advice(item);
         fprintf(stderr, "warning: service %s has %s; %s\n", name_of(item), detail, advice);
@@ -160,9 +156,7 @@ static void fold_workers(struct api *api, cJSON *items)
         if (json_string(child, "key") != NULL)
             cJSON_Delete(cJSON_DetachItemViaPointer(items, child));
     }
-    const cJSON *service = NULL;
-    cJSON_ArrayForEach(service, pages_items(&services))
-    {
+    JSON_EACH (service, pages_items(&services)) {
         if (!json_true(service, "on_demand")) continue;
         g_autofree char *summary =
             g_strdup_printf("on demand: %.0f awake, %.0f asleep", json_number(service, "replicas"),
@@ -176,10 +170,13 @@ static void fold_workers(struct api *api, cJSON *items)
 static void print_children(struct api *api, struct api_response *response)
 {
     if (options.meta != NULL) filter_by_meta(response);
-    cJSON *items = json_member(response->json, "items"), *item = NULL;
+    cJSON *items = json_member(response->json, "items");
     switch (global_options.output) {
     case OUTPUT_JSON: printf("%s\n", response->body); break;
-    case OUTPUT_NAME: cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item)); break;
+    case OUTPUT_NAME:
+        JSON_EACH (item, items)
+            printf("%s\n", name_of(item));
+        break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: {
         struct usage_query query = {.node = options.node, .service = options.service};
@@ -235,11 +232,10 @@ const struct command ps_command = {
 /* Prints the most recent events, oldest first. */
 static void show_events(const struct api_response *response)
 {
-    const cJSON *items = pages_items(response), *event = NULL;
+    const cJSON *items = pages_items(response);
     int skip = cJSON_GetArraySize(items) - SHOWN_EVENTS;
     if (cJSON_GetArraySize(items) > 0) puts("events");
-    cJSON_ArrayForEach(event, items)
-    {
+    JSON_EACH (event, items) {
         if (skip-- > 0) continue;
         g_autofree char *text = event_line(event);
         printf("  %s\n", text);

@@ -2,7 +2,6 @@
 #include "cli/command.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
-#include "cli/wait/job.h"
 #include "cli/wait/log_follower.h"
 #include <stdio.h>
 
@@ -55,9 +54,8 @@ static bool has_finished(const cJSON *child)
  * ends cleanly. */
 static bool confirm_end(struct api *api, const char *name)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "?stale");
     g_auto(api_response) response = {0};
-    api_get(api, path, &response);
+    api_read(api, "/v1/children/{}?stale", name, &response);
     if (has_finished(response.json))
         fprintf(stderr, "brood: '%s' has %s\n", name, json_string(response.json, "state"));
     else if (response.status == 404) fprintf(stderr, "brood: '%s' was removed\n", name);
@@ -68,9 +66,8 @@ static bool confirm_end(struct api *api, const char *name)
 /* The same for --epoch: whether no process of that epoch runs any more. */
 static bool confirm_epoch_end(struct api *api, const char *name)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "?stale");
     g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response)) return response.status == 404;
+    if (!api_read(api, "/v1/children/{}?stale", name, &response)) return response.status == 404;
     return (uint64_t)json_number(response.json, "epoch") != options.epoch ||
            json_number(response.json, "pid") <= 0;
 }
@@ -161,24 +158,19 @@ static const cJSON *find_earlier_run(const cJSON *events, const char *field)
 /* A child that has moved left output on its former node: prints on stderr how to read it. */
 static void mention_earlier_run(struct api *api, const char *name)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "/events");
     g_auto(api_response) response = {0};
-    if (api_get(api, path, &response)) {
-        const cJSON *event = find_earlier_run(json_member(response.json, "items"), "node");
-        if (event != NULL) {
-            fprintf(stderr,
-                    "brood: earlier output is on node %s; run 'brood logs %s --epoch %.0f'\n",
-                    json_string(event, "node"), name, json_number(event, "epoch"));
-        }
-    }
+    if (!api_read(api, "/v1/children/{}/events", name, &response)) return;
+    const cJSON *event = find_earlier_run(json_member(response.json, "items"), "node");
+    if (event == NULL) return;
+    fprintf(stderr, "brood: earlier output is on node %s; run 'brood logs %s --epoch %.0f'\n",
+            json_string(event, "node"), name, json_number(event, "epoch"));
 }
 
 /* Turns --previous into --epoch. */
 static int find_previous_epoch(struct api *api, const char *name)
 {
-    g_autofree char *path = api_path("/v1/children/", name, "/events");
     g_auto(api_response) response = {0};
-    if (!api_get(api, path, &response)) return api_fail(&response);
+    if (!api_read(api, "/v1/children/{}/events", name, &response)) return api_fail(&response);
     const cJSON *event = find_earlier_run(json_member(response.json, "items"), "epoch");
     if (event == NULL)
         return command_fail(EXIT_NOT_FOUND, "the recent events show no earlier epoch of '%s'",
@@ -191,7 +183,9 @@ static int find_previous_epoch(struct api *api, const char *name)
 static int find_run_epoch(struct api *api, const char *name)
 {
     g_auto(api_response) run = {0};
-    if (!job_get_run(api, name, options.run, &run)) return api_fail(&run);
+    g_autofree char *path =
+        g_strdup_printf("/v1/children/{}/runs?run=%" G_GUINT64_FORMAT, options.run);
+    if (!api_read(api, path, name, &run)) return api_fail(&run);
     options.epoch = (uint64_t)json_number(run.json, "epoch");
     if (options.epoch != 0) return EXIT_DONE;
     return command_fail(EXIT_NOT_FOUND,
@@ -201,8 +195,7 @@ static int find_run_epoch(struct api *api, const char *name)
 
 static int print_output(struct api *api, const struct resource *resource, const char *query)
 {
-    g_autofree char *logs = api_path(resource->service != NULL ? "/v1/services/" : "/v1/children/",
-                                     resource->name, "/logs");
+    g_autofree char *logs = resource_path(resource, "/logs");
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "%s?%s&tail=%" G_GUINT64_FORMAT, logs, query, options.tail);
     if (options.follow) g_string_append(path, "&until_end");

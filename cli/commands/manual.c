@@ -14,17 +14,11 @@ static void add_text(const char *text)
         const char *from, *to;
     } special[] = {{"\\", "\\e"},  {"-", "\\-"},   {"'", "\\(aq"}, {"`", "\\(ga"},
                    {"^", "\\(ha"}, {"~", "\\(ti"}, {"…", "..."}};
-    while (*text != '\0') {
-        size_t i = 0;
-        while (i < G_N_ELEMENTS(special) && !g_str_has_prefix(text, special[i].from))
-            i++;
-        if (i < G_N_ELEMENTS(special)) {
-            g_string_append(page, special[i].to);
-            text += strlen(special[i].from);
-        } else {
-            g_string_append_c(page, *text++);
-        }
-    }
+    /* The backslash comes first, because the other replacements contain one. */
+    g_autoptr(GString) escaped = g_string_new(text);
+    for (size_t i = 0; i < G_N_ELEMENTS(special); i++)
+        g_string_replace(escaped, special[i].from, special[i].to, 0);
+    g_string_append(page, escaped->str);
 }
 
 static void add_bold(const char *text)
@@ -167,8 +161,7 @@ static bool save(const char *directory, const char *name)
     g_autoptr(GError) error = NULL;
     g_autofree char *path = g_strconcat(directory, "/", name, ".1", NULL);
     if (g_file_set_contents(path, page->str, (gssize)page->len, &error)) return true;
-    command_fail(EXIT_FAILED, "%s", error->message);
-    return false;
+    return command_reject(EXIT_FAILED, "%s", error->message);
 }
 
 static int run_manual(const struct invocation *call)

@@ -61,11 +61,9 @@ static const struct column member_columns[] = {
 
 static void print_published(const struct api_response *response, const char *group)
 {
-    const cJSON *failure = NULL;
     double count = json_number(response->json, "count");
     printf("%s: sent to %.0f %s\n", group, count, count == 1 ? "member" : "members");
-    cJSON_ArrayForEach(failure, json_member(response->json, "failed"))
-    {
+    JSON_EACH (failure, json_member(response->json, "failed")) {
         g_autofree char *detail = text_for_terminal(json_string(failure, "detail"));
         fprintf(stderr, "brood: %s: %s\n", json_string(failure, "name"), detail);
     }
@@ -81,9 +79,11 @@ static void print_response(const struct api_response *response, const char *name
     else printf("%s: sent\n", name);
 }
 
-static int deliver(const struct invocation *call, bool is_call)
+static int run_delivery(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
+    bool is_call = call->command == &call_command;
+    if (options.group && options.key != NULL)
+        return command_fail(EXIT_USAGE, "--group and --worker cannot be used together");
     g_autofree char *message = read_message(call->arguments[1]);
     if (message == NULL) return EXIT_FAILED;
     g_autofree char *name = url_encode(call->arguments[0]);
@@ -99,17 +99,9 @@ static int deliver(const struct invocation *call, bool is_call)
                                   .body = message,
                                   .once = true,
                                   .wait_ms = (uint64_t)options.timeout_ms};
-    if (api_send(call->api, &request, &response))
-        print_response(&response, call->arguments[0], is_call);
-    else exit_code = api_fail(&response);
-    return exit_code;
-}
-
-static int run_call(const struct invocation *call)
-{
-    if (options.group && options.key != NULL)
-        return command_fail(EXIT_USAGE, "--group and --worker cannot be used together");
-    return deliver(call, true);
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    print_response(&response, call->arguments[0], is_call);
+    return EXIT_DONE;
 }
 
 const struct command call_command = {
@@ -122,13 +114,8 @@ const struct command call_command = {
         "  brood call web '{\"type\":\"status\"}'",
     .arguments = {2, 2},
     .options = {message_options, call_options},
-    .run = run_call,
+    .run = run_delivery,
 };
-
-static int run_send(const struct invocation *call)
-{
-    return deliver(call, false);
-}
 
 const struct command send_command = {
     .name = "send",
@@ -141,5 +128,5 @@ const struct command send_command = {
         "  brood send web '{\"type\":\"reload\"}'",
     .arguments = {2, 2},
     .options = {message_options},
-    .run = run_send,
+    .run = run_delivery,
 };

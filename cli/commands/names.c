@@ -27,36 +27,19 @@ static bool add_pairs(cJSON *body, const char *field, char **pairs, bool numbers
     cJSON *object = cJSON_AddObjectToObject(body, field);
     for (char **at = pairs; at != NULL && *at != NULL; at++) {
         char *equals = strchr(*at, '='), *end = NULL;
-        if (equals == NULL || equals == *at) {
-            command_fail(EXIT_USAGE, "invalid value '%s': expected KEY=VALUE", *at);
-            return false;
-        }
+        if (equals == NULL || equals == *at)
+            return command_reject(EXIT_USAGE, "invalid value '%s': expected KEY=VALUE", *at);
         g_autofree char *key = g_strndup(*at, (gsize)(equals - *at));
         if (!numbers) {
             cJSON_AddStringToObject(object, key, equals + 1);
             continue;
         }
         long number = strtol(equals + 1, &end, 10);
-        if (equals[1] == '\0' || *end != '\0') {
-            command_fail(EXIT_USAGE, "invalid port '%s': expected LABEL=NUMBER", *at);
-            return false;
-        }
+        if (equals[1] == '\0' || *end != '\0')
+            return command_reject(EXIT_USAGE, "invalid port '%s': expected LABEL=NUMBER", *at);
         cJSON_AddNumberToObject(object, key, (double)number);
     }
     return true;
-}
-
-static char *make_body(const char *address)
-{
-    cJSON *body = cJSON_CreateObject();
-    char *text = NULL;
-    cJSON_AddStringToObject(body, "address", address);
-    cJSON_AddNumberToObject(body, "ttl_ms", (double)options.ttl_ms);
-    if (add_pairs(body, "ports", options.ports, true) &&
-        add_pairs(body, "meta", options.meta, false))
-        text = cJSON_PrintUnformatted(body);
-    cJSON_Delete(body);
-    return text;
 }
 
 static int send_and_print(struct api *api, const char *method, const char *name, const char *body,
@@ -78,12 +61,15 @@ static int send_and_print(struct api *api, const char *method, const char *name,
 static int run_register(const struct invocation *call)
 {
     static const char *const create_only[] = {"If-None-Match: *", NULL};
-    char *body = make_body(call->arguments[1]);
-    if (body == NULL) return EXIT_USAGE;
-    int exit_code = send_and_print(call->api, "PUT", call->arguments[0], body,
-                                   options.create ? create_only : NULL);
-    cJSON_free(body);
-    return exit_code;
+    g_autoptr(cJSON) json = cJSON_CreateObject();
+    cJSON_AddStringToObject(json, "address", call->arguments[1]);
+    cJSON_AddNumberToObject(json, "ttl_ms", (double)options.ttl_ms);
+    if (!add_pairs(json, "ports", options.ports, true) ||
+        !add_pairs(json, "meta", options.meta, false))
+        return EXIT_USAGE;
+    g_autofree char *body = cJSON_PrintUnformatted(json);
+    return send_and_print(call->api, "PUT", call->arguments[0], body,
+                          options.create ? create_only : NULL);
 }
 
 const struct command register_command = {
@@ -115,20 +101,13 @@ const struct command unregister_command = {
 
 static int run_whereis(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    g_autofree char *path = api_path("/v1/names/", call->arguments[0], "");
     g_auto(api_response) response = {0};
-    if (!api_get(call->api, path, &response)) {
-        exit_code = api_fail(&response);
-    } else if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", response.body);
-    } else if (global_options.output == OUTPUT_NAME) {
-        const char *node = json_string(response.json, "node");
-        printf("%s\n", node == NULL ? "" : node);
-    } else {
-        show_place(response.json);
-    }
-    return exit_code;
+    if (!api_read(call->api, "/v1/names/{}", call->arguments[0], &response))
+        return api_fail(&response);
+    if (global_options.output == OUTPUT_JSON) puts(response.body);
+    else if (output_is_for_people()) show_place(response.json);
+    else puts(json_string_or_empty(response.json, "node"));
+    return EXIT_DONE;
 }
 
 const struct command whereis_command = {

@@ -1,5 +1,6 @@
 /* next: the next due times of a cron expression or of a scheduled job. */
 #include "cli/command.h"
+#include "cli/output/human.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
 #include "lib/base/clock.h"
@@ -67,14 +68,13 @@ static int show_due_times(const char *expression, uint64_t every_ms, const char 
     if (zone == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
     uint64_t due_ms = clock_wall_ms();
     if (options.after != NULL) {
-        g_autoptr(GDateTime) after = g_date_time_new_from_iso8601(options.after, NULL);
-        if (after == NULL || g_date_time_to_unix(after) < 0)
+        int64_t after_ms = 0;
+        if (!human_parse_time(options.after, &after_ms) || after_ms < 0)
             return command_fail(EXIT_USAGE,
                                 "--after: invalid time '%s': expected a time after 1970, such as "
                                 "2027-03-27T12:00:00Z or 2027-03-27T13:00:00+01:00",
                                 options.after);
-        due_ms = (uint64_t)g_date_time_to_unix(after) * 1000 +
-                 (uint64_t)g_date_time_get_microsecond(after) / 1000;
+        due_ms = (uint64_t)after_ms;
     }
     g_autoptr(cJSON) list = cJSON_CreateObject();
     cJSON *items = cJSON_AddArrayToObject(list, "items");

@@ -50,20 +50,14 @@ static const struct column node_columns[] = {
     {0},
 };
 
-static int run_nodes(const struct invocation *call)
-{
-    return show_list(
-        call->api,
-        &(struct listing){.path = "/v1/nodes", .columns = node_columns, .problems_first = true});
-}
-
 const struct command nodes_command = {
     .name = "nodes",
     .summary = "List the nodes",
     .usage = "[OPTION...]",
     .description = "Lists the nodes, problems first. MEMORY shows the sum of the children's\n"
                    "memory limits and the node's memory capacity.",
-    .run = run_nodes,
+    .run = run_listing,
+    .data = &(const struct listing){"/v1/nodes", node_columns, .problems_first = true},
 };
 
 /* ------------------------------------------------------------------ drain, undrain, rm */
@@ -91,15 +85,15 @@ static const struct column drain_columns[] = {
 
 static int show_drain_plan(struct api *api, const char *node, const char *body)
 {
-    g_autofree char *path = api_path("/v1/nodes/", node, "/drain?dry_run");
     g_auto(api_response) response = {0};
-    if (!api_send(api, &(struct api_request){.method = "POST", .path = path, .body = body},
-                  &response))
+    if (!api_call(api, "POST", "/v1/nodes/{}/drain?dry_run", node, body, &response))
         return api_fail(&response);
-    const cJSON *steps = json_member(response.json, "steps"), *step = NULL;
+    const cJSON *steps = json_member(response.json, "steps");
     if (global_options.output == OUTPUT_JSON) puts(response.body);
     else if (global_options.output != OUTPUT_NAME) show_table(columns_table(drain_columns, steps));
-    else cJSON_ArrayForEach(step, steps) puts(json_string_or_empty(step, "name"));
+    else
+        JSON_EACH (step, steps)
+            puts(json_string_or_empty(step, "name"));
     if (!json_true(response.json, "blocked")) return EXIT_DONE;
     fflush(stdout);
     return command_fail(
@@ -109,10 +103,7 @@ static int show_drain_plan(struct api *api, const char *node, const char *body)
 
 static void print_node(const char *name, const struct api_response *response)
 {
-    const char *state = json_string(response->json, "state");
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: %s\n", name, state == NULL ? "accepted" : state);
+    show_outcome(name, response->body, json_string_or(response->json, "state", "accepted"));
 }
 
 /* `response` holds the response to the drain request. With --no-wait, prints only the notes. */
@@ -148,10 +139,9 @@ static int run_drain(const struct invocation *call)
     MESSAGE_SET(&drain, force, options.force);
     g_autofree char *body = json_encode_text(&drain.base, NULL);
     if (options.dry_run) return show_drain_plan(api, name, body);
-    g_autofree char *path = api_path("/v1/nodes/", name, "/drain");
     g_auto(api_response) response = {0};
-    struct api_request request = {.method = "POST", .path = path, .body = body};
-    if (!api_send(api, &request, &response)) return api_fail(&response);
+    if (!api_call(api, "POST", "/v1/nodes/{}/drain", name, body, &response))
+        return api_fail(&response);
     return await_drain(api, name, &response);
 }
 
@@ -175,18 +165,13 @@ const struct command drain_command = {
 
 static int run_undrain(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
-    g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "/undrain");
     g_auto(api_response) response = {0};
-    if (api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response)) {
-        print_node(call->arguments[0], &response);
-        if (global_options.output == OUTPUT_TABLE)
-            puts(
-                "Children that were moved do not move back; run 'brood rebalance' to spread them.");
-    } else {
-        exit_code = api_fail(&response);
-    }
-    return exit_code;
+    if (!api_call(call->api, "POST", "/v1/nodes/{}/undrain", call->arguments[0], NULL, &response))
+        return api_fail(&response);
+    print_node(call->arguments[0], &response);
+    if (global_options.output == OUTPUT_TABLE)
+        puts("Children that were moved do not move back; run 'brood rebalance' to spread them.");
+    return EXIT_DONE;
 }
 
 const struct command undrain_command = {
@@ -201,15 +186,10 @@ const struct command undrain_command = {
 static int run_nodes_remove(const struct invocation *call)
 {
     const char *name = call->arguments[0];
-    g_autofree char *path = api_path("/v1/nodes/", name, "");
     g_auto(api_response) response = {0};
-    if (!api_send(call->api, &(struct api_request){.method = "DELETE", .path = path}, &response))
+    if (!api_call(call->api, "DELETE", "/v1/nodes/{}", name, NULL, &response))
         return api_fail(&response);
-    if (global_options.output == OUTPUT_JSON)
-        printf("{\"name\":\"%s\",\"action\":\"delete\"}\n", name);
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: removed\n", name);
-    return EXIT_DONE;
+    return show_action(name, "delete", "removed");
 }
 
 const struct command nodes_remove_command = {
@@ -238,15 +218,11 @@ static int run_nodes_confirm_dead(const struct invocation *call)
     confirmation.by = (char *)g_get_user_name();
     confirmation.reason = options.reason;
     g_autofree char *body = json_encode_text(&confirmation.base, NULL);
-    g_autofree char *path = api_path("/v1/nodes/", name, "/confirm-dead");
-    struct api_request request = {.method = "POST", .path = path, .body = body};
     g_auto(api_response) response = {0};
-    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    if (!api_call(call->api, "POST", "/v1/nodes/{}/confirm-dead", name, body, &response))
+        return api_fail(&response);
     /* A witness that a recovered state has no record of is confirmed without a body. */
-    if (global_options.output == OUTPUT_JSON) puts(response.json != NULL ? response.body : "{}");
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: confirmed dead\n", name);
-    return EXIT_DONE;
+    return show_outcome(name, response.json != NULL ? response.body : "{}", "confirmed dead");
 }
 
 const struct command nodes_confirm_dead_command = {
@@ -271,33 +247,23 @@ static const struct cli_option set_options[] = {
     {0},
 };
 
-/* For g_free. */
-static char *patch_of_options(void)
-{
-    cJSON *patch = cJSON_CreateObject(), *labels = cJSON_AddObjectToObject(patch, "labels");
-    for (char **label = options.labels; label != NULL && *label != NULL; label++) {
-        g_auto(GStrv) pair = g_strsplit(*label, "=", 2);
-        cJSON_AddStringToObject(labels, pair[0], pair[1]);
-    }
-    if (options.weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", options.weight);
-    char *text = cJSON_PrintUnformatted(patch);
-    cJSON_Delete(patch);
-    return text;
-}
-
 static int run_nodes_set(const struct invocation *call)
 {
     if (options.labels == NULL && options.weight == NO_WEIGHT)
         return command_fail(EXIT_USAGE, "--label or --weight is required");
-    for (char **label = options.labels; label != NULL && *label != NULL; label++)
-        if (strchr(*label, '=') == NULL)
+    g_autoptr(cJSON) patch = cJSON_CreateObject();
+    cJSON *labels = cJSON_AddObjectToObject(patch, "labels");
+    for (char **label = options.labels; label != NULL && *label != NULL; label++) {
+        g_auto(GStrv) pair = g_strsplit(*label, "=", 2);
+        if (g_strv_length(pair) != 2)
             return command_fail(EXIT_USAGE, "--label: invalid label '%s': expected KEY=VALUE",
                                 *label);
-    g_autofree char *path = api_path("/v1/nodes/", call->arguments[0], "");
-    g_autofree char *body = patch_of_options();
+        cJSON_AddStringToObject(labels, pair[0], pair[1]);
+    }
+    if (options.weight != NO_WEIGHT) cJSON_AddNumberToObject(patch, "weight", options.weight);
+    g_autofree char *body = cJSON_PrintUnformatted(patch);
     g_auto(api_response) response = {0};
-    if (!api_send(call->api, &(struct api_request){.method = "PATCH", .path = path, .body = body},
-                  &response))
+    if (!api_call(call->api, "PATCH", "/v1/nodes/{}", call->arguments[0], body, &response))
         return api_fail(&response);
     print_node(call->arguments[0], &response);
     return EXIT_DONE;
@@ -317,22 +283,14 @@ const struct command nodes_set_command = {
 
 /* ------------------------------------------------------------------ cordon, uncordon */
 
-static int set_eligible(const struct invocation *call, bool eligible)
+static int run_eligibility(const struct invocation *call)
 {
-    const char *name = call->arguments[0];
-    g_autofree char *path = api_path("/v1/nodes/", name, eligible ? "/uncordon" : "/cordon");
-    struct api_request request = {.method = "POST", .path = path};
+    bool eligible = call->command == &uncordon_command;
+    const char *path = eligible ? "/v1/nodes/{}/uncordon" : "/v1/nodes/{}/cordon";
     g_auto(api_response) response = {0};
-    if (!api_send(call->api, &request, &response)) return api_fail(&response);
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: %s\n", name, eligible ? "uncordoned" : "cordoned");
-    return EXIT_DONE;
-}
-
-static int run_cordon(const struct invocation *call)
-{
-    return set_eligible(call, false);
+    if (!api_call(call->api, "POST", path, call->arguments[0], NULL, &response))
+        return api_fail(&response);
+    return show_outcome(call->arguments[0], response.body, eligible ? "uncordoned" : "cordoned");
 }
 
 const struct command cordon_command = {
@@ -342,13 +300,8 @@ const struct command cordon_command = {
     .description = "Stops placing new children on a node until 'brood uncordon'. Children that\n"
                    "are already on the node keep running.",
     .arguments = {1, 1},
-    .run = run_cordon,
+    .run = run_eligibility,
 };
-
-static int run_uncordon(const struct invocation *call)
-{
-    return set_eligible(call, true);
-}
 
 const struct command uncordon_command = {
     .name = "uncordon",
@@ -357,7 +310,7 @@ const struct command uncordon_command = {
     .description = "Allows children to be placed on a node again, even if it was made ineligible\n"
                    "after repeated failures. A drain remains in effect until 'brood undrain'.",
     .arguments = {1, 1},
-    .run = run_uncordon,
+    .run = run_eligibility,
 };
 
 /* ---------------------------------------------------------------- rebalance */
@@ -393,17 +346,13 @@ static void print_moves(const cJSON *plan)
 
 static void print_rebalance(const struct api_response *response)
 {
-    const cJSON *move = NULL;
-    if (global_options.output == OUTPUT_JSON) {
-        printf("%s\n", response->body);
-    } else if (options.policy != NULL) {
+    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
+    else if (options.policy != NULL)
         printf("rebalance: %s\n", json_string(response->json, "rebalance"));
-    } else if (global_options.output == OUTPUT_NAME) {
-        cJSON_ArrayForEach(move, json_member(response->json, "moves"))
+    else if (global_options.output == OUTPUT_NAME)
+        JSON_EACH (move, json_member(response->json, "moves"))
             printf("%s\n", json_string(move, "name"));
-    } else {
-        print_moves(response->json);
-    }
+    else print_moves(response->json);
 }
 
 static int run_rebalance(const struct invocation *call)

@@ -45,9 +45,9 @@ static int run_runs(const struct invocation *call)
 {
     if (global_options.output == OUTPUT_NAME)
         return command_fail(EXIT_USAGE, "'brood runs' does not support -o name; use -o json");
-    g_autofree char *path = api_path("/v1/children/", call->arguments[0], "/runs");
     g_auto(api_response) response = {0};
-    if (!api_get(call->api, path, &response)) return api_fail(&response);
+    if (!api_read(call->api, "/v1/children/{}/runs", call->arguments[0], &response))
+        return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) puts(response.body);
     else show_table(columns_table(run_columns, json_member(response.json, "items")));
     return EXIT_DONE;
@@ -65,9 +65,9 @@ const struct command runs_command = {
 
 static int run_dismiss(const struct invocation *call)
 {
-    g_autofree char *path = api_path("/v1/children/", call->arguments[0], "/dismiss");
     g_auto(api_response) response = {0};
-    if (!api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response))
+    if (!api_call(call->api, "POST", "/v1/children/{}/dismiss", call->arguments[0], NULL,
+                  &response))
         return api_fail(&response);
     if (global_options.output == OUTPUT_JSON) printf("%s\n", response.body);
     else printf("%s: dismissed\n", call->arguments[0]);

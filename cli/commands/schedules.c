@@ -1,5 +1,6 @@
 /* trigger, pause, resume: requests to a job that has a schedule. */
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "cli/wait/job.h"
 #include "cli/wait/wait.h"
 #include <stdio.h>
@@ -23,14 +24,6 @@ static bool post(const struct invocation *call, const char *suffix, struct api_r
     return api_send(call->api, &(struct api_request){.method = "POST", .path = path}, response);
 }
 
-static int print_outcome(const char *name, const struct api_response *response, const char *outcome)
-{
-    if (global_options.output == OUTPUT_JSON) printf("%s\n", response->body);
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: %s\n", name, outcome);
-    return EXIT_DONE;
-}
-
 static int run_trigger(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
@@ -46,7 +39,7 @@ static int run_trigger(const struct invocation *call)
     }
     g_autofree char *outcome = g_strdup_printf("run %" G_GUINT64_FORMAT " %s", run,
                                                options.wait ? "has succeeded" : "was triggered");
-    return print_outcome(name, &response, outcome);
+    return show_outcome(name, response.body, outcome);
 }
 
 const struct command trigger_command = {
@@ -64,7 +57,7 @@ static int run_pause(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     if (!post(call, "/pause", &response)) return api_fail(&response);
-    return print_outcome(call->arguments[0], &response, "paused");
+    return show_outcome(call->arguments[0], response.body, "paused");
 }
 
 const struct command pause_command = {
@@ -81,10 +74,10 @@ static int run_resume(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     if (!post(call, "/resume", &response)) return api_fail(&response);
-    return print_outcome(call->arguments[0], &response,
-                         json_is(response.json, "desired", "stopped")
-                             ? "resumed, but the job stays stopped until you run 'brood start'"
-                             : "resumed");
+    return show_outcome(call->arguments[0], response.body,
+                        json_is(response.json, "desired", "stopped")
+                            ? "resumed, but the job stays stopped until you run 'brood start'"
+                            : "resumed");
 }
 
 const struct command resume_command = {

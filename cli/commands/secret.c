@@ -33,12 +33,14 @@ static int run_secret(const struct invocation *call)
         exit_code = resource_get(call->api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
     const cJSON *found = response.json != NULL ? response.json : resource_workload(&resource);
-    const cJSON *secrets = json_member_at(found, "spec.secrets"), *secret = NULL;
+    const cJSON *secrets = json_member_at(found, "spec.secrets");
     g_autofree char *text = cJSON_PrintUnformatted(secrets);
     if (global_options.output == OUTPUT_JSON) puts(text != NULL ? text : "{}");
     else if (global_options.output != OUTPUT_NAME)
         show_table(columns_table(secret_columns, secrets));
-    else cJSON_ArrayForEach(secret, secrets) puts(secret->string);
+    else
+        JSON_EACH (secret, secrets)
+            puts(secret->string);
     return EXIT_DONE;
 }
 
@@ -53,15 +55,6 @@ const struct command secret_command = {
     .run = run_secret,
 };
 
-/* Replaces the member "secrets" with one that sets the variable, or with a NULL `value` removes it.
- */
-static void put_secret(cJSON *object, const char *variable, const char *value)
-{
-    cJSON *secrets = json_put(object, "secrets", cJSON_CreateObject());
-    if (value != NULL) cJSON_AddStringToObject(secrets, variable, value);
-    else cJSON_AddNullToObject(secrets, variable);
-}
-
 /* `value` NULL removes it. */
 static int change(struct api *api, const char *name, const char *variable, const char *value)
 {
@@ -74,7 +67,8 @@ static int change(struct api *api, const char *name, const char *variable, const
         return command_fail(EXIT_NOT_FOUND, "'%s' has no secret '%s'", name, variable);
     g_autoptr(cJSON) body = NULL;
     exit_code = rollout_body_new(&body);
-    put_secret(body, variable, value);
+    json_put(cJSON_AddObjectToObject(body, "secrets"), variable,
+             value != NULL ? cJSON_CreateString(value) : cJSON_CreateNull());
     return exit_code == EXIT_DONE ? rollout_change(api, &resource, "PATCH", "", body) : exit_code;
 }
 

@@ -5,7 +5,6 @@
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/decide/token_review.h"
 #include "controlplane/server/config.h"
-#include "controlplane/server/first_start.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
@@ -27,9 +26,14 @@ static struct {
 
 /* ---------------------------------------------------------------- what a file holds */
 
-static void print_as_text(const Brood__SnapshotDescription *description)
+static void print_description(const Brood__SnapshotDescription *description)
 {
     g_autoptr(cJSON) json = json_encode(&description->base);
+    if (global_options.output == OUTPUT_JSON) {
+        g_autofree char *text = json_encode_text(&description->base, NULL);
+        puts(text);
+        return;
+    }
     printf("saved        %s by server %" G_GUINT64_FORMAT ", brood %s\n",
            json_string(json, "saved_at"), description->server_id, description->version);
     printf("cluster      %s\n", description->cluster_id);
@@ -43,39 +47,26 @@ static void print_as_text(const Brood__SnapshotDescription *description)
     printf("sha256       %s\n", description->sha256);
 }
 
-static void print_description(const Brood__SnapshotDescription *description)
+/* Returns `contents->description`, for message_free. NULL: not a snapshot, or a damaged one. */
+static Brood__SnapshotDescription *describe(GMappedFile *file,
+                                            struct snapshot_file_contents *contents, GError **error)
 {
-    if (global_options.output == OUTPUT_JSON) {
-        size_t size;
-        g_autofree char *text = json_encode_text(&description->base, &size);
-        printf("%s\n", text);
-    } else {
-        print_as_text(description);
-    }
-}
-
-/* NULL: not a snapshot, or a damaged one. */
-static Brood__SnapshotDescription *describe(GMappedFile *file, GError **error)
-{
-    struct snapshot_file_contents contents;
-    if (!snapshot_file_read((const uint8_t *)g_mapped_file_get_contents(file),
-                            g_mapped_file_get_length(file), &contents, error)) {
-        return NULL;
-    }
-    return contents.description;
+    const uint8_t *bytes = (const uint8_t *)g_mapped_file_get_contents(file);
+    bool is_valid = snapshot_file_read(bytes, g_mapped_file_get_length(file), contents, error);
+    return is_valid ? contents->description : NULL;
 }
 
 static int run_snapshot_inspect(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
     g_autoptr(GError) error = NULL;
     g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    message_autofree Brood__SnapshotDescription *description = describe(file, &error);
+    struct snapshot_file_contents contents;
+    message_autofree Brood__SnapshotDescription *description = describe(file, &contents, &error);
     if (description == NULL)
-        exit_code = command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
-    else print_description(description);
-    return exit_code;
+        return command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
+    print_description(description);
+    return EXIT_DONE;
 }
 
 const struct command snapshot_inspect_command = {
@@ -107,7 +98,9 @@ static bool check_and_keep(struct saving *saving)
 {
     g_autoptr(GMappedFile) map = new_file_map(saving->file, &saving->error);
     if (map == NULL) return false;
-    message_autofree Brood__SnapshotDescription *description = describe(map, &saving->error);
+    struct snapshot_file_contents contents;
+    message_autofree Brood__SnapshotDescription *description =
+        describe(map, &contents, &saving->error);
     if (description == NULL) return false;
     bool kept = new_file_keep(g_steal_pointer(&saving->file), &saving->error);
     if (kept) print_description(description);
@@ -136,8 +129,9 @@ static const struct cli_option save_options[] = {
     {0},
 };
 
-static int save(struct api *api, const char *path)
+static int run_snapshot_save(const struct invocation *call)
 {
+    const char *path = call->arguments[0];
     g_autoptr(GError) error = NULL;
     struct saving saving = {.file = new_file_open(path, &error)};
     g_auto(api_response) response = {0};
@@ -146,18 +140,13 @@ static int save(struct api *api, const char *path)
     remove_at_end_signal(saving.file);
     struct api_request request = {.method = "GET", .path = "/v1/cluster/snapshot"};
     if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
-    api_stream(api, &request, on_bytes, &saving, &response);
+    api_stream(call->api, &request, on_bytes, &saving, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
     else if (saving.error != NULL || !check_and_keep(&saving))
         exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, saving.error->message);
     new_file_drop(saving.file);
     g_clear_error(&saving.error);
     return exit_code;
-}
-
-static int run_snapshot_save(const struct invocation *call)
-{
-    return save(call->api, call->arguments[0]);
 }
 
 const struct command snapshot_save_command = {
@@ -260,10 +249,8 @@ static void print_valid_tokens(const struct state *state)
 static bool restore(GMappedFile *file, GError **error)
 {
     struct snapshot_file_contents contents;
-    if (!snapshot_file_read((const uint8_t *)g_mapped_file_get_contents(file),
-                            g_mapped_file_get_length(file), &contents, error)) {
-        return false;
-    }
+    message_autofree Brood__SnapshotDescription *description = describe(file, &contents, error);
+    if (description == NULL) return false;
     struct state *state = snapshot_restore(contents.records, contents.size, error);
     bool done = state != NULL && restore_locked(&contents, error);
     if (done) {
@@ -277,12 +264,11 @@ static bool restore(GMappedFile *file, GError **error)
                "Start other servers with empty directories, new ids, and --join %s\n"
                "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
                "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n",
-               options.id, contents.description->revision, contents.description->children,
-               options.id, options.data_dir, options.http, options.raft, tls, options.http);
+               options.id, description->revision, description->children, options.id,
+               options.data_dir, options.http, options.raft, tls, options.http);
         print_valid_tokens(state);
     }
     state_free(state);
-    brood__snapshot_description__free_unpacked(contents.description, NULL);
     return done;
 }
 
@@ -298,17 +284,12 @@ static bool check_options(GError **error)
 
 static int run_snapshot_restore(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
     g_autoptr(GError) error = NULL;
     if (!check_options(&error)) return command_fail(EXIT_USAGE, "%s", error->message);
-    GMappedFile *file = g_mapped_file_new(call->arguments[0], FALSE, &error);
+    g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    if (!restore(file, &error)) {
-        exit_code = command_fail(EXIT_FAILED, "cannot restore '%s': %s", call->arguments[0],
-                                 error->message);
-    }
-    g_mapped_file_unref(file);
-    return exit_code;
+    if (restore(file, &error)) return EXIT_DONE;
+    return command_fail(EXIT_FAILED, "cannot restore '%s': %s", call->arguments[0], error->message);
 }
 
 const struct command snapshot_restore_command = {

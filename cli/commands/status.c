@@ -51,11 +51,9 @@ static cJSON *assemble_with_servers(struct api *api, struct status_known known)
 
 static bool is_scoped(const cJSON *token)
 {
-    const cJSON *rules = json_member(token, "rules"), *rule = NULL;
-    cJSON_ArrayForEach(rule, rules)
-    {
+    const cJSON *rules = json_member(token, "rules");
+    JSON_EACH (rule, rules)
         if (json_is(rule, "scope", "all")) return false;
-    }
     return cJSON_GetArraySize(rules) > 0;
 }
 
@@ -100,10 +98,8 @@ static cJSON *get_status(struct api *api, int *exit_code)
 static void print_problems(const cJSON *problems)
 {
     int count = cJSON_GetArraySize(problems), shown = 0;
-    const cJSON *problem = NULL;
     printf("%d %s found:\n", count, count == 1 ? "problem" : "problems");
-    cJSON_ArrayForEach(problem, problems)
-    {
+    JSON_EACH (problem, problems) {
         if (shown++ == SHOWN_MAX) {
             printf("  and %d more; run 'brood ps' to list the children, problems first\n",
                    count - SHOWN_MAX);
@@ -117,9 +113,7 @@ static void print_problems(const cJSON *problems)
 
 static void print_lines(const char *label, const cJSON *lines)
 {
-    const cJSON *line = NULL;
-    cJSON_ArrayForEach(line, lines)
-    {
+    JSON_EACH (line, lines) {
         g_autofree char *text = text_for_terminal(line->valuestring);
         printf("%s: %s\n", label, text);
     }

@@ -48,16 +48,11 @@ static const struct column supervisor_columns[] = {
     {0},
 };
 
-static int run_supervisors(const struct invocation *call)
-{
-    return show_list(call->api,
-                     &(struct listing){.path = "/v1/supervisors", .columns = supervisor_columns});
-}
-
 const struct command supervisors_command = {
     .name = "supervisors",
     .summary = "List the supervisors",
     .usage = "[OPTION...]",
     .description = "Lists the supervisors and counts their children.",
-    .run = run_supervisors,
+    .run = run_listing,
+    .data = &(const struct listing){.path = "/v1/supervisors", .columns = supervisor_columns},
 };

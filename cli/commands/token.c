@@ -28,9 +28,7 @@ static const struct cli_option file_options[] = {
 static void cell_rights(struct table *table, const cJSON *token)
 {
     g_autoptr(GString) text = g_string_new(NULL);
-    const cJSON *rule = NULL;
-    cJSON_ArrayForEach(rule, json_member(token, "rules"))
-    {
+    JSON_EACH (rule, json_member(token, "rules")) {
         g_autofree char *users = words_text(json_member(rule, "users"));
         g_string_append_printf(text, "%s%s %s%s%s", text->len > 0 ? ", " : "",
                                json_string(rule, "right"), json_string(rule, "scope"),
@@ -51,11 +49,6 @@ static const struct column token_columns[] = {
     {0},
 };
 
-static int run_token_list(const struct invocation *call)
-{
-    return show_list(call->api, &(struct listing){.path = "/v1/tokens", .columns = token_columns});
-}
-
 const struct command token_list_command = {
     .name = "token",
     .alias = "token list",
@@ -65,7 +58,8 @@ const struct command token_list_command = {
                    "again.\n\n"
                    "See also 'brood token create', 'join', 'revoke', 'confirm', 'self' and\n"
                    "'bootstrap'.",
-    .run = run_token_list,
+    .run = run_listing,
+    .data = &(const struct listing){.path = "/v1/tokens", .columns = token_columns},
 };
 
 static void warn_if_open(const cJSON *self)
@@ -115,8 +109,7 @@ static void print_made(cJSON *token, const char *secret)
     if (global_options.output == OUTPUT_JSON) {
         if (options.file == NULL)
             cJSON_ReplaceItemInObjectCaseSensitive(token, "secret", cJSON_CreateString(secret));
-        g_autofree char *text = cJSON_PrintUnformatted(token);
-        puts(text);
+        show_json(token);
         return;
     }
     const char *expires = json_string(token, "expires_at");
@@ -147,12 +140,13 @@ static int make(struct api *api, const char *path, Brood__TokenRequest request)
     return EXIT_DONE;
 }
 
-static void add_rule_for_all(GPtrArray *rules, Brood__Rule__Right right)
+static Brood__Rule *add_rule(GPtrArray *rules, Brood__Rule__Right right, const char *scope)
 {
-    Brood__Rule rule = BROOD__RULE__INIT;
-    MESSAGE_SET(&rule, right, right);
-    rule.scope = (char *)"all";
-    g_ptr_array_add(rules, g_memdup2(&rule, sizeof rule));
+    Brood__Rule *rule = message_new(&brood__rule__descriptor);
+    MESSAGE_SET(rule, right, right);
+    rule->scope = (char *)scope;
+    g_ptr_array_add(rules, rule);
+    return rule;
 }
 
 /* Brood__Rule *, which borrow their strings from the options. */
@@ -161,19 +155,15 @@ static GPtrArray *rules_of_options(bool *takes_users)
     GPtrArray *rules = g_ptr_array_new_with_free_func(g_free);
     for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__CALL; right++) {
         for (char **scope = options.scopes[right]; scope != NULL && *scope != NULL; scope++) {
-            Brood__Rule rule = BROOD__RULE__INIT;
-            MESSAGE_SET(&rule, right, (Brood__Rule__Right)right);
-            rule.scope = *scope;
-            if (token_rule_takes_users(&rule)) {
-                *takes_users = true;
-                rule.users = options.users;
-                rule.n_users = options.users != NULL ? g_strv_length(options.users) : 0;
-            }
-            g_ptr_array_add(rules, g_memdup2(&rule, sizeof rule));
+            Brood__Rule *rule = add_rule(rules, (Brood__Rule__Right)right, *scope);
+            if (!token_rule_takes_users(rule)) continue;
+            *takes_users = true;
+            rule->users = options.users;
+            rule->n_users = options.users != NULL ? g_strv_length(options.users) : 0;
         }
     }
-    if (options.metrics) add_rule_for_all(rules, BROOD__RULE__RIGHT__METRICS);
-    if (options.backup) add_rule_for_all(rules, BROOD__RULE__RIGHT__BACKUP);
+    if (options.metrics) add_rule(rules, BROOD__RULE__RIGHT__METRICS, "all");
+    if (options.backup) add_rule(rules, BROOD__RULE__RIGHT__BACKUP, "all");
     return rules;
 }
 
@@ -348,22 +338,11 @@ const struct command server_recover_token_command = {
 
 /* ------------------------------------------------------------------ revoking */
 
-static int print_revoked(const char *name)
-{
-    if (global_options.output == OUTPUT_JSON)
-        printf("{\"name\":\"%s\",\"action\":\"revoke\"}\n", name);
-    else if (global_options.output == OUTPUT_NAME) puts(name);
-    else printf("%s: revoked\n", name);
-    return EXIT_DONE;
-}
-
 /* The id of the token with this id or else this name, borrowed; and how many there are. */
 static const char *find_id(const cJSON *items, const char *word, unsigned *count)
 {
     const char *id = NULL;
-    const cJSON *token = NULL;
-    cJSON_ArrayForEach(token, items)
-    {
+    JSON_EACH (token, items) {
         if (json_is(token, "id", word)) {
             *count = 1;
             return word;
@@ -388,12 +367,10 @@ static int run_token_revoke(const struct invocation *call)
     if (count > 1)
         return command_fail(EXIT_CONFLICT, "%u tokens are named '%s'; specify the token by id",
                             count, call->arguments[0]);
-    g_autofree char *path = api_path("/v1/tokens/", id, "");
     /* 404: an earlier attempt revoked the token, but its response was lost. */
-    bool gone =
-        api_send(call->api, &(struct api_request){.method = "DELETE", .path = path}, &response) ||
-        response.status == 404;
-    return gone ? print_revoked(id) : api_fail(&response);
+    bool gone = api_call(call->api, "DELETE", "/v1/tokens/{}", id, NULL, &response) ||
+                response.status == 404;
+    return gone ? show_action(id, "revoke", "revoked") : api_fail(&response);
 }
 
 const struct command token_revoke_command = {
@@ -439,7 +416,7 @@ static int run_nodes_revoke(const struct invocation *call)
     g_autofree char *path =
         api_path("/v1/nodes/", call->arguments[0], options.force ? "/revoke?force" : "/revoke");
     return api_send(call->api, &(struct api_request){.method = "POST", .path = path}, &response)
-               ? print_revoked(call->arguments[0])
+               ? show_action(call->arguments[0], "revoke", "revoked")
                : api_fail(&response);
 }
 

@@ -67,16 +67,6 @@ static int compare_children(const void *first, const void *second, void *data)
     return g_strcmp0(json_string(left, "name"), json_string(right, "name"));
 }
 
-static void sort_children(cJSON *children, const struct order *order)
-{
-    g_autoptr(GPtrArray) sorted = g_ptr_array_new();
-    for (cJSON *child; (child = cJSON_DetachItemFromArray(children, 0)) != NULL;)
-        g_ptr_array_add(sorted, child);
-    g_ptr_array_sort_with_data(sorted, compare_children, (void *)order);
-    for (guint i = 0; i < sorted->len; i++)
-        cJSON_AddItemToArray(children, sorted->pdata[i]);
-}
-
 static const struct order *find_order(const char *name)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(orders); i++)
@@ -85,12 +75,10 @@ static const struct order *find_order(const char *name)
 }
 
 /* A filter that matches nothing may be a mistyped name. `name` may be NULL. */
-static bool is_missing(struct api *api, const char *prefix, const char *name,
+static bool is_missing(struct api *api, const char *pattern, const char *name,
                        struct api_response *response)
 {
-    if (name == NULL) return false;
-    g_autofree char *path = api_path(prefix, name, "?stale");
-    return !api_get(api, path, response) && response->status == 404;
+    return name != NULL && !api_read(api, pattern, name, response) && response->status == 404;
 }
 
 static int run_top(const struct invocation *call)
@@ -101,16 +89,19 @@ static int run_top(const struct invocation *call)
         .node = options.node, .service = options.service, .timeout_ms = options.timeout_ms};
     g_auto(api_response) response = {0};
     if (!usage_get_report(call->api, &query, &response)) return api_fail(&response);
-    cJSON *children = json_member(response.json, "children"), *child = NULL;
+    cJSON *children = json_member(response.json, "children");
     g_auto(api_response) lookup = {0};
     if (cJSON_GetArraySize(children) == 0 &&
-        (is_missing(call->api, "/v1/nodes/", options.node, &lookup) ||
-         is_missing(call->api, "/v1/services/", options.service, &lookup)))
+        (is_missing(call->api, "/v1/nodes/{}?stale", options.node, &lookup) ||
+         is_missing(call->api, "/v1/services/{}?stale", options.service, &lookup)))
         return api_fail(&lookup);
-    sort_children(children, order);
+    sort_items(children, compare_children, order);
     switch (global_options.output) {
     case OUTPUT_JSON: show_json(response.json); break;
-    case OUTPUT_NAME: cJSON_ArrayForEach(child, children) puts(name_of(child)); break;
+    case OUTPUT_NAME:
+        JSON_EACH (child, children)
+            puts(name_of(child));
+        break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE:
         show_table(columns_table(node_columns, json_member(response.json, "nodes")));

@@ -25,15 +25,10 @@ static void convert_options(struct draft *child, const cJSON *environment)
 /* Returns the reason to assume that the child keeps data on its node, or NULL. */
 static const char *find_data(const cJSON *spec)
 {
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, json_member(spec, "directories"))
-    {
+    JSON_EACH (item, json_member(spec, "directories"))
         if (json_is(item, "type", "state")) return "it has a state directory";
-    }
-    cJSON_ArrayForEach(item, json_member(json_member(spec, "sandbox"), "writable"))
-    {
+    JSON_EACH (item, json_member(json_member(spec, "sandbox"), "writable"))
         if (text_matches(item->valuestring, "^/var/lib/.")) return "it writes below /var/lib";
-    }
     return text_matches(json_string_or_empty(spec, "cwd"), "^/var/lib/.")
                ? "its working directory is below /var/lib"
                : NULL;

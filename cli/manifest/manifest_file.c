@@ -1,5 +1,4 @@
 #include "cli/manifest/manifest_file.h"
-#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_vars.h"
 #include "lib/base/compare.h"
@@ -12,17 +11,10 @@
 #include <stdio.h>
 #include <string.h>
 
-static bool refuse(GError **error, const char *format, const char *text)
-{
-    return error_set(error, ERROR_INVALID, format, text);
-}
-
 /* The manifest that gathers the children without one of their own; NULL: there are none. */
 static cJSON *loose_manifest(const cJSON *manifests)
 {
-    cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, manifests)
-    {
+    JSON_EACH (manifest, manifests) {
         cJSON *children = json_member(manifest, "children");
         if (cJSON_GetArraySize(manifest) == 1 && cJSON_IsArray(children)) return manifest;
     }
@@ -72,43 +64,26 @@ static cJSON *unwrap(cJSON *document)
     return document;
 }
 
+/* Moves the items out of `list`. */
 static bool add_list(cJSON *manifests, cJSON *list, GError **error)
 {
-    bool good = true;
-    while (good && list->child != NULL) {
-        cJSON *item = cJSON_DetachItemFromArray(list, 0);
-        if (cJSON_IsObject(item)) {
-            good = manifests_add(manifests, item, error);
-        } else {
-            cJSON_Delete(item);
-            good = refuse(error, "%s", "every list item must be an object");
-        }
-    }
-    cJSON_Delete(list);
-    return good;
+    while (cJSON_IsObject(list->child))
+        if (!manifests_add(manifests, cJSON_DetachItemFromArray(list, 0), error)) return false;
+    return list->child == NULL ||
+           error_set(error, ERROR_INVALID, "every list item must be an object");
 }
 
 bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
 {
-    if (cJSON_IsObject(document)) document = unwrap(document);
-    if (cJSON_IsArray(document)) return add_list(manifests, document, error);
-    if (!cJSON_IsObject(document)) {
-        cJSON_Delete(document);
-        return refuse(error, "%s", "the document must be an object or a list");
-    }
-    cJSON *children = json_member(document, "children");
-    bool is_loose = cJSON_GetArraySize(document) == 1 && cJSON_IsArray(children);
-    if (children == NULL) {
-        cJSON_AddItemToArray(loose_children(manifests), document);
-        return true;
-    }
-    if (!is_loose) {
-        cJSON_AddItemToArray(manifests, document);
-        return true;
-    }
-    cJSON *list = cJSON_DetachItemViaPointer(document, children);
-    cJSON_Delete(document);
-    return add_list(manifests, list, error);
+    g_autoptr(cJSON) content = unwrap(document);
+    if (cJSON_IsArray(content)) return add_list(manifests, content, error);
+    if (!cJSON_IsObject(content))
+        return error_set(error, ERROR_INVALID, "the document must be an object or a list");
+    cJSON *children = json_member(content, "children");
+    if (cJSON_GetArraySize(content) == 1 && cJSON_IsArray(children))
+        return add_list(manifests, children, error);
+    cJSON *list = children == NULL ? loose_children(manifests) : manifests;
+    return cJSON_AddItemToArray(list, g_steal_pointer(&content));
 }
 
 static bool has_suffix(const char *path, const char *const *suffixes)
@@ -123,16 +98,10 @@ static const char *const all_suffixes[] = {".json", ".yaml", ".yml", NULL};
 
 static bool add_yaml(cJSON *manifests, const char *text, size_t size, GError **error)
 {
-    cJSON *documents = yaml_parse(text, size, error);
-    if (documents == NULL) return false;
-    bool good = true;
-    for (cJSON *document = cJSON_DetachItemFromArray(documents, 0); document != NULL;
-         document = cJSON_DetachItemFromArray(documents, 0)) {
-        if (good) good = manifests_add(manifests, document, error);
-        else cJSON_Delete(document);
-    }
-    cJSON_Delete(documents);
-    return good;
+    g_autoptr(cJSON) documents = yaml_parse(text, size, error);
+    for (cJSON *document; (document = cJSON_DetachItemFromArray(documents, 0)) != NULL;)
+        if (!manifests_add(manifests, document, error)) return false;
+    return documents != NULL;
 }
 
 static bool add_text(cJSON *manifests, const char *path, const char *text, size_t size,
@@ -147,31 +116,20 @@ static bool add_text(cJSON *manifests, const char *path, const char *text, size_
         start++;
     bool looks_like_json = start < size && (text[start] == '{' || text[start] == '[');
     if (strcmp(path, "-") == 0 && !looks_like_json) return add_yaml(manifests, text, size, error);
-    return refuse(error, "%s", fault.detail);
-}
-
-static bool read_input(char **text, size_t *size, GError **error)
-{
-    GString *input = read_standard_input(LIMIT_MANIFEST_BYTES);
-    bool failed = ferror(stdin) != 0;
-    *size = input->len;
-    *text = g_string_free(input, FALSE);
-    return !failed || refuse(error, "%s", g_strerror(errno));
+    return error_set(error, ERROR_INVALID, "%s", fault.detail);
 }
 
 /* Records `file` as the source of all manifests and loose children that have none yet. Returns
  * false if there were none. */
 static bool note_file(const cJSON *manifests, GHashTable *files, const char *file)
 {
-    const cJSON *loose = loose_manifest(manifests), *item = NULL;
+    const cJSON *loose = loose_manifest(manifests);
     guint before = g_hash_table_size(files);
-    cJSON_ArrayForEach(item, manifests)
-    {
+    JSON_EACH (item, manifests) {
         if (item == loose || g_hash_table_contains(files, item)) continue;
         g_hash_table_insert(files, (void *)item, g_strdup(file));
     }
-    cJSON_ArrayForEach(item, json_member(loose, "children"))
-    {
+    JSON_EACH (item, json_member(loose, "children")) {
         if (g_hash_table_contains(files, item)) continue;
         g_hash_table_insert(files, (void *)item, g_strdup(file));
     }
@@ -183,15 +141,21 @@ static bool add_file(cJSON *manifests, GHashTable *files, const char *path, GErr
     const char *file = strcmp(path, "-") == 0 ? "standard input" : path;
     g_autofree char *text = NULL;
     size_t size = 0;
-    bool good = strcmp(path, "-") == 0 ? read_input(&text, &size, error)
-                                       : g_file_get_contents(path, &text, &size, error);
-    if (!good) return false;
+    if (strcmp(path, "-") == 0) {
+        GString *input = read_standard_input(LIMIT_MANIFEST_BYTES);
+        size = input->len;
+        text = g_string_free(input, FALSE);
+        if (ferror(stdin)) return error_set(error, ERROR_INVALID, "%s", g_strerror(errno));
+    } else if (!g_file_get_contents(path, &text, &size, error)) {
+        return false;
+    }
     if (size > LIMIT_MANIFEST_BYTES) {
-        refuse(error, "%s", "the size exceeds the limit of 8 MiB");
+        error_set(error, ERROR_INVALID, "the size exceeds the limit of 8 MiB");
     } else if (add_text(manifests, path, text, size, error)) {
         if (note_file(manifests, files, file)) return true;
         /* With --prune, an empty file would remove everything that it defined before. */
-        refuse(error, "%s", "the file contains no manifest or child; add one, or remove the file");
+        error_set(error, ERROR_INVALID,
+                  "the file contains no manifest or child; add one, or remove the file");
     }
     g_prefix_error(error, "cannot read %s: ", file);
     return false;
@@ -207,7 +171,8 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
     for (const char *name = g_dir_read_name(folder); name != NULL; name = g_dir_read_name(folder))
         if (name[0] != '.' && has_suffix(name, all_suffixes))
             g_ptr_array_add(names, g_build_filename(path, name, NULL));
-    if (names->len == 0) return refuse(error, "%s contains no .json, .yaml or .yml file", path);
+    if (names->len == 0)
+        return error_set(error, ERROR_INVALID, "%s contains no .json, .yaml or .yml file", path);
     g_ptr_array_sort(names, compare_strings);
     for (guint i = 0; i < names->len; i++)
         if (!add_file(manifests, files, g_ptr_array_index(names, i), error)) return false;
@@ -251,9 +216,7 @@ static bool may_join(const cJSON *to, const cJSON *from)
     double count = 0;
     const cJSON *const both[] = {children_of(to), children_of(from)};
     for (size_t i = 0; i < G_N_ELEMENTS(both); i++) {
-        const cJSON *child = NULL;
-        cJSON_ArrayForEach(child, both[i])
-        {
+        JSON_EACH (child, both[i]) {
             const cJSON *copies = json_member(child, "count");
             count += cJSON_IsNumber(copies) ? copies->valuedouble : 1;
         }
@@ -328,10 +291,8 @@ static char *files_text(const cJSON *manifest, GHashTable *files)
 {
     g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
     GString *text = g_string_new(g_hash_table_lookup(files, manifest));
-    const cJSON *child = NULL;
     if (text->len > 0) g_hash_table_add(seen, g_hash_table_lookup(files, manifest));
-    cJSON_ArrayForEach(child, json_member(manifest, "children"))
-    {
+    JSON_EACH (child, json_member(manifest, "children")) {
         char *file = g_hash_table_lookup(files, child);
         if (file == NULL || !g_hash_table_add(seen, file)) continue;
         if (g_hash_table_size(seen) > FILES_NAMED) continue;
@@ -349,9 +310,7 @@ static char *child_text(const cJSON *manifest, GHashTable *files, const cJSON *c
     const char *name = json_string(child, "name");
     if (name != NULL) return g_strdup_printf("%s: child '%s'", file, name);
     unsigned place = 1;
-    const cJSON *other = NULL;
-    cJSON_ArrayForEach(other, json_member(manifest, "children"))
-    {
+    JSON_EACH (other, json_member(manifest, "children")) {
         if (other == child) break;
         place += strcmp(file_of(files, manifest, other), file) == 0;
     }

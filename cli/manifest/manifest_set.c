@@ -117,29 +117,22 @@ static int fill_in(const struct manifest_set *set)
 {
     g_autoptr(cJSON) vars = cJSON_CreateObject();
     struct fault fault;
-    cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, set->manifests)
-    {
+    JSON_EACH (manifest, set->manifests) {
         if (!manifest_vars_declare(vars, manifest, &fault))
             return refuse_here(set, manifest, &fault);
     }
     if (!manifest_vars_set(vars, options.vars, &fault))
         return command_fail(EXIT_USAGE, "%s", fault.detail);
-    cJSON_ArrayForEach(manifest, set->manifests)
-    {
+    JSON_EACH (manifest, set->manifests)
         if (!manifest_vars_fill(vars, manifest, &fault)) return refuse_here(set, manifest, &fault);
-    }
     return EXIT_DONE;
 }
 
 /* Runs after variable substitution, so that secret values are used literally. */
 static bool read_secrets(const struct manifest_set *set, bool offline, GError **error)
 {
-    cJSON *manifest = NULL, *child = NULL;
-    cJSON_ArrayForEach(manifest, set->manifests)
-    {
-        cJSON_ArrayForEach(child, json_member(manifest, "children"))
-        {
+    JSON_EACH (manifest, set->manifests) {
+        JSON_EACH (child, json_member(manifest, "children")) {
             const char *file = g_hash_table_lookup(set->files, child);
             if (file == NULL) file = g_hash_table_lookup(set->files, manifest);
             if (spec_read_secrets(child, offline ? NULL : file, error)) continue;
@@ -153,18 +146,11 @@ static bool read_secrets(const struct manifest_set *set, bool offline, GError **
 /* Copies the members of `from` into `to`. Objects are merged, and other values replaced. */
 static void overlay(cJSON *to, const cJSON *from)
 {
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, from)
-    {
+    JSON_EACH (item, from) {
         cJSON *there = json_member(to, item->string);
         if (cJSON_IsObject(there) && cJSON_IsObject(item)) overlay(there, item);
         else json_put(to, item->string, cJSON_Duplicate(item, true));
     }
-}
-
-static void add_text(cJSON *object, const char *key, const char *text)
-{
-    if (text != NULL) cJSON_AddStringToObject(object, key, text);
 }
 
 static int add_options(struct manifest_set *set)
@@ -176,13 +162,11 @@ static int add_options(struct manifest_set *set)
             return command_fail(EXIT_USAGE, "--rollback and --on-failure cannot be used together");
         json_put_at(settings, "update.on_failure", cJSON_CreateString("rollback"));
     }
-    cJSON *manifest = NULL, *child = NULL;
-    cJSON_ArrayForEach(manifest, set->manifests)
-    {
+    JSON_EACH (manifest, set->manifests) {
         overlay(manifest, settings);
-        if (json_member(manifest, "by") == NULL) add_text(manifest, "by", g_get_user_name());
-        cJSON_ArrayForEach(child, json_member(manifest, "children"))
-        {
+        if (json_member(manifest, "by") == NULL)
+            cJSON_AddStringToObject(manifest, "by", g_get_user_name());
+        JSON_EACH (child, json_member(manifest, "children")) {
             overlay(child, options.of_child);
             cJSON *update = json_member(child, "update");
             if (cJSON_IsObject(update)) overlay(update, json_member(settings, "update"));
@@ -248,22 +232,18 @@ static char *apply_path(bool dry_run, const char *plan_id)
 /* A manifest that prunes what may be listed in another of its owner's files; or NULL. */
 static const cJSON *find_blind_prune(const struct manifest_set *set)
 {
-    const cJSON *manifest = NULL;
-    cJSON_ArrayForEach(manifest, set->manifests)
-    {
+    JSON_EACH (manifest, set->manifests) {
         if (set->may_be_partial && json_true(manifest, "prune") &&
             json_string(manifest, "owner") != NULL)
-            break;
+            return manifest;
     }
-    return manifest;
+    return NULL;
 }
 
 static int check_pruning(const struct manifest_set *set, const cJSON *manifest, const cJSON *result)
 {
     g_autoptr(cJSON) names = cJSON_CreateArray();
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(result, "plan"))
-    {
+    JSON_EACH (step, json_member(result, "plan")) {
         if (json_is(step, "action", "delete"))
             cJSON_AddItemToArray(names, cJSON_CreateString(json_string_or_empty(step, "name")));
     }

@@ -47,9 +47,7 @@ static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *pare
     if (declared != NULL && !has_defaults && !cJSON_IsArray(declared))
         return json_path_refuse(
             &at, fault, "'vars' must be a list of names, or a map of names to default values");
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, declared)
-    {
+    JSON_EACH (item, declared) {
         const char *name = has_defaults ? item->string : cJSON_GetStringValue(item);
         if (!declare_one(vars, name, has_defaults ? item : NULL, &at, fault)) return false;
     }
@@ -60,9 +58,7 @@ bool manifest_vars_declare(cJSON *vars, cJSON *manifest, struct fault *fault)
 {
     struct json_path root = json_path_start(""), children = json_path_start("/children");
     size_t position = 0;
-    cJSON *child = NULL;
-    cJSON_ArrayForEach(child, json_member(manifest, "children"))
-    {
+    JSON_EACH (child, json_member(manifest, "children")) {
         struct json_path at = json_path_index(&children, position++);
         if (!declare_all(vars, child, &at, fault)) return false;
     }
@@ -73,8 +69,8 @@ bool manifest_vars_declare(cJSON *vars, cJSON *manifest, struct fault *fault)
 static char *suggestion(const cJSON *vars, const char *name)
 {
     struct nearest nearest = {.word = name};
-    const cJSON *known = NULL;
-    cJSON_ArrayForEach(known, vars) nearest_consider(&nearest, known->string);
+    JSON_EACH (known, vars)
+        nearest_consider(&nearest, known->string);
     return nearest.known == NULL ? g_strdup("")
                                  : g_strdup_printf("; did you mean '%s'?", nearest.known);
 }
@@ -98,9 +94,7 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
 {
     for (; assignments != NULL && *assignments != NULL; assignments++)
         if (!set_one(vars, *assignments, fault)) return false;
-    const cJSON *variable = NULL;
-    cJSON_ArrayForEach(variable, vars)
-    {
+    JSON_EACH (variable, vars) {
         if (!cJSON_IsNull(variable)) continue;
         return fault_set(fault, FAULT_INVALID, "",
                          "the variable '%s' has no value; set it with --var %s=VALUE",
@@ -124,9 +118,7 @@ static bool agent_sets(const cJSON *spec, const char *name)
         return json_member(spec, "count") != NULL;
     if (strcmp(name, "BROOD_ARTIFACTS") == 0)
         return cJSON_GetArraySize(json_member(spec, "artifacts")) > 0;
-    const cJSON *port = NULL;
-    cJSON_ArrayForEach(port, json_member(spec, "ports"))
-    {
+    JSON_EACH (port, json_member(spec, "ports")) {
         g_autofree char *label = g_strconcat("BROOD_PORT_", port->string, NULL);
         g_autofree char *variable = g_ascii_strup(g_strdelimit(label, "-", '_'), -1);
         if (strcmp(variable, name) == 0) return true;

@@ -6,8 +6,8 @@
 unsigned plan_count(const cJSON *report, const char *action)
 {
     unsigned count = 0;
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(report, "plan")) count += json_is(step, "action", action);
+    JSON_EACH (step, json_member(report, "plan"))
+        count += json_is(step, "action", action);
     return count;
 }
 
@@ -36,9 +36,7 @@ char *plan_left_over(const cJSON *report)
 char *plan_step_warnings(const cJSON *step)
 {
     GString *text = g_string_new(NULL);
-    const cJSON *warning = NULL;
-    cJSON_ArrayForEach(warning, json_member(step, "warnings"))
-    {
+    JSON_EACH (warning, json_member(step, "warnings")) {
         if (!cJSON_IsString(warning)) continue;
         g_autofree char *safe = text_for_terminal(warning->valuestring);
         g_string_append_printf(text, "warning: %s: %s\n", json_string_or_empty(step, "name"), safe);
@@ -49,9 +47,7 @@ char *plan_step_warnings(const cJSON *step)
 char *plan_warnings(const cJSON *report)
 {
     GString *text = g_string_new(NULL);
-    const cJSON *step = NULL;
-    cJSON_ArrayForEach(step, json_member(report, "plan"))
-    {
+    JSON_EACH (step, json_member(report, "plan")) {
         g_autofree char *lines = plan_step_warnings(step);
         g_string_append(text, lines);
     }
@@ -80,9 +76,7 @@ static void add_value(GString *text, enum plan_style style, char mark, const cJS
 
 static void add_diff(GString *text, enum plan_style style, const cJSON *diff)
 {
-    const cJSON *change = NULL;
-    cJSON_ArrayForEach(change, diff)
-    {
+    JSON_EACH (change, diff) {
         add_value(text, style, '-', change);
         add_value(text, style, '+', change);
     }
@@ -96,9 +90,7 @@ static void add_service_changes(GString *text, enum plan_style style, const cJSO
     } lines[] = {{"update", "    the update policy changes"},
                  {"start_first", "    start_first changes"},
                  {"replicas", "    some replicas are missing or outdated"}};
-    const cJSON *change = NULL;
-    cJSON_ArrayForEach(change, json_member(step, "changes"))
-    {
+    JSON_EACH (change, json_member(step, "changes")) {
         for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
             if (g_strcmp0(cJSON_GetStringValue(change), lines[i].change) == 0)
                 add_line(text, style, '!', lines[i].line);
@@ -139,9 +131,7 @@ static const cJSON *add_steps(GString *text, enum plan_style style, const cJSON 
 
 static void add_supervisors(GString *text, enum plan_style style, const cJSON *supervisors)
 {
-    const cJSON *supervisor = NULL;
-    cJSON_ArrayForEach(supervisor, supervisors)
-    {
+    JSON_EACH (supervisor, supervisors) {
         const char *action = json_string_or_empty(supervisor, "action");
         if (strcmp(action, "none") == 0) continue;
         g_autofree char *line =

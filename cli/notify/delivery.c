@@ -50,12 +50,6 @@ void delivery_close(struct delivery *delivery)
     g_free(delivery);
 }
 
-static char *replace_all(const char *text, const char *old, const char *new)
-{
-    g_auto(GStrv) parts = g_strsplit(text, old, 0);
-    return g_strjoinv(new, parts);
-}
-
 struct webhook_call {
     const char *host;
     GError **error;
@@ -68,8 +62,9 @@ static void on_response(const struct client_response *response, void *data)
     call->done = true;
     if (response->outcome != CLIENT_RESPONDED) {
         /* libcurl names the host, which is the secret part for some providers. */
-        g_autofree char *reason = replace_all(response->error, call->host, "HOST");
-        error_set(call->error, ERROR_AGAIN, "cannot call the webhook: %s", reason);
+        g_autoptr(GString) reason = g_string_new(response->error);
+        g_string_replace(reason, call->host, "HOST", 0);
+        error_set(call->error, ERROR_AGAIN, "cannot call the webhook: %s", reason->str);
     } else if (response->status / 100 != 2) { /* the body may quote the URL */
         error_set(call->error, ERROR_FAILED, "cannot call the webhook: HTTP status %u",
                   response->status);
@@ -82,11 +77,12 @@ static bool call_webhook(struct delivery *delivery, const cJSON *message, int64_
                          GError **error)
 {
     /* Chat servers interpret these characters, so a child's output could forge a link. */
-    g_autofree char *first = replace_all(json_string(message, "text"), "&", "&amp;");
-    g_autofree char *second = replace_all(first, "<", "&lt;");
-    g_autofree char *text = replace_all(second, ">", "&gt;");
+    g_autoptr(GString) text = g_string_new(json_string(message, "text"));
+    g_string_replace(text, "&", "&amp;", 0);
+    g_string_replace(text, "<", "&lt;", 0);
+    g_string_replace(text, ">", "&gt;", 0);
     g_autoptr(cJSON) escaped = cJSON_Duplicate(message, true);
-    json_put(escaped, "text", cJSON_CreateString(text));
+    json_put(escaped, "text", cJSON_CreateString(text->str));
     g_autofree char *body = cJSON_PrintUnformatted(escaped);
     struct webhook_call call = {.host = delivery->host, .error = error};
     client_send(delivery->client,

@@ -65,10 +65,8 @@ static cJSON *describe_one(const struct notification_change *change, GString *ti
         copy_member(message, problem, "children");
         copy_member(message, problem, "child_count");
         append_detail(body, "\n", json_string_or_empty(problem, "detail"), DETAIL_CHARACTERS_MAX);
-        const cJSON *child;
         int listed = 0, count = (int)json_number(problem, "child_count");
-        cJSON_ArrayForEach(child, json_member(problem, "children"))
-        {
+        JSON_EACH (child, json_member(problem, "children")) {
             if (listed == LISTED_MAX || !cJSON_IsString(child)) break;
             g_string_append(body, listed++ == 0 ? "\nChildren that are down: " : ", ");
             g_string_append(body, child->valuestring);

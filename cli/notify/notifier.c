@@ -1,5 +1,6 @@
 #include "cli/notify/notifier.h"
 #include "cli/notify/notification.h"
+#include "lib/base/compare.h"
 #include "lib/model/limits.h"
 #include <inttypes.h>
 #include <string.h>
@@ -49,18 +50,12 @@ static void entry_free(void *data)
     g_free(entry);
 }
 
-static int compare_ids(const void *a, const void *b, void *unused)
-{
-    (void)unused;
-    return strcmp(a, b);
-}
-
 struct notifier *notifier_new(uint64_t report_after_ms, uint64_t resolve_after_ms)
 {
     struct notifier *notifier = g_new0(struct notifier, 1);
     notifier->report_after_ms = report_after_ms;
     notifier->resolve_after_ms = resolve_after_ms;
-    notifier->entries = g_tree_new_full(compare_ids, NULL, g_free, entry_free);
+    notifier->entries = g_tree_new_full(compare_keys, NULL, g_free, entry_free);
     notifier->sending = g_ptr_array_new();
     return notifier;
 }
@@ -72,18 +67,12 @@ void notifier_free(struct notifier *notifier)
     g_free(notifier);
 }
 
-static gboolean collect(void *id, void *entry, void *array)
-{
-    (void)id;
-    g_ptr_array_add(array, entry);
-    return FALSE;
-}
-
 /* Sorted by id. The caller may remove entries while it iterates. */
 static GPtrArray *all_entries(const struct notifier *notifier)
 {
     GPtrArray *array = g_ptr_array_new();
-    g_tree_foreach(notifier->entries, collect, array);
+    for (GTreeNode *at = g_tree_node_first(notifier->entries); at; at = g_tree_node_next(at))
+        g_ptr_array_add(array, g_tree_node_value(at));
     return array;
 }
 
@@ -187,9 +176,7 @@ static bool restore_line(struct notifier *notifier, const char *line)
 bool notifier_restore(struct notifier *notifier, const cJSON *saved)
 {
     bool understood = true;
-    const cJSON *value;
-    cJSON_ArrayForEach(value, saved)
-    {
+    JSON_EACH (value, saved) {
         if (!cJSON_IsString(value)) return false;
         g_auto(GStrv) lines = g_strsplit(value->valuestring, "\n", 0);
         for (char **line = lines; *line != NULL; line++)
@@ -219,9 +206,7 @@ static unsigned note_present(struct notifier *notifier, const cJSON *problems, G
                              uint64_t now_ms, uint64_t wall_ms)
 {
     unsigned left_out = 0;
-    const cJSON *problem;
-    cJSON_ArrayForEach(problem, problems)
-    {
+    JSON_EACH (problem, problems) {
         struct entry *entry = put_entry(notifier, problem, now_ms, wall_ms);
         if (entry == NULL) {
             left_out++;
@@ -247,9 +232,7 @@ static void note_absent(struct notifier *notifier, struct entry *entry, uint64_t
 static cJSON *count_unlisted(const cJSON *problems, const cJSON *counts)
 {
     cJSON *unlisted = cJSON_Duplicate(counts, true);
-    const cJSON *problem;
-    cJSON_ArrayForEach(problem, problems)
-    {
+    JSON_EACH (problem, problems) {
         cJSON *count = json_member(unlisted, json_string_or_empty(problem, "code"));
         if (count != NULL) cJSON_SetNumberHelper(count, count->valuedouble - 1);
     }
@@ -263,8 +246,8 @@ void notifier_observe(struct notifier *notifier, const cJSON *problems, const cJ
     g_autoptr(GHashTable) present = g_hash_table_new(NULL, NULL);
     unsigned left_out = note_present(notifier, problems, present, now_ms, wall_ms);
     g_autoptr(cJSON) unlisted = count_unlisted(problems, counts);
-    const cJSON *count;
-    cJSON_ArrayForEach(count, unlisted) left_out += (unsigned)MAX(count->valueint, 0);
+    JSON_EACH (count, unlisted)
+        left_out += (unsigned)MAX(count->valueint, 0);
     if (left_out > 0) {
         g_autoptr(cJSON) own = cJSON_CreateArray();
         g_autofree char *detail = g_strdup_printf(

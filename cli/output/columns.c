@@ -10,9 +10,7 @@ struct table *columns_table(const struct column *columns, const cJSON *items)
         g_ptr_array_add(headings, (char *)column->heading);
     g_ptr_array_add(headings, NULL);
     struct table *table = table_new((const char *const *)headings->pdata);
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, items)
-    {
+    JSON_EACH (item, items) {
         for (const struct column *column = columns; column->heading != NULL; column++)
             column->cell(table, column->field == NULL ? item : json_member_at(item, column->field));
     }

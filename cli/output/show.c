@@ -5,7 +5,6 @@
 #include "cli/pages.h"
 #include "cli/resource.h"
 #include "lib/base/clock.h"
-#include <glib.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -62,8 +61,9 @@ const char *name_of(const cJSON *object)
     return name != NULL ? name : json_string(object, "id");
 }
 
-static int compare_items(const void *a, const void *b)
+static int compare_items(const void *a, const void *b, void *data)
 {
+    (void)data;
     const cJSON *left = *(const cJSON *const *)a, *right = *(const cJSON *const *)b;
     unsigned left_rank = state_rank(json_string(left, "state"));
     unsigned right_rank = state_rank(json_string(right, "state"));
@@ -71,14 +71,19 @@ static int compare_items(const void *a, const void *b)
     return g_strcmp0(name_of(left), name_of(right));
 }
 
-void sort_problems_first(cJSON *items)
+void sort_items(cJSON *items, GCompareDataFunc compare, const void *data)
 {
     g_autoptr(GPtrArray) sorted = g_ptr_array_new();
     for (cJSON *item; (item = cJSON_DetachItemFromArray(items, 0)) != NULL;)
         g_ptr_array_add(sorted, item);
-    g_ptr_array_sort(sorted, compare_items);
+    g_ptr_array_sort_with_data(sorted, compare, (void *)data);
     for (guint i = 0; i < sorted->len; i++)
         cJSON_AddItemToArray(items, g_ptr_array_index(sorted, i));
+}
+
+void sort_problems_first(cJSON *items)
+{
+    sort_items(items, compare_items, NULL);
 }
 
 void show_table(struct table *table)
@@ -99,11 +104,12 @@ int show_list(struct api *api, const struct listing *listing)
     const char *key = listing->key != NULL ? listing->key : "items";
     g_auto(api_response) response = {0};
     if (!pages_get_under(api, listing->path, key, &response)) return api_fail(&response);
-    cJSON *items = json_member(response.json, key), *item = NULL;
+    cJSON *items = json_member(response.json, key);
     if (global_options.output == OUTPUT_JSON) {
         puts(response.body);
     } else if (global_options.output == OUTPUT_NAME) {
-        cJSON_ArrayForEach(item, items) printf("%s\n", name_of(item));
+        JSON_EACH (item, items)
+            printf("%s\n", name_of(item));
     } else {
         if (listing->problems_first) sort_problems_first(items);
         show_table(columns_table(listing->columns, items));
@@ -111,12 +117,29 @@ int show_list(struct api *api, const struct listing *listing)
     return EXIT_DONE;
 }
 
+int run_listing(const struct invocation *call)
+{
+    return show_list(call->api, call->command->data);
+}
+
+int show_outcome(const char *name, const char *json, const char *outcome)
+{
+    if (global_options.output == OUTPUT_JSON) puts(json);
+    else if (global_options.output == OUTPUT_NAME) puts(name);
+    else printf("%s: %s\n", name, outcome);
+    return EXIT_DONE;
+}
+
+int show_action(const char *name, const char *action, const char *outcome)
+{
+    g_autofree char *json = g_strdup_printf("{\"name\":\"%s\",\"action\":\"%s\"}", name, action);
+    return show_outcome(name, json, outcome);
+}
+
 char *pairs_text(const cJSON *object)
 {
     GString *text = g_string_new(NULL);
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, object)
-    {
+    JSON_EACH (item, object) {
         const char *gap = text->len > 0 ? " " : "";
         if (cJSON_IsNumber(item))
             g_string_append_printf(text, "%s%s=%.0f", gap, item->string, item->valuedouble);
@@ -131,9 +154,7 @@ char *words_text(const cJSON *array)
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
                                 "-_./:=@%+,";
     GString *text = g_string_new(NULL);
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, array)
-    {
+    JSON_EACH (item, array) {
         const char *word = cJSON_GetStringValue(item);
         if (word == NULL) continue;
         if (text->len > 0) g_string_append_c(text, ' ');
@@ -241,11 +262,8 @@ static void check_field(const char *label, const cJSON *check)
 
 static void hooks_field(const char *label, const cJSON *hooks)
 {
-    const cJSON *hook = NULL;
-    cJSON_ArrayForEach(hook, hooks)
-    {
+    JSON_EACH (hook, hooks)
         words_field(label, json_member(hook, "command"));
-    }
 }
 
 static void show_hooks(const cJSON *hooks, const cJSON *reload)
@@ -264,11 +282,8 @@ static void show_spec(const cJSON *spec)
     show_hooks(json_member(spec, "hooks"), json_member(spec, "reload"));
     words_field("env files", json_member(spec, "env_files"));
     pairs_field("env", json_member(spec, "env"));
-    const cJSON *secret = NULL;
-    cJSON_ArrayForEach(secret, json_member(spec, "secrets"))
-    {
+    JSON_EACH (secret, json_member(spec, "secrets"))
         field("secret", "%s, set at %s", secret->string, json_string_or(secret, "set_at", "?"));
-    }
     field("cwd", "%s", json_string_or(spec, "cwd", ""));
     field("user", "%s", json_string_or(spec, "user", ""));
     field("description", "%s", json_string_or(spec, "description", ""));

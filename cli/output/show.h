@@ -21,7 +21,18 @@ struct listing {
 };
 /* Gets all pages of the list, and prints it as -o says. Returns the exit code. */
 int show_list(struct api *api, const struct listing *listing);
+struct invocation;
+/* The `run` of a command whose `data` is a struct listing. */
+int run_listing(const struct invocation *call);
 
+/* Prints the result of an operation as -o says: the text `json`, the name, or "NAME: OUTCOME".
+ * Returns EXIT_DONE. */
+int show_outcome(const char *name, const char *json, const char *outcome);
+/* The same for a response without a body. The JSON has the name and `action`. */
+int show_action(const char *name, const char *action, const char *outcome);
+
+/* Pure. Sorts an array. `compare` receives pointers to two `cJSON *`. */
+void sort_items(cJSON *items, GCompareDataFunc compare, const void *data);
 /* Pure. Sorts an array of children or nodes: problems first, then by name. */
 void sort_problems_first(cJSON *items);
 /* Pure. The name of any object of the API; a child has it in its spec, a deployment an id. */

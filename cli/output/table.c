@@ -1,7 +1,6 @@
 #include "cli/output/table.h"
 #include <glib.h>
 #include <stdarg.h>
-#include <string.h>
 
 #define GAP 2
 

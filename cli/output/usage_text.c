@@ -21,9 +21,7 @@ bool usage_get_report(struct api *api, const struct usage_query *query,
 
 static void warn_of_nodes(const cJSON *nodes, GHashTable *hosts)
 {
-    const cJSON *node = NULL;
-    cJSON_ArrayForEach(node, nodes)
-    {
+    JSON_EACH (node, nodes) {
         if (json_string(node, "error") == NULL || !g_hash_table_contains(hosts, name_of(node)))
             continue;
         g_autofree char *error = text_for_terminal(json_string(node, "error"));
@@ -36,9 +34,7 @@ void usage_add_to_children(struct api *api, const struct usage_query *query, cJS
 {
     g_autoptr(GHashTable) by_name = g_hash_table_new(g_str_hash, g_str_equal);
     g_autoptr(GHashTable) hosts = g_hash_table_new(g_str_hash, g_str_equal);
-    cJSON *item = NULL;
-    cJSON_ArrayForEach(item, children)
-    {
+    JSON_EACH (item, children) {
         if (json_string(item, "node") == NULL || json_number(item, "pid") <= 0) continue;
         g_hash_table_insert(by_name, (char *)json_string_or_empty(item, "name"), item);
         g_hash_table_add(hosts, (char *)json_string(item, "node"));
@@ -50,8 +46,7 @@ void usage_add_to_children(struct api *api, const struct usage_query *query, cJS
         return;
     }
     warn_of_nodes(json_member(response.json, "nodes"), hosts);
-    cJSON_ArrayForEach(item, json_member(response.json, "children"))
-    {
+    JSON_EACH (item, json_member(response.json, "children")) {
         cJSON *child = g_hash_table_lookup(by_name, json_string_or_empty(item, "name"));
         if (child != NULL && json_string(item, "at") != NULL)
             json_put(child, "usage", cJSON_Duplicate(item, true));

@@ -19,13 +19,6 @@ bool job_parse_wait(const struct cli_option *option, const char *text, GError **
     return true;
 }
 
-bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_response *response)
-{
-    g_autofree char *runs = api_path("/v1/children/", name, "/runs");
-    g_autofree char *path = g_strdup_printf("%s?run=%" G_GUINT64_FORMAT, runs, number);
-    return api_get(api, path, response);
-}
-
 /* ---------------------------------------------------------------- its output */
 
 /* An index at which the epoch has ended. From then on, "no output" is final. Returns 0 if the epoch
@@ -88,8 +81,7 @@ int job_await(struct api *api, const char *name, const struct api_response *writ
     if (verdict == NULL) return api_fail(&response);
     int exit_code = wait_report(verdict);
     if (is_one_off && verdict->outcome == OUTCOME(UNPLACED)) {
-        g_autofree char *path = api_path("/v1/children/", name, "/stop");
-        if (!api_send(api, &(struct api_request){.method = "POST", .path = path}, &response))
+        if (!api_call(api, "POST", "/v1/children/{}/stop", name, NULL, &response))
             return api_fail(&response);
         fprintf(stderr, "%s: the run was cancelled\n", name);
     }

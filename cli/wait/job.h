@@ -21,7 +21,4 @@ option_parser job_parse_wait;
 int job_await(struct api *api, const char *name, const struct api_response *written,
               int64_t timeout_ms, bool shows_output, bool is_one_off);
 
-/* Reads one run of a child into `response`. False, with the error there, if it is not kept. */
-bool job_get_run(struct api *api, const char *name, uint64_t number, struct api_response *response);
-
 #endif

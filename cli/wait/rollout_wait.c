@@ -62,9 +62,7 @@ static void append_output(GString *text, const char *output)
 char *rollout_failures(const cJSON *deployment)
 {
     GString *text = g_string_new(NULL);
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, json_member(deployment, "failing"))
-    {
+    JSON_EACH (child, json_member(deployment, "failing")) {
         const char *node = json_string(child, "node");
         g_autofree char *who = g_strconcat(json_string_or_empty(child, "name"), " failed",
                                            node == NULL ? NULL : " on ", node, NULL);
@@ -177,9 +175,7 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
                json_string(deployment, "supersedes"));
     if (samples) progress->sampled_ms = monotonic_ms();
     if (goes_on && store_if_changed(progress->states, "", head)) print_line(deployment, head);
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, json_member(deployment, "children"))
-    {
+    JSON_EACH (child, json_member(deployment, "children")) {
         const char *name = step_subject(child);
         if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
         bool has_reason = is_under_way(child) && *json_string_or_empty(child, "reason") != '\0';
@@ -216,9 +212,7 @@ static void show_output(struct api *api, const char *name)
 static void show_unfinished(struct api *api, const cJSON *deployment)
 {
     unsigned shown = 0;
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, json_member(deployment, "children"))
-    {
+    JSON_EACH (child, json_member(deployment, "children")) {
         if (!is_under_way(child) || shown++ >= NAMED_MAX) continue;
         g_autofree char *line = describe(step_subject(child), "", child);
         fprintf(stderr, "%s\n", line);

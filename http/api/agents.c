@@ -49,9 +49,8 @@ static void register_done(struct request *request, struct apply_result *result)
     g_autofree char *cluster_id = g_strdup(settings.cluster_id);
     shared_state_done(request->thread->plane->state);
     MESSAGE_SET(&response, index, result->revision);
-    response.has_lease_ms = response.has_kill_budget_ms = true;
-    response.lease_ms = settings.lease_ms;
-    response.kill_budget_ms = settings.kill_budget_ms;
+    MESSAGE_SET(&response, lease_ms, settings.lease_ms);
+    MESSAGE_SET(&response, kill_budget_ms, settings.kill_budget_ms);
     response.cluster_id = cluster_id;
     response.servers = servers;
     response.n_servers = g_strv_length(servers);
@@ -147,13 +146,6 @@ void agents_lease(struct request *request)
 
 /* ------------------------------------------------------------------ assignments */
 
-bool agents_assignments_interest(struct request *request, struct waiter_interest *interest)
-{
-    interest->kind = WAITER_ASSIGNMENTS;
-    interest->name = request->arguments[0];
-    return true;
-}
-
 /* Whether a secret is still sealed, and the leader is another server that has its key. */
 static bool leader_opens_more(struct request *request, const Brood__Assignments *response)
 {
@@ -177,15 +169,13 @@ static bool leader_opens_more(struct request *request, const Brood__Assignments 
 static void respond_with_secrets(struct request *request, Brood__Assignments *response)
 {
     const struct secret_keys *keys = request->thread->server->options.secret_keys;
-    size_t size = 0;
     for (size_t i = 0; i < response->n_assignments; i++)
         secret_keys_open(keys, response->assignments[i]->spec);
     if (leader_opens_more(request, response)) {
         request_clear_data(request); /* set by hold_assignments */
         if (forward_unless_leader(request)) return;
     }
-    char *text = json_encode_for_agent(&response->base, &size);
-    response_json(request, MHD_HTTP_OK, text, size);
+    response_json(request, MHD_HTTP_OK, json_encode_for_agent(&response->base, NULL));
 }
 
 static void respond_assignments(struct request *request, enum wake_reason reason)

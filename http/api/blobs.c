@@ -8,19 +8,11 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 
-bool blobs_interest(struct request *request, struct waiter_interest *interest)
-{
-    interest->kind = WAITER_EVENTS;
-    interest->topics = 1u << BROOD__EVENT__TOPIC__BLOB;
-    interest->name = request->arguments[0]; /* NULL for the list */
-    return true;
-}
-
-static char *render(const struct state *state, const Brood__Blob *blob, size_t *size)
+static char *render(const struct state *state, const Brood__Blob *blob)
 {
     Brood__Blob shown = *blob;
     MESSAGE_SET(&shown, used, state_uses_blob(state, blob->sha256));
-    return json_encode_text(&shown.base, size);
+    return json_encode_text(&shown.base, NULL);
 }
 
 void blobs_list(struct request *request)
@@ -32,9 +24,7 @@ void blobs_list(struct request *request)
     for (const Brood__Blob *blob = state_next_blob(state, list.after);
          blob != NULL && list_has_room(&list); blob = state_next_blob(state, blob->sha256)) {
         if (missing && blob_store_has(request->thread->server->blobs, blob->sha256)) continue;
-        size_t size = 0;
-        g_autofree char *text = render(state, blob, &size);
-        list_add(&list, blob->sha256, text, size);
+        list_add(&list, blob->sha256, render(state, blob));
     }
     request_read_unlock(request);
     list_respond(&list);
@@ -44,11 +34,10 @@ void blobs_respond(struct request *request, unsigned status)
 {
     const struct state *state = request_read_lock(request);
     const Brood__Blob *blob = state_blob(state, request->arguments[0]);
-    size_t size = 0;
-    char *text = blob != NULL ? render(state, blob, &size) : NULL;
+    char *text = blob != NULL ? render(state, blob) : NULL;
     request->etag = blob != NULL ? blob->modify_index : 0;
     request_read_unlock(request);
-    if (text != NULL) response_json(request, status, text, size);
+    if (text != NULL) response_json(request, status, text);
     else response_problem(request, FAULT_NOT_FOUND, "", "blob %s not found", request->arguments[0]);
 }
 
@@ -57,20 +46,10 @@ void blobs_get(struct request *request)
     blobs_respond(request, MHD_HTTP_OK);
 }
 
-static void on_deleted(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    if (request->dry_run) response_action(request, MHD_HTTP_OK, "delete");
-    else response_empty(request, MHD_HTTP_NO_CONTENT);
-}
-
 void blobs_delete(struct request *request)
 {
     Brood__DeleteBlob command = BROOD__DELETE_BLOB__INIT;
-    Brood__Condition condition;
-    if (!request_check_empty(request) ||
-        !request_condition(request, &condition, &command.condition))
-        return;
+    if (!request_check_empty(request) || !request_condition(request, &command.condition)) return;
     command.sha256 = (char *)request->arguments[0];
-    request_write(request, COMMAND(DELETE_BLOB, .delete_blob = &command), on_deleted);
+    request_write(request, COMMAND(DELETE_BLOB, .delete_blob = &command), response_deleted);
 }

@@ -9,20 +9,13 @@
 #include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
-#include "lib/model/limits.h"
+#include "lib/model/json/json.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 
 #include <string.h>
 
 /* ------------------------------------------------------------------ one */
-
-bool child_interest(struct request *request, struct waiter_interest *interest)
-{
-    interest->kind = WAITER_CHILD;
-    interest->name = request->arguments[0];
-    return true;
-}
 
 void children_respond_not_found(struct request *request, const char *name)
 {
@@ -116,11 +109,9 @@ static bool add_views(struct list *list, const GArray *views)
 {
     for (guint i = 0; i < views->len; i++) {
         const struct child_view *view = &g_array_index(views, struct child_view, i);
-        size_t size = 0;
 
         if (!list_has_room(list)) return false;
-        g_autofree char *text = render_child_text(view->child, view->node, &size);
-        list_add(list, view->child->name, text, size);
+        list_add(list, view->child->name, render_child_text(view->child, view->node));
     }
     return true;
 }
@@ -128,7 +119,7 @@ static bool add_views(struct list *list, const GArray *views)
 bool children_parse_state(struct request *request, int *state)
 {
     const char *name = request_parameter(request, "state");
-    *state = name == NULL ? -1 : render_child_state_from_name(name);
+    *state = name == NULL ? -1 : json_enum_value(&brood__child_state__descriptor, name);
     if (name == NULL || *state >= 0) return true;
     return response_problem(
         request, FAULT_INVALID, "/state",
@@ -206,10 +197,8 @@ static void respond_written(struct request *request, unsigned status,
         request->shown_index = result->revision;
         request->etag = view.child->modify_index;
         /* Not cached in the record, which a placement or a report is about to replace. */
-        size_t size;
-        char *text = render_child_text(view.child, view.node, &size);
+        response_json(request, status, render_child_text(view.child, view.node));
         child_view_clear(&view);
-        response_json(request, status, text, size);
     }
 }
 
@@ -275,12 +264,14 @@ static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
     return NULL;
 }
 
-static void write_spec(struct request *request, bool begins_run)
+/* A run is begun by a POST, so that an Idempotency-Key keeps a repeated request from running the
+ * job twice. */
+void children_put(struct request *request)
 {
+    bool begins_run = request->method == HTTP_POST;
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;
     put.has_begins_run = put.begins_run = begins_run;
-    Brood__Condition condition;
-    if (!request_condition(request, &condition, &put.condition)) return;
+    if (!request_condition(request, &put.condition)) return;
     bool replaces = !begins_run, adopts = false;
     if (!request_flag(request, "replace", &replaces) || !request_flag(request, "adopt", &adopts))
         return;
@@ -291,17 +282,6 @@ static void write_spec(struct request *request, bool begins_run)
     if (put.spec == NULL) return;
     request_write(request, COMMAND(PUT_CHILD, .put_child = &put), put_done);
     message_free(put.spec);
-}
-
-void children_put(struct request *request)
-{
-    write_spec(request, false);
-}
-
-/* A POST, so that an Idempotency-Key keeps a repeated request from running the job twice. */
-void children_run(struct request *request)
-{
-    write_spec(request, true);
 }
 
 static void create_done(struct request *request, struct apply_result *result)
@@ -335,76 +315,39 @@ static void action_done(struct request *request, struct apply_result *result)
     respond_written(request, MHD_HTTP_OK, result);
 }
 
-/* `body` supplies the command's fields of the same names. It and `signal` may be NULL. */
+/* `body` supplies the command's fields of the same names. It may be NULL. */
 static void act(struct request *request, Brood__ChildRequest__Kind kind,
-                const ProtobufCMessage *body, char *signal)
+                const ProtobufCMessage *body)
 {
     Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
-    Brood__Condition condition;
-    if (!request_condition(request, &condition, &command.condition)) return;
+    if (!request_condition(request, &command.condition)) return;
     command.name = (char *)request->arguments[0];
     command.kind = kind;
     if (body != NULL) message_borrow_fields(&command.base, body);
-    command.signal = signal;
     request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
                   kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? wait_for_removal : action_done);
 }
 
-void children_delete(struct request *request)
+void children_act(struct request *request)
 {
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__REMOVE, NULL, NULL);
-}
-
-void children_start(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__START, NULL, NULL);
-}
-
-void children_stop(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__STOP, NULL, NULL);
+    if (request_check_empty(request)) act(request, request->route->action, NULL);
 }
 
 void children_restart(struct request *request)
 {
     message_autofree Brood__ChildRestartRequest *body =
         request_decode(request, &brood__child_restart_request__descriptor);
-    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__RESTART, &body->base, NULL);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__RESTART, &body->base);
 }
 
 void children_move(struct request *request)
 {
     message_autofree Brood__MoveRequest *body =
         request_decode(request, &brood__move_request__descriptor);
-    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, &body->base, NULL);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__MOVE, &body->base);
 }
 
-void children_reload(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RELOAD, NULL, NULL);
-}
-
-void children_dismiss(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__DISMISS, NULL, NULL);
-}
-
-void children_trigger(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__TRIGGER, NULL, NULL);
-}
-
-void children_pause(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__PAUSE, NULL, NULL);
-}
-
-void children_resume(struct request *request)
-{
-    if (request_check_empty(request)) act(request, BROOD__CHILD_REQUEST__KIND__RESUME, NULL, NULL);
-}
-
-char *children_read_signal(struct request *request)
+Brood__SignalRequest *children_read_signal(struct request *request)
 {
     message_autofree Brood__SignalRequest *body =
         request_decode(request, &brood__signal_request__descriptor);
@@ -415,13 +358,13 @@ char *children_read_signal(struct request *request)
         response_problem(request, FAULT_INVALID, "/signal",
                          "unknown signal '%s'; use a name such as SIGHUP", body->signal);
     } else {
-        return g_steal_pointer(&body->signal);
+        return g_steal_pointer(&body);
     }
     return NULL;
 }
 
 void children_signal(struct request *request)
 {
-    g_autofree char *signal = children_read_signal(request);
-    if (signal != NULL) act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, NULL, signal);
+    message_autofree Brood__SignalRequest *body = children_read_signal(request);
+    if (body != NULL) act(request, BROOD__CHILD_REQUEST__KIND__SIGNAL, &body->base);
 }

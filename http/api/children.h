@@ -11,9 +11,9 @@ void children_respond_not_found(struct request *request, const char *name);
 bool children_parse_state(struct request *request, int *state);
 /* Responds with 404 and returns false if ?supervisor names one that does not exist. */
 bool children_check_supervisor(struct request *request);
-/* Reads a SignalRequest. Returns the name of a known signal, for g_free; or NULL after responding
+/* Returns the body, which names a known signal, for message_free; or NULL after responding
  * with a problem. */
-char *children_read_signal(struct request *request);
+Brood__SignalRequest *children_read_signal(struct request *request);
 /* Refuses a valid spec whose schedule names a time zone that this server does not have. `at` is the
  * JSON Pointer of the spec. Reads a file. */
 bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, struct fault *fault);

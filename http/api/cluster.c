@@ -7,7 +7,6 @@
 #include "http/api/handlers.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
-#include "http/reading.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/address.h"
@@ -20,13 +19,6 @@
 #include <string.h>
 
 #define VERSION_MAX 64
-
-bool cluster_interest(struct request *request, struct waiter_interest *interest)
-{
-    (void)request;
-    interest->kind = WAITER_CLUSTER;
-    return true;
-}
 
 static const struct server_peer *find_peer(const struct server_peer *peers, size_t count,
                                            uint64_t id)
@@ -138,7 +130,7 @@ void cluster_self(struct request *request)
                          "this server's status is not available yet");
         return;
     }
-    response_json(request, MHD_HTTP_OK, text, strlen(text));
+    response_json(request, MHD_HTTP_OK, text);
 }
 
 static bool append_line(const char *line, size_t size, void *text)
@@ -151,9 +143,7 @@ void cluster_trace(struct request *request)
 {
     GString *text = g_string_new(NULL);
     trace_read(append_line, text);
-    size_t size = text->len;
-    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_string_free(text, FALSE),
-                  size);
+    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_string_free(text, FALSE));
 }
 
 /* ------------------------------------------------------------------ servers */
@@ -188,7 +178,7 @@ static void respond_server(struct request *request, unsigned status)
     char *text =
         cluster_render_server(request->thread, request_read_lock(request), request->number);
     request_read_unlock(request);
-    response_json(request, status, text, strlen(text));
+    response_json(request, status, text);
 }
 
 static bool check_server(struct request *request, const Brood__ServerRequest *body)
@@ -235,16 +225,14 @@ void cluster_add_server(struct request *request)
     Brood__AddServer add = BROOD__ADD_SERVER__INIT;
     message_autofree Brood__ServerRequest *body = decode_server_request(request);
 
-    if (body == NULL) return;
-    if (check_server(request, body)) {
-        request->number = add.id = body->id;
-        add.raft = body->raft;
-        add.http = body->http;
-        add.token = body->token;
-        add.has_replaces = body->replaces != 0;
-        add.replaces = body->replaces;
-        request_write(request, COMMAND(ADD_SERVER, .add_server = &add), add_done);
-    }
+    if (body == NULL || !check_server(request, body)) return;
+    request->number = add.id = body->id;
+    add.raft = body->raft;
+    add.http = body->http;
+    add.token = body->token;
+    add.has_replaces = body->replaces != 0;
+    add.replaces = body->replaces;
+    request_write(request, COMMAND(ADD_SERVER, .add_server = &add), add_done);
 }
 
 bool cluster_read_server_id(struct request *request)
@@ -265,12 +253,6 @@ static bool is_version(const char *text)
            strspn(text, allowed) == strlen(text);
 }
 
-static void release_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
-}
-
 void cluster_put_release(struct request *request)
 {
     Brood__PutServerRelease put = BROOD__PUT_SERVER_RELEASE__INIT;
@@ -285,7 +267,7 @@ void cluster_put_release(struct request *request)
                          VERSION_MAX);
     } else {
         request_write(request, COMMAND(PUT_SERVER_RELEASE, .put_server_release = &put),
-                      release_done);
+                      response_written);
     }
     message_free(put.release);
 }

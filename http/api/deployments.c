@@ -119,14 +119,6 @@ static void read_next_tail(struct request *request)
     showing->shown(request, showing->message, showing->data);
 }
 
-static struct waiter_interest interest_in(const char *id)
-{
-    return (struct waiter_interest){.kind = WAITER_EVENTS,
-                                    .name = id,
-                                    .state = -1,
-                                    .topics = 1u << BROOD__EVENT__TOPIC__DEPLOYMENT};
-}
-
 static bool respond_not_found(struct request *request, const char *id)
 {
     return response_problem(request, FAULT_NOT_FOUND, "", "deployment '%s' not found", id);
@@ -164,12 +156,6 @@ static bool read_number(struct request *request, uint64_t *number)
     return *number != 0 || respond_not_found(request, request->arguments[0]);
 }
 
-bool deployment_interest(struct request *request, struct waiter_interest *interest)
-{
-    *interest = interest_in(request->arguments[0]);
-    return true;
-}
-
 void deployments_get(struct request *request)
 {
     uint64_t number;
@@ -178,22 +164,9 @@ void deployments_get(struct request *request)
 
 /* ------------------------------------------------------------------ the list */
 
-bool deployments_interest(struct request *request, struct waiter_interest *interest)
+static int state_from_name(const char *name)
 {
-    (void)request;
-    *interest = interest_in(NULL);
-    return true;
-}
-
-static const char *state_text(int state)
-{
-    return json_enum_name(&brood__deployment__state__descriptor, state);
-}
-
-static bool passes(const struct request *request, const char *filter, const char *value)
-{
-    const char *wanted = request_parameter(request, filter);
-    return wanted == NULL || g_strcmp0(wanted, value) == 0;
+    return json_enum_value(&brood__deployment__state__descriptor, name);
 }
 
 struct listing {
@@ -206,9 +179,10 @@ static bool list_one(const struct deployment *deployment, void *data)
     const struct listing *listing = data;
     struct list *list = listing->list;
     const Brood__Deployment *head = deployment->head;
+    const char *wanted = request_parameter(list->request, "state");
     if (!deployment_concerns(deployment, request_parameter(list->request, "owner"),
                              request_parameter(list->request, "supervisor")) ||
-        !passes(list->request, "state", state_text((int)head->state)))
+        (wanted != NULL && state_from_name(wanted) != (int)head->state))
         return true;
     if (!access_deployment(listing->state, list->request->caller.rules, BROOD__RULE__RIGHT__READ,
                            head->create_index, NULL))
@@ -221,8 +195,8 @@ static bool list_one(const struct deployment *deployment, void *data)
 
 static bool check_state_filter(struct request *request)
 {
-    for (int state = 0; state_text(state) != NULL; state++)
-        if (passes(request, "state", state_text(state))) return true;
+    const char *wanted = request_parameter(request, "state");
+    if (wanted == NULL || state_from_name(wanted) >= 0) return true;
     return response_problem(request, FAULT_INVALID, "/state",
                             "query parameter 'state' must be running, paused, succeeded, failed, "
                             "rolled_back or aborted");
@@ -255,33 +229,14 @@ static void submit(struct request *request, Brood__DeploymentRequest__Kind kind,
     Brood__DeploymentRequest command = BROOD__DEPLOYMENT_REQUEST__INIT;
     if (!read_number(request, &command.deployment)) return;
     command.kind = kind;
-    command.pace = body != NULL ? body->pace : NULL;
-    command.by = body != NULL ? body->by : NULL;
-    if (body != NULL && body->discard_state) MESSAGE_SET(&command, discard_state, true);
+    if (body != NULL) message_borrow_fields(&command.base, &body->base);
     request_write(request, COMMAND(DEPLOYMENT_REQUEST, .deployment_request = &command),
                   request_done);
 }
 
-void deployments_pause(struct request *request)
+void deployments_act(struct request *request)
 {
-    if (request_check_empty(request)) submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE, NULL);
-}
-
-void deployments_resume(struct request *request)
-{
-    if (request_check_empty(request))
-        submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME, NULL);
-}
-
-void deployments_promote(struct request *request)
-{
-    if (request_check_empty(request))
-        submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__PROMOTE, NULL);
-}
-
-void deployments_abort(struct request *request)
-{
-    if (request_check_empty(request)) submit(request, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT, NULL);
+    if (request_check_empty(request)) submit(request, request->route->action, NULL);
 }
 
 void deployments_rollback(struct request *request)

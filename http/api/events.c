@@ -27,6 +27,7 @@ struct stream {
     struct http_thread *thread;
     bool sse, follow, over;
     bool incomplete; /* events left the ring before they were sent */
+    bool resumes;    /* the client has given `index` */
     unsigned topics;
     const char *name;
     uint64_t index; /* everything up to it has been sent */
@@ -65,15 +66,14 @@ static bool collect_events(struct request *request, struct stream *stream, GPtrA
  * seen all of the command. */
 static void append_event(struct stream *stream, const struct event *event, bool last_of_index)
 {
-    size_t size = 0;
-    g_autofree char *text = render_event(event, &size);
+    g_autofree char *text = render_event(event);
 
     if (stream->sse) {
         if (last_of_index)
             g_string_append_printf(stream->out, "id: %" G_GUINT64_FORMAT "\n", event->index);
         g_string_append(stream->out, "data: ");
     }
-    g_string_append_len(stream->out, text, (gssize)size);
+    g_string_append(stream->out, text);
     g_string_append(stream->out, stream->sse ? "\n\n" : "\n");
 }
 
@@ -148,9 +148,6 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t size
 
 static bool parse_topics(const char *text, unsigned *topics, struct fault *fault)
 {
-    /* In the order of Event.Topic. */
-    static const char *const names[] = {"child", "node",  "cluster", "supervisor", "deployment",
-                                        "name",  "token", "blob",    "service"};
 
     if (text == NULL || *text == '\0') {
         *topics = ~0u;
@@ -158,22 +155,19 @@ static bool parse_topics(const char *text, unsigned *topics, struct fault *fault
     }
     g_auto(GStrv) words = g_strsplit(text, ",", -1);
     for (char **word = words; *word != NULL; word++) {
-        size_t i = 0;
-        while (i < G_N_ELEMENTS(names) && strcmp(names[i], *word) != 0)
-            i++;
-        if (i == G_N_ELEMENTS(names)) {
+        int topic = json_enum_value(&brood__event__topic__descriptor, *word);
+        if (topic < 0) {
             return fault_set(fault, FAULT_INVALID, "/topic",
                              "query parameter 'topic' accepts child, service, node, cluster, "
                              "supervisor, deployment, name, token and blob, not '%s'",
                              *word);
         }
-        *topics |= 1u << i;
+        *topics |= 1u << topic;
     }
     return true;
 }
 
-static bool parse(struct request *request, struct stream *stream, uint64_t *after, bool *has_after,
-                  struct fault *fault)
+static bool parse(struct request *request, struct stream *stream, struct fault *fault)
 {
     const char *accept = request_header(request, MHD_HTTP_HEADER_ACCEPT);
     const char *last = request_header(request, "Last-Event-ID");
@@ -181,16 +175,16 @@ static bool parse(struct request *request, struct stream *stream, uint64_t *afte
     stream->sse = accept != NULL && strstr(accept, "text/event-stream") != NULL;
     stream->follow = true;
     stream->name = request_parameter(request, "name");
-    *has_after = request_parameter(request, "after") != NULL;
-    if (!target_number(&request->target, "after", 0, UINT64_MAX, after, fault) ||
+    stream->resumes = request_parameter(request, "after") != NULL;
+    if (!target_number(&request->target, "after", 0, UINT64_MAX, &stream->index, fault) ||
         !target_flag(&request->target, "follow", &stream->follow, fault) ||
         !parse_topics(request_parameter(request, "topic"), &stream->topics, fault)) {
         return false;
     }
     if (last != NULL && *last != '\0') { /* a browser that reconnects */
-        if (!g_ascii_string_to_unsigned(last, 10, 0, UINT64_MAX, after, NULL))
+        if (!g_ascii_string_to_unsigned(last, 10, 0, UINT64_MAX, &stream->index, NULL))
             return fault_set(fault, FAULT_INVALID, "", "Last-Event-ID must be an event's index");
-        *has_after = true;
+        stream->resumes = true;
     }
     return true;
 }
@@ -221,13 +215,11 @@ static void open_stream(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
     struct stream stream = {.topics = 0};
-    uint64_t after = 0;
-    bool has_after = false;
 
-    parse(request, &stream, &after, &has_after, &fault); /* events_get has validated it */
+    parse(request, &stream, &fault); /* events_get has validated it */
     const struct events *ring = state_events(request_read_lock(request));
     uint64_t oldest = events_oldest_index(ring);
-    if (has_after && !events_reach_back_to(ring, after)) {
+    if (stream.resumes && !events_reach_back_to(ring, stream.index)) {
         fault_set(
             &fault, FAULT_GONE, "/after",
             "the requested events are no longer kept; only events after index %" G_GUINT64_FORMAT
@@ -242,7 +234,7 @@ static void open_stream(struct request *request)
         response_problem_document(request, problem);
         return;
     }
-    stream.index = has_after ? after : oldest;
+    if (!stream.resumes) stream.index = oldest;
     respond_stream(request, &stream);
 }
 
@@ -250,15 +242,10 @@ void events_get(struct request *request)
 {
     struct fault fault = {.code = FAULT_NONE};
     struct stream stream = {.topics = 0};
-    uint64_t after = 0;
-    bool has_after = false;
 
-    if (!parse(request, &stream, &after, &has_after, &fault)) {
-        response_fault(request, &fault);
-        return;
-    }
-    if (reading_refuses_lost(request, after, "/after")) return;
-    reading_check_index(request, after, "/after", open_stream);
+    if (!parse(request, &stream, &fault)) response_fault(request, &fault);
+    else if (!reading_refuses_lost(request, stream.index, "/after"))
+        reading_check_index(request, stream.index, "/after", open_stream);
 }
 
 /* ------------------------------------------------------------------ a child's own */
@@ -268,7 +255,6 @@ void children_events(struct request *request)
     const char *name = request->arguments[0];
     g_autoptr(GPtrArray) events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
     uint64_t after = 0, limit = LIMIT_LIST_DEFAULT;
-    size_t size = 0;
 
     if (!request_number(request, "after", 0, UINT64_MAX, &after) ||
         !request_number(request, "limit", 1, LIMIT_LIST_MAX, &limit))
@@ -291,9 +277,7 @@ void children_events(struct request *request)
     }
     struct list list;
     list_init(&list, request);
-    for (guint i = events->len; i > 0; i--) {
-        g_autofree char *text = render_event(events->pdata[i - 1], &size);
-        list_add(&list, NULL, text, size);
-    }
+    for (guint i = events->len; i > 0; i--)
+        list_add(&list, NULL, render_event(events->pdata[i - 1]));
     list_respond(&list);
 }

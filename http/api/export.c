@@ -271,7 +271,7 @@ static void respond(struct request *request, const GArray *sections)
             encode_section(manifests, section);
     }
     char *text = cJSON_PrintUnformatted(document);
-    response_json(request, MHD_HTTP_OK, text, strlen(text));
+    response_json(request, MHD_HTTP_OK, text);
 }
 
 void export_get(struct request *request)

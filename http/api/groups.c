@@ -6,19 +6,10 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
-#include "lib/model/spec/spec.h"
 
 #include <string.h>
 
 /* ------------------------------------------------------------------ the list */
-
-/* A group is created, changed and removed only through its members. */
-bool groups_interest(struct request *request, struct waiter_interest *interest)
-{
-    (void)request;
-    *interest = (struct waiter_interest){.kind = WAITER_CHILDREN, .state = -1};
-    return true;
-}
 
 /* The members that the token may see. */
 struct tally {
@@ -45,14 +36,12 @@ static bool list_one(const char *group, size_t members, void *data)
 {
     struct listing *listing = data;
     struct tally tally = {.token = listing->list->request->caller.rules};
-    size_t size = 0;
     (void)members;
 
     state_each_member(listing->state, group, NULL, count_member, &tally);
     if (tally.members == 0) return true;
     if (!list_has_room(listing->list)) return false;
-    g_autofree char *text = render_group(group, tally.members, tally.running, &size);
-    list_add(listing->list, group, text, size);
+    list_add(listing->list, group, render_group(group, tally.members, tally.running));
     return true;
 }
 
@@ -115,9 +104,7 @@ static void respond_members(struct list *list, const GArray *members)
 {
     for (guint i = 0; i < members->len && list_has_room(list); i++) {
         const struct child_view *member = &g_array_index(members, struct child_view, i);
-        size_t size = 0;
-        g_autofree char *text = render_name_text(member->child, member->node, &size);
-        list_add(list, member->child->name, text, size);
+        list_add(list, member->child->name, render_name_text(member->child, member->node));
     }
     list_respond(list);
 }
@@ -209,15 +196,10 @@ void names_members(struct request *request)
     scan.state = request_read_lock(request);
     struct resolution to = resolve(scan.state, name);
     bool exists = to.is_group || to.child != NULL || to.registered != NULL;
-    if (to.is_group) {
-        state_each_member_or_replica(scan.state, name, list.after, scan_member, &scan);
-    } else if (to.child != NULL && list.after == NULL) {
-        scan_member(to.child, &scan);
-    } else if (to.registered != NULL && list.after == NULL) {
-        size_t size = 0;
-        g_autofree char *text = render_external_name(to.registered, &size);
-        list_add(&list, name, text, size);
-    }
+    if (to.is_group) state_each_member_or_replica(scan.state, name, list.after, scan_member, &scan);
+    else if (to.child != NULL && list.after == NULL) scan_member(to.child, &scan);
+    else if (to.registered != NULL && list.after == NULL)
+        list_add(&list, name, render_external_name(to.registered));
     request_read_unlock(request);
     if (exists) {
         respond_members(&list, found);
@@ -238,14 +220,9 @@ static void joined(struct request *request, struct apply_result *result)
     response_message(request, request->dry_run ? MHD_HTTP_OK : status, &response.base);
 }
 
-static void left(struct request *request, struct apply_result *result)
+void groups_change(struct request *request)
 {
-    (void)result;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
-}
-
-static void change(struct request *request, bool leave)
-{
+    bool leave = request->method == HTTP_DELETE;
     Brood__PutMember member = BROOD__PUT_MEMBER__INIT;
 
     if (!request_check_empty(request)) return;
@@ -253,15 +230,6 @@ static void change(struct request *request, bool leave)
     member.name = (char *)request->arguments[1];
     member.has_leave = leave;
     member.leave = leave;
-    request_write(request, COMMAND(PUT_MEMBER, .put_member = &member), leave ? left : joined);
-}
-
-void groups_join(struct request *request)
-{
-    change(request, false);
-}
-
-void groups_leave(struct request *request)
-{
-    change(request, true);
+    request_write(request, COMMAND(PUT_MEMBER, .put_member = &member),
+                  leave ? response_written : joined);
 }

@@ -9,22 +9,19 @@ typedef void route_handler(struct request *request);
 typedef bool route_interest(struct request *request, struct waiter_interest *interest);
 
 /* groups.c */
-route_handler groups_list, groups_get, groups_join, groups_leave, names_members;
-route_interest groups_interest, group_interest, name_members_interest;
+route_handler groups_list, groups_get, names_members, groups_change;
+route_interest group_interest, name_members_interest;
 
 /* supervisors.c */
 route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
-route_interest supervisors_interest, supervisor_interest;
 /* children.c */
-route_handler children_list, children_get, children_put, children_create, children_delete;
-route_handler children_start, children_stop, children_restart, children_move, children_signal;
-route_handler children_reload, children_run, children_dismiss, runs_get;
-route_handler children_trigger, children_pause, children_resume;
-route_interest children_interest, child_interest;
+route_handler children_list, children_get, children_put, children_create, children_act;
+route_handler children_restart, children_move, children_signal;
+route_handler runs_get;
+route_interest children_interest;
 /* services.c */
-route_handler services_list, services_get, services_patch, services_delete, services_start,
-    services_stop, services_restart, services_signal, services_reload, services_scale,
-    services_rollback;
+route_handler services_list, services_get, services_patch, services_delete, services_restart,
+    services_signal, services_scale, services_rollback, services_act;
 route_interest services_interest, service_interest;
 /* workers.c */
 route_handler workers_put, workers_delete, workers_call;
@@ -39,23 +36,19 @@ route_handler manifests_apply;
 /* revisions.c */
 route_handler revisions_get;
 /* deployments.c */
-route_handler deployments_list, deployments_get, deployments_pause, deployments_resume,
-    deployments_abort, deployments_rollback, deployments_promote, deployments_rollback_release;
-route_interest deployments_interest, deployment_interest;
+route_handler deployments_list, deployments_get, deployments_rollback, deployments_rollback_release,
+    deployments_act;
 /* nodes.c */
-route_handler nodes_list, nodes_get, nodes_patch, nodes_delete, nodes_cordon, nodes_uncordon,
-    nodes_drain, nodes_undrain, nodes_confirm_dead, nodes_rebalance;
-route_interest nodes_interest, node_interest;
+route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_uncordon, nodes_drain,
+    nodes_confirm_dead, nodes_rebalance, nodes_act;
 /* cluster.c */
 route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,
     cluster_add_server, cluster_put_release, cluster_remove_server;
-route_interest cluster_interest;
 /* secrets.c */
 route_handler secrets_reseal;
 /* blobs.c, and http/api/blobs/ */
 route_handler blobs_list, blobs_get, blobs_put, blobs_delete, blobs_content, blobs_copy,
     agents_blob;
-route_interest blobs_interest;
 bool blobs_receive(struct request *request, struct fault *fault);
 /* Responds with the record of the blob in the path. */
 void blobs_respond(struct request *request, unsigned status);
@@ -73,7 +66,6 @@ route_interest tokens_interest;
 route_handler events_get, children_events;
 /* agents.c */
 route_handler agents_register, agents_lease, agents_assignments, agents_report, agents_call;
-route_interest agents_assignments_interest;
 /* usage.c */
 route_handler usage_get;
 /* export.c */

@@ -10,7 +10,7 @@
 
 void health_live(struct request *request)
 {
-    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_strdup("ok\n"), 3);
+    response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_strdup("ok\n"));
 }
 
 static bool append_check(GString *out, const char *name, bool good, const char *why)
@@ -47,19 +47,15 @@ void health_ready(struct request *request)
     }
     if (!without_leader) {
         bool known = status->leader_id != 0;
-        ready = append_check(out, "leader", known, "no leader is known") && ready;
-        ready =
+        ready &= append_check(out, "leader", known, "no leader is known");
+        ready &=
             append_check(out, "contact", status->leads || status->last_contact_ms <= CONTACT_MAX_MS,
-                         "no contact with the leader for 5 seconds") &&
-            ready;
-        ready =
-            append_check(out, "log", !status->catching_up, "catching up with the leader") && ready;
-        ready = append_check(out, "keys", !has_outdated_keys(request),
-                             "this server has not yet reported its changed secrets keys") &&
-                ready;
+                         "no contact with the leader for 5 seconds");
+        ready &= append_check(out, "log", !status->catching_up, "catching up with the leader");
+        ready &= append_check(out, "keys", !has_outdated_keys(request),
+                              "this server has not yet reported its changed secrets keys");
     }
     g_string_append(out, ready ? "ready\n" : "not ready\n");
-    size_t size = out->len;
     response_text(request, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
-                  "text/plain; charset=utf-8", g_string_free(out, FALSE), size);
+                  "text/plain; charset=utf-8", g_string_free(out, FALSE));
 }

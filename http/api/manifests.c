@@ -21,10 +21,8 @@ static Brood__JsonValue *diff_of(const Brood__PlanStep *step)
         brood__child_spec__unpack(NULL, step->before.len, step->before.data);
     message_autofree Brood__ChildSpec *after =
         brood__child_spec__unpack(NULL, step->after.len, step->after.data);
-    cJSON *diff = spec_diff(before, after);
-    Brood__JsonValue *value = json_value_new(cJSON_PrintUnformatted(diff));
-    cJSON_Delete(diff);
-    return value;
+    g_autoptr(cJSON) diff = spec_diff(before, after);
+    return json_value_new(cJSON_PrintUnformatted(diff));
 }
 
 /* For message_free. */
@@ -177,10 +175,8 @@ void manifests_apply(struct request *request)
 {
     Brood__ApplyManifest apply = BROOD__APPLY_MANIFEST__INIT;
     struct manifest manifest;
-    Brood__Condition condition;
 
-    if (request->method == HTTP_PUT && !request_condition(request, &condition, &apply.condition))
-        return;
+    if (request->method == HTTP_PUT && !request_condition(request, &apply.condition)) return;
     if (!read_parameters(request, &apply) || !read_manifest(request, &manifest)) return;
     if (gate_is_preview(request))
         request_set_data(request, entries_with_values(&manifest),

@@ -65,8 +65,7 @@ static void respond_for_one(struct delivery *delivery)
         response_problem(request, recipient->code, "", "'%s': %s", delivery->target.name,
                          recipient->text);
     } else if (delivery->call) {
-        size_t size = strlen(recipient->text);
-        response_json(request, MHD_HTTP_OK, g_steal_pointer(&recipient->text), size);
+        response_json(request, MHD_HTTP_OK, g_steal_pointer(&recipient->text));
     } else {
         Brood__SendResponse response = BROOD__SEND_RESPONSE__INIT;
         response.name = recipient->message.frame.name;

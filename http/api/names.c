@@ -1,6 +1,5 @@
 /* names.c — look a name up, check a fencing token, register an external name. */
 #include "http/api/handlers.h"
-#include "http/http_thread.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
@@ -25,12 +24,9 @@ void names_respond_not_found(struct request *request)
 /* Takes ownership of the reference. */
 static void respond_external(struct request *request, unsigned status, struct name_record *record)
 {
-    size_t size = 0;
-    char *text = render_external_name(record, &size);
-
     request->etag = record->modify_index;
+    response_json(request, status, render_external_name(record));
     name_unref(record);
-    response_json(request, status, text, size);
 }
 
 static void respond_current(struct request *request, unsigned status)
@@ -113,24 +109,18 @@ void names_check(struct request *request)
 
 static void put_done(struct request *request, struct apply_result *result)
 {
-    if (request->dry_run) {
-        response_action(request, MHD_HTTP_OK,
-                        result->created   ? "create"
-                        : result->changed ? "update"
-                                          : "none");
-        return;
-    }
-    respond_external(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK,
-                     name_ref(result->name));
+    if (request->dry_run) response_put_action(request, MHD_HTTP_OK, result);
+    else
+        respond_external(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK,
+                         name_ref(result->name));
 }
 
 void names_put(struct request *request)
 {
     Brood__PutName put = BROOD__PUT_NAME__INIT;
-    Brood__Condition condition;
     struct fault fault = {.code = FAULT_NONE};
 
-    if (!request_condition(request, &condition, &put.condition)) return;
+    if (!request_condition(request, &put.condition)) return;
     put.spec = request_decode(request, &brood__name_spec__descriptor);
     if (put.spec == NULL) return;
     put.name = (char *)request->arguments[0];
@@ -143,21 +133,11 @@ void names_put(struct request *request)
     message_free(put.spec);
 }
 
-static void delete_done(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    if (request->dry_run) response_action(request, MHD_HTTP_OK, "delete");
-    else response_empty(request, MHD_HTTP_NO_CONTENT);
-}
-
 void names_delete(struct request *request)
 {
     Brood__DeleteName command = BROOD__DELETE_NAME__INIT;
-    Brood__Condition condition;
 
-    if (!request_check_empty(request) ||
-        !request_condition(request, &condition, &command.condition))
-        return;
+    if (!request_check_empty(request) || !request_condition(request, &command.condition)) return;
     command.name = (char *)request->arguments[0];
-    request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), delete_done);
+    request_write(request, COMMAND(DELETE_NAME, .delete_name = &command), response_deleted);
 }

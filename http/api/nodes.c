@@ -10,24 +10,9 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/moves.h"
 
 #include <string.h>
-
-bool nodes_interest(struct request *request, struct waiter_interest *interest)
-{
-    (void)request;
-    interest->kind = WAITER_NODES;
-    return true;
-}
-
-bool node_interest(struct request *request, struct waiter_interest *interest)
-{
-    interest->kind = WAITER_NODE;
-    interest->name = request->arguments[0];
-    return true;
-}
 
 struct listing {
     struct list *list;
@@ -37,24 +22,21 @@ struct listing {
 
 /* With the read lock held. */
 static char *render(struct controlplane *plane, const struct state *state,
-                    const struct node_record *node, size_t *size)
+                    const struct node_record *node)
 {
     const struct agent_stall *stall = leader_loop_agent_stall(plane->leader, node);
     g_autofree char *why = stall != NULL ? agent_stall_describe(stall) : NULL;
     return render_node(state, node, why,
-                       leader_loop_lease_remaining_ms(plane->leader, node->name, node->session),
-                       size);
+                       leader_loop_lease_remaining_ms(plane->leader, node->name, node->session));
 }
 
 /* There are few nodes, so they are rendered under the lock. */
 static bool list_one(const struct node_record *node, void *data)
 {
     struct listing *listing = data;
-    size_t size = 0;
 
     if (!list_has_room(listing->list)) return false;
-    g_autofree char *text = render(listing->plane, listing->state, node, &size);
-    list_add(listing->list, node->name, text, size);
+    list_add(listing->list, node->name, render(listing->plane, listing->state, node));
     return true;
 }
 
@@ -76,15 +58,14 @@ void nodes_get(struct request *request)
     const struct state *state = request_read_lock(request);
     const struct node_record *node = state_node(state, name);
     char *text = NULL;
-    size_t size = 0;
 
     if (node != NULL) {
-        text = render(request->thread->plane, state, node, &size);
+        text = render(request->thread->plane, state, node);
         request->etag = node->modify_index;
     }
     request_read_unlock(request);
     if (text == NULL) response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found", name);
-    else response_json(request, MHD_HTTP_OK, text, size);
+    else response_json(request, MHD_HTTP_OK, text);
 }
 
 /* ------------------------------------------------------------------ writes */
@@ -97,18 +78,12 @@ static void change_done(struct request *request, struct apply_result *result)
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL)) nodes_get(request);
 }
 
-static void change_then(struct request *request, Brood__NodeChange *command, write_done done)
+static void change(struct request *request, Brood__NodeChange *command, write_done done)
 {
-    Brood__Condition condition;
 
-    if (!request_condition(request, &condition, &command->condition)) return;
+    if (!request_condition(request, &command->condition)) return;
     command->name = (char *)request->arguments[0];
     request_write(request, COMMAND(NODE_CHANGE, .node_change = command), done);
-}
-
-static void change(struct request *request, Brood__NodeChange *command)
-{
-    change_then(request, command, change_done);
 }
 
 void nodes_patch(struct request *request)
@@ -122,16 +97,16 @@ void nodes_patch(struct request *request)
     if (labels_check(request->arguments[0], command.patch->labels, command.patch->n_labels,
                      &fault) &&
         (!command.patch->has_weight || weight_check(command.patch->weight, &fault)))
-        change(request, &command);
+        change(request, &command, change_done);
     else response_fault(request, &fault);
     message_free(command.patch);
 }
 
-void nodes_delete(struct request *request)
+void nodes_act(struct request *request)
 {
     Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
-    command.kind = BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
-    if (request_check_empty(request)) change(request, &command);
+    command.kind = request->route->action;
+    if (request_check_empty(request)) change(request, &command, change_done);
 }
 
 static void set_eligible(struct request *request, bool eligible)
@@ -141,7 +116,7 @@ static void set_eligible(struct request *request, bool eligible)
     MESSAGE_SET(&patch, eligible, eligible);
     command.kind = BROOD__NODE_CHANGE__KIND__PATCH;
     command.patch = &patch;
-    if (request_check_empty(request)) change(request, &command);
+    if (request_check_empty(request)) change(request, &command, change_done);
 }
 
 void nodes_cordon(struct request *request)
@@ -183,15 +158,8 @@ void nodes_drain(struct request *request)
         command.deadline_ms = body->deadline_ms;
         if (body->force) MESSAGE_SET(&command, force, true);
         if (request->dry_run) request_set_data(request, g_steal_pointer(&body), message_free);
-        change_then(request, &command, request->dry_run ? respond_drain_plan : change_done);
+        change(request, &command, request->dry_run ? respond_drain_plan : change_done);
     }
-}
-
-void nodes_undrain(struct request *request)
-{
-    Brood__NodeChange command = BROOD__NODE_CHANGE__INIT;
-    command.kind = BROOD__NODE_CHANGE__KIND__UNDRAIN;
-    if (request_check_empty(request)) change(request, &command);
 }
 
 static bool check_text(struct request *request, const char *field, const char *text)
@@ -229,16 +197,11 @@ void nodes_confirm_dead(struct request *request)
         check_not_renewing(request)) {
         command.kind = BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD;
         command.confirmed = body;
-        change(request, &command);
+        change(request, &command, change_done);
     }
 }
 
 /* ------------------------------------------------------------------ rebalancing */
-
-static void moves_free(void *moves)
-{
-    rebalance_moves_free(moves);
-}
 
 static void respond_moves(struct request *request, struct apply_result *result)
 {
@@ -262,6 +225,6 @@ void nodes_rebalance(struct request *request)
     const struct state *state = request_read_lock(request);
     struct rebalance_moves *found = rebalance_moves_new(state, NULL, NULL, LIMIT_REBALANCE_MOVES);
     request_read_unlock(request);
-    request_set_data(request, found, moves_free);
+    request_set_data(request, found, (GDestroyNotify)rebalance_moves_free);
     request_write(request, COMMAND(REBALANCE, .rebalance = &rebalance), respond_moves);
 }

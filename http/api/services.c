@@ -14,10 +14,7 @@
 
 #include <string.h>
 
-#define SERVICE_REQUEST(KIND, ...)                                                                 \
-    ((Brood__ServiceRequest){.base = PROTOBUF_C_MESSAGE_INIT(&brood__service_request__descriptor), \
-                             .kind = BROOD__SERVICE_REQUEST__KIND__##KIND,                         \
-                             __VA_ARGS__})
+#define KIND(NAME) BROOD__SERVICE_REQUEST__KIND__##NAME
 
 /* ------------------------------------------------------------------ one */
 
@@ -128,11 +125,15 @@ void services_list(struct request *request)
 
 /* ------------------------------------------------------------------ all replicas at once */
 
-/* Adds the name and the condition of the HTTP request. */
-static void submit(struct request *request, Brood__ServiceRequest command, write_done done)
+/* Adds the name and the condition of the HTTP request. `body`, which may be NULL, supplies the
+ * command's fields of the same names. */
+static void submit(struct request *request, Brood__ServiceRequest__Kind kind,
+                   const ProtobufCMessage *body, write_done done)
 {
-    Brood__Condition condition;
-    if (!request_condition(request, &condition, &command.condition)) return;
+    Brood__ServiceRequest command = BROOD__SERVICE_REQUEST__INIT;
+    if (body != NULL) message_borrow_fields(&command.base, body);
+    if (!request_condition(request, &command.condition)) return;
+    command.kind = kind;
     command.name = (char *)request->arguments[0];
     request_write(request, COMMAND(SERVICE_REQUEST, .service_request = &command), done);
 }
@@ -152,33 +153,24 @@ static void action_done(struct request *request, struct apply_result *result)
     respond_service(request, service);
 }
 
-void services_start(struct request *request)
+void services_act(struct request *request)
 {
-    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(START, ), action_done);
-}
-
-void services_stop(struct request *request)
-{
-    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(STOP, ), action_done);
-}
-
-void services_reload(struct request *request)
-{
-    if (request_check_empty(request)) submit(request, SERVICE_REQUEST(RELOAD, ), action_done);
+    if (request_check_empty(request)) submit(request, request->route->action, NULL, action_done);
 }
 
 void services_signal(struct request *request)
 {
-    g_autofree char *signal = children_read_signal(request);
-    if (signal != NULL) submit(request, SERVICE_REQUEST(SIGNAL, .signal = signal), action_done);
+    message_autofree Brood__SignalRequest *body = children_read_signal(request);
+    if (body != NULL) submit(request, KIND(SIGNAL), &body->base, action_done);
 }
 
 void services_delete(struct request *request)
 {
+    Brood__ServiceRequest fields = BROOD__SERVICE_REQUEST__INIT;
     bool purge = false;
-    if (request_flag(request, "purge", &purge) && request_check_empty(request))
-        submit(request, SERVICE_REQUEST(REMOVE, .has_purge = purge, .purge = purge),
-               wait_for_removal);
+    if (!request_flag(request, "purge", &purge) || !request_check_empty(request)) return;
+    fields.has_purge = fields.purge = purge;
+    submit(request, KIND(REMOVE), &fields.base, wait_for_removal);
 }
 
 /* ------------------------------------------------------------------ by a deployment */
@@ -200,22 +192,14 @@ void services_scale(struct request *request)
     message_autofree Brood__ScaleRequest *body =
         request_decode(request, &brood__scale_request__descriptor);
     if (body == NULL) return;
-    submit(request,
-           SERVICE_REQUEST(SCALE, .has_count = body->has_count, .count = body->count,
-                           .pace = body->pace, .by = body->by),
-           deployment_made);
+    submit(request, KIND(SCALE), &body->base, deployment_made);
 }
 
 void services_restart(struct request *request)
 {
     message_autofree Brood__RestartRequest *body =
         request_decode(request, &brood__restart_request__descriptor);
-    if (body != NULL)
-        submit(request,
-               SERVICE_REQUEST(RESTART, .has_discard_state = body->discard_state,
-                               .discard_state = body->discard_state, .pace = body->pace,
-                               .by = body->by),
-               deployment_made);
+    if (body != NULL) submit(request, KIND(RESTART), &body->base, deployment_made);
 }
 
 void services_patch(struct request *request)
@@ -234,7 +218,10 @@ void services_patch(struct request *request)
         return;
     }
     spec_canonicalise(spec);
-    submit(request, SERVICE_REQUEST(SECRETS, .spec = spec, .by = body->by), deployment_made);
+    Brood__ServiceRequest fields = BROOD__SERVICE_REQUEST__INIT;
+    fields.spec = spec;
+    fields.by = body->by;
+    submit(request, KIND(SECRETS), &fields.base, deployment_made);
 }
 
 void services_rollback(struct request *request)
@@ -246,9 +233,5 @@ void services_rollback(struct request *request)
         response_problem(request, FAULT_INVALID, "/revision", "'revision' must be at least 1");
         return;
     }
-    submit(request,
-           SERVICE_REQUEST(ROLLBACK, .has_discard_state = body->discard_state,
-                           .discard_state = body->discard_state, .has_revision = body->has_revision,
-                           .revision = body->revision, .pace = body->pace, .by = body->by),
-           deployment_made);
+    submit(request, KIND(ROLLBACK), &body->base, deployment_made);
 }

@@ -6,24 +6,11 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
 
 #include <string.h>
-
-bool supervisors_interest(struct request *request, struct waiter_interest *interest)
-{
-    (void)request;
-    interest->kind = WAITER_SUPERVISORS;
-    return true;
-}
-
-bool supervisor_interest(struct request *request, struct waiter_interest *interest)
-{
-    interest->kind = WAITER_SUPERVISOR;
-    interest->name = request->arguments[0];
-    return true;
-}
 
 struct listing {
     struct list *list;
@@ -34,15 +21,13 @@ struct listing {
 static bool list_one(const struct supervisor_record *supervisor, void *data)
 {
     struct listing *listing = data;
-    size_t size = 0;
 
     if (!access_supervisor(listing->list->request->caller.rules, BROOD__RULE__RIGHT__READ,
                            supervisor->name, NULL))
         return true;
     if (!list_has_room(listing->list)) return false;
     struct supervisor_counts counts = state_supervisor_counts(listing->state, supervisor->name);
-    g_autofree char *text = render_supervisor(supervisor, &counts, NULL, &size);
-    list_add(listing->list, supervisor->name, text, size);
+    list_add(listing->list, supervisor->name, render_supervisor(supervisor, &counts, NULL));
     return true;
 }
 
@@ -64,18 +49,17 @@ void supervisors_get(struct request *request)
     const struct state *state = request_read_lock(request);
     const struct supervisor_record *supervisor = state_supervisor(state, name);
     char *text = NULL;
-    size_t size = 0;
 
     if (supervisor != NULL) {
         struct supervisor_counts counts = state_supervisor_counts(state, name);
         g_auto(GStrv) order = state_sibling_order(state, supervisor);
-        text = render_supervisor(supervisor, &counts, order, &size);
+        text = render_supervisor(supervisor, &counts, order);
         request->etag = supervisor->modify_index;
     }
     request_read_unlock(request);
     if (text == NULL)
         response_problem(request, FAULT_NOT_FOUND, "", "supervisor '%s' not found", name);
-    else response_json(request, MHD_HTTP_OK, text, size);
+    else response_json(request, MHD_HTTP_OK, text);
 }
 
 /* As the write has left it, not as others may have changed it since. */
@@ -85,35 +69,30 @@ static void respond_result(struct request *request, unsigned status,
     const struct supervisor_record *supervisor = result->supervisor;
     struct supervisor_counts counts =
         state_supervisor_counts(request_read_lock(request), supervisor->name);
-    size_t size = 0;
-    char *text = render_supervisor(supervisor, &counts, NULL, &size);
+    char *text = render_supervisor(supervisor, &counts, NULL);
 
     request_read_unlock(request);
     request->etag = supervisor->modify_index;
     request->shown_index = result->revision;
-    response_json(request, status, text, size);
+    response_json(request, status, text);
 }
 
 static void put_done(struct request *request, struct apply_result *result)
 {
-    if (request->dry_run)
-        response_action(request, MHD_HTTP_OK,
-                        result->created   ? "create"
-                        : result->changed ? "update"
-                                          : "none");
+    if (request->dry_run) response_put_action(request, MHD_HTTP_OK, result);
     else respond_result(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
 void supervisors_put(struct request *request)
 {
     Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
-    Brood__Condition condition;
     struct fault fault = {.code = FAULT_NONE};
     const char *name = request->arguments[0];
 
-    if (!request_condition(request, &condition, &put.condition)) return;
+    if (!request_condition(request, &put.condition)) return;
     /* A lost body must not be treated as {}, which would reset every setting. */
-    if (!request_check_json(request)) return;
+    g_autoptr(cJSON) body = request_parse_body(request);
+    if (body == NULL) return;
     put.spec = request_decode(request, &brood__supervisor_spec__descriptor);
     if (put.spec == NULL) return;
     if (put.spec->name == NULL) put.spec->name = g_strdup(name);
@@ -131,11 +110,10 @@ void supervisors_put(struct request *request)
 void supervisors_delete(struct request *request)
 {
     Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
-    Brood__Condition condition;
     bool force = false;
 
     if (!request_flag(request, "force", &force) || !request_check_empty(request) ||
-        !request_condition(request, &condition, &command.condition))
+        !request_condition(request, &command.condition))
         return;
     command.has_force = command.force = force;
     command.name = (char *)request->arguments[0];

@@ -63,8 +63,7 @@ static void append_target(GString *out, const char *address, GTree *labels)
 static void respond(struct request *request, GString *out)
 {
     g_string_append_c(out, ']');
-    size_t size = out->len;
-    response_json(request, MHD_HTTP_OK, g_string_free(out, FALSE), size);
+    response_json(request, MHD_HTTP_OK, g_string_free(out, FALSE));
 }
 
 /* ------------------------------------------------------------------ children */

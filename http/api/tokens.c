@@ -206,18 +206,12 @@ void agents_join(struct request *request)
 
 /* ------------------------------------------------------------------ revoking */
 
-static void revoked(struct request *request, struct apply_result *result)
-{
-    (void)result;
-    response_empty(request, MHD_HTTP_NO_CONTENT);
-}
-
 static void revoke_id(struct request *request, char *id)
 {
     Brood__RevokeToken command = BROOD__REVOKE_TOKEN__INIT;
     command.id = id;
     if (request_check_empty(request))
-        request_write(request, COMMAND(REVOKE_TOKEN, .revoke_token = &command), revoked);
+        request_write(request, COMMAND(REVOKE_TOKEN, .revoke_token = &command), response_written);
 }
 
 void tokens_delete(struct request *request)

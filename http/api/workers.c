@@ -29,11 +29,7 @@ static void put_done(struct request *request, struct apply_result *result)
     bool is_async = request->number != 0;
     name_worker(request);
     if (!request->dry_run && !is_async) wait_for_name(request);
-    else
-        response_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
-                        result->created   ? "create"
-                        : result->changed ? "update"
-                                          : "none");
+    else response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
 }
 
 static void delete_done(struct request *request, struct apply_result *result)

@@ -9,29 +9,30 @@ struct code_facts {
     const char *name;
     unsigned http_status;
     bool retryable;
+    const char *title;
 };
 
 static const struct code_facts codes[FAULT_CODES] = {
-    [FAULT_INVALID] = {"invalid", 400, false},
-    [FAULT_UNAUTHORIZED] = {"unauthorized", 401, false},
-    [FAULT_FORBIDDEN] = {"forbidden", 403, false},
-    [FAULT_NOT_FOUND] = {"not_found", 404, false},
-    [FAULT_NOT_ALLOWED] = {"not_allowed", 405, false},
-    [FAULT_EXISTS] = {"exists", 409, false},
-    [FAULT_CONFLICT] = {"conflict", 409, false},
-    [FAULT_LIMIT] = {"limit", 409, false},
-    [FAULT_AHEAD] = {"ahead", 409, false},
-    [FAULT_GONE] = {"gone", 410, false},
-    [FAULT_PRECONDITION] = {"precondition", 412, false},
-    [FAULT_TOO_LARGE] = {"too_large", 413, false},
-    [FAULT_UNSUPPORTED] = {"unsupported", 415, false},
-    [FAULT_WRONG_CLUSTER] = {"wrong_cluster", 421, false},
-    [FAULT_THROTTLED] = {"throttled", 429, true},
-    [FAULT_INTERNAL] = {"internal", 500, false},
-    [FAULT_NO_LEADER] = {"no_leader", 503, true},
-    [FAULT_UNAVAILABLE] = {"unavailable", 503, true},
-    [FAULT_UNKNOWN_OUTCOME] = {"unknown_outcome", 504, true},
-    [FAULT_TIMEOUT] = {"timeout", 504, true},
+    [FAULT_INVALID] = {"invalid", 400, false, "The request is invalid"},
+    [FAULT_UNAUTHORIZED] = {"unauthorized", 401, false, "Authentication required"},
+    [FAULT_FORBIDDEN] = {"forbidden", 403, false, "Permission denied"},
+    [FAULT_NOT_FOUND] = {"not_found", 404, false, "Not found"},
+    [FAULT_NOT_ALLOWED] = {"not_allowed", 405, false, "Method not allowed"},
+    [FAULT_EXISTS] = {"exists", 409, false, "The name already exists"},
+    [FAULT_CONFLICT] = {"conflict", 409, false, "The request conflicts with the current state"},
+    [FAULT_LIMIT] = {"limit", 409, false, "Limit exceeded"},
+    [FAULT_AHEAD] = {"ahead", 409, false, "The index is higher than the current index"},
+    [FAULT_GONE] = {"gone", 410, false, "No longer available"},
+    [FAULT_PRECONDITION] = {"precondition", 412, false, "Precondition failed"},
+    [FAULT_TOO_LARGE] = {"too_large", 413, false, "The request is too large"},
+    [FAULT_UNSUPPORTED] = {"unsupported", 415, false, "The content type is not supported"},
+    [FAULT_WRONG_CLUSTER] = {"wrong_cluster", 421, false, "The server belongs to another cluster"},
+    [FAULT_THROTTLED] = {"throttled", 429, true, "Too many requests"},
+    [FAULT_INTERNAL] = {"internal", 500, false, "Internal server error"},
+    [FAULT_NO_LEADER] = {"no_leader", 503, true, "The cluster has no leader"},
+    [FAULT_UNAVAILABLE] = {"unavailable", 503, true, "Temporarily unavailable"},
+    [FAULT_UNKNOWN_OUTCOME] = {"unknown_outcome", 504, true, "The outcome is unknown"},
+    [FAULT_TIMEOUT] = {"timeout", 504, true, "Timed out"},
 };
 
 /* Truncated text may end within a character, and a quoted name may contain any bytes. The result
@@ -78,6 +79,11 @@ static const struct code_facts *facts(enum fault_code code)
 const char *fault_code_name(enum fault_code code)
 {
     return facts(code)->name;
+}
+
+const char *fault_title(enum fault_code code)
+{
+    return facts(code)->title;
 }
 
 unsigned fault_http_status(enum fault_code code)

@@ -43,8 +43,9 @@ struct fault {
 bool fault_set(struct fault *fault, enum fault_code code, const char *field, const char *format,
                ...) __attribute__((format(printf, 4, 5)));
 
-/* The name ("not_found") and HTTP status (404) of every code but FAULT_NONE. */
+/* The name ("not_found"), title and HTTP status (404) of every code but FAULT_NONE. */
 const char *fault_code_name(enum fault_code code);
+const char *fault_title(enum fault_code code);
 unsigned fault_http_status(enum fault_code code);
 /* May the same request succeed later without being changed? */
 bool fault_retryable(enum fault_code code);

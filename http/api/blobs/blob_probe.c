@@ -2,22 +2,21 @@
 #include "http/http_thread.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 
 #define RESPONSE_MS 2000
 
 static void read_list(struct blob_probe *probe, const struct call_response *response)
 {
-    cJSON *list = json_parse(response->body, response->size, NULL);
-    const cJSON *items = cJSON_GetObjectItem(list, "items"), *blob = NULL;
+    g_autoptr(cJSON) list = json_parse(response->body, response->size, NULL);
+    const cJSON *items = cJSON_GetObjectItem(list, "items");
     if (items != NULL)
         probe->missing = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     probe->lacks_more = cJSON_IsString(cJSON_GetObjectItem(list, "next_cursor"));
-    cJSON_ArrayForEach(blob, items)
-    {
-        const char *sum = cJSON_GetStringValue(cJSON_GetObjectItem(blob, "sha256"));
+    JSON_EACH (blob, items) {
+        const char *sum = json_string(blob, "sha256");
         if (sum != NULL) g_hash_table_add(probe->missing, g_strdup(sum));
     }
-    cJSON_Delete(list);
 }
 
 static void on_response(struct call_response *response, void *data)

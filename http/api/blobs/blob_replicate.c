@@ -4,6 +4,7 @@
 #include "http/api/handlers.h"
 #include "http/forward.h"
 #include "http/http_thread.h"
+#include "http/reading.h"
 #include "http/response.h"
 #include "lib/client/call.h"
 #include "lib/model/limits.h"
@@ -142,9 +143,7 @@ static void watch_peers(struct request *request, enum wake_reason reason)
 {
     struct replication *replication = request->data;
     (void)reason;
-    request->waiter.interest = (struct waiter_interest){.kind = WAITER_TIME, .state = -1};
-    request->waiter.deadline_ms = http_thread_now_ms(request->thread) + POLL_MS;
-    request_wait(request, watch_peers);
+    reading_pause(request, POLL_MS, watch_peers);
     for (size_t i = 0; i < replication->peer_count; i++) {
         struct peer *peer = &replication->peers[i];
         peer->silent_polls = server_status_reaches(request->thread->plane->status, peer->id)

@@ -42,10 +42,6 @@ ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const
 ProtobufCMessage *json_decode_tolerant(const ProtobufCMessageDescriptor *type, const char *text,
                                        size_t size, struct fault *fault);
 
-/* json_decode_tolerant for a parsed document, or a part of one. */
-ProtobufCMessage *json_decode_tolerant_tree(const ProtobufCMessageDescriptor *type,
-                                            const cJSON *object, struct fault *fault);
-
 /* The whole message as a JSON object, fields in the schema's order: one that is not set shows its
  * default, or null where it has none; repeated fields show [] or {}. The caller deletes it. Never
  * NULL (GLib aborts when it runs out of memory). */
@@ -73,6 +69,9 @@ Brood__JsonValue *json_value_new(char *json);
 /* An enum value's name in JSON, such as "running"; NULL when the number is not in the enum. The
  * string is static. */
 const char *json_enum_name(const ProtobufCEnumDescriptor *type, int value);
+
+/* The reverse: the value with this name, or -1. No enum of the schema has a negative value. */
+int json_enum_value(const ProtobufCEnumDescriptor *type, const char *name);
 
 /* RFC 3339 UTC with milliseconds, such as "2026-01-31T12:00:00.000Z". `text` has at least 25
  * bytes. */

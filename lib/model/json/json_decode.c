@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json_internal.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/nearest.h"
 #include <glib.h>
 #include <math.h>
@@ -87,21 +88,20 @@ static bool refuse_enum(const ProtobufCEnumDescriptor *type, const char *text,
     return json_path_refuse(path, fault, "unknown value '%.64s'; allowed: %s", text, known->str);
 }
 
-static const ProtobufCEnumValue *find_enum_value(const ProtobufCEnumDescriptor *type,
-                                                 const char *text)
+int json_enum_value(const ProtobufCEnumDescriptor *type, const char *name)
 {
     for (unsigned i = 0; i < type->n_values; i++)
-        if (enum_name_is(type->values[i].name, text)) return &type->values[i];
-    return NULL;
+        if (enum_name_is(type->values[i].name, name)) return type->values[i].value;
+    return -1;
 }
 
 static bool decode_enum(const ProtobufCEnumDescriptor *type, const cJSON *item,
                         const struct json_path *path, int *value, struct fault *fault)
 {
     if (!cJSON_IsString(item)) return refuse_kind(path, fault, "a string", item);
-    const ProtobufCEnumValue *found = find_enum_value(type, item->valuestring);
-    if (found == NULL) return refuse_enum(type, item->valuestring, path, fault);
-    *value = found->value;
+    int found = json_enum_value(type, item->valuestring);
+    if (found < 0) return refuse_enum(type, item->valuestring, path, fault);
+    *value = found;
     return true;
 }
 
@@ -151,36 +151,29 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
     case PROTOBUF_C_TYPE_SINT32:
-    case PROTOBUF_C_TYPE_SFIXED32:
         if (!decode_integer(item, path, INT32_MIN, INT32_MAX, &number, fault)) return false;
         *(int32_t *)member = (int32_t)number;
         return true;
     case PROTOBUF_C_TYPE_UINT32:
-    case PROTOBUF_C_TYPE_FIXED32:
         if (!decode_integer(item, path, 0, UINT32_MAX, &number, fault)) return false;
         *(uint32_t *)member = (uint32_t)number;
         return true;
     case PROTOBUF_C_TYPE_INT64:
     case PROTOBUF_C_TYPE_SINT64:
-    case PROTOBUF_C_TYPE_SFIXED64:
         if (!decode_integer(item, path, -JSON_INTEGER_MAX, JSON_INTEGER_MAX, &number, fault))
             return false;
         *(int64_t *)member = (int64_t)number;
         return true;
     case PROTOBUF_C_TYPE_UINT64:
-    case PROTOBUF_C_TYPE_FIXED64:
         if (json_field_is_time(field)) return decode_time(item, path, member, fault);
         if (!decode_integer(item, path, 0, JSON_INTEGER_MAX, &number, fault)) return false;
         *(uint64_t *)member = (uint64_t)number;
         return true;
-    case PROTOBUF_C_TYPE_FLOAT:
     case PROTOBUF_C_TYPE_DOUBLE:
         if (!cJSON_IsNumber(item)) return refuse_kind(path, fault, "a number", item);
         number = item->valuedouble;
-        if (!isfinite(number) || (field->type == PROTOBUF_C_TYPE_FLOAT && fabs(number) > 3.4e38))
-            return json_path_refuse(path, fault, "the number is too large");
-        if (field->type == PROTOBUF_C_TYPE_FLOAT) *(float *)member = (float)number;
-        else *(double *)member = number;
+        if (!isfinite(number)) return json_path_refuse(path, fault, "the number is too large");
+        *(double *)member = number;
         return true;
     case PROTOBUF_C_TYPE_BOOL:
         if (!cJSON_IsBool(item)) return refuse_kind(path, fault, "true or false", item);
@@ -203,9 +196,8 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
         if (message != NULL) *(ProtobufCMessage **)member = message;
         return message != NULL;
     }
-    case PROTOBUF_C_TYPE_BYTES: break; /* hidden: never requested */
+    default: g_assert_not_reached(); /* bytes are hidden, and the schema uses no other type */
     }
-    g_assert_not_reached();
 }
 
 static bool decode_entry(const ProtobufCMessageDescriptor *type, const cJSON *item,
@@ -249,15 +241,12 @@ static bool refuse_string(const char *text, const struct json_path *path, struct
     static const char of_shells[] = "|&;<>()$`*?~'\"\\#\n";
     bool for_shell = strpbrk(text, of_shells) != NULL;
     g_auto(GStrv) words = g_strsplit_set(for_shell ? "/bin/sh -c" : text, " ", -1);
-    cJSON *list = cJSON_CreateArray();
+    g_autoptr(cJSON) list = cJSON_CreateArray();
     for (char **word = words; *word != NULL; word++)
         if (**word != '\0') cJSON_AddItemToArray(list, cJSON_CreateString(*word));
     if (for_shell) cJSON_AddItemToArray(list, cJSON_CreateString(text));
-    char *written = cJSON_PrintUnformatted(list);
-    json_path_refuse(path, fault, "must be an array, not a string: write %s", written);
-    cJSON_free(written);
-    cJSON_Delete(list);
-    return false;
+    g_autofree char *written = cJSON_PrintUnformatted(list);
+    return json_path_refuse(path, fault, "must be an array, not a string: write %s", written);
 }
 
 static bool decode_repeated(const ProtobufCFieldDescriptor *field, const cJSON *array,
@@ -327,7 +316,7 @@ static bool is_of_later_release(const ProtobufCFieldDescriptor *field, const cJS
 {
     return field == NULL ||
            (field->type == PROTOBUF_C_TYPE_ENUM && field->label == PROTOBUF_C_LABEL_OPTIONAL &&
-            cJSON_IsString(item) && find_enum_value(field->descriptor, item->valuestring) == NULL);
+            cJSON_IsString(item) && json_enum_value(field->descriptor, item->valuestring) < 0);
 }
 
 static bool decode_fields(const cJSON *object, const struct json_path *path,
@@ -370,25 +359,13 @@ ProtobufCMessage *json_decode_besides(const ProtobufCMessageDescriptor *type, co
         refuse_kind(path, fault, "an object", object);
         return NULL;
     }
-    ProtobufCMessage *message = message_new(type);
-    if (!decode_fields(object, path, besides, message, fault)) {
-        message_free(message);
-        return NULL;
-    }
-    return message;
+    message_autofree ProtobufCMessage *message = message_new(type);
+    return decode_fields(object, path, besides, message, fault) ? g_steal_pointer(&message) : NULL;
 }
 
 ProtobufCMessage *json_decode(const ProtobufCMessageDescriptor *type, const cJSON *object,
                               const char *at, struct fault *fault)
 {
     struct json_path start = json_path_start(at);
-    return json_decode_besides(type, object, &start, NULL, fault);
-}
-
-ProtobufCMessage *json_decode_tolerant_tree(const ProtobufCMessageDescriptor *type,
-                                            const cJSON *object, struct fault *fault)
-{
-    struct json_path start = json_path_start("");
-    start.tolerant = true;
     return json_decode_besides(type, object, &start, NULL, fault);
 }

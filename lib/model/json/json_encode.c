@@ -174,16 +174,11 @@ static void put_value(struct text *text, const ProtobufCFieldDescriptor *field, 
 {
     switch (field->type) {
     case PROTOBUF_C_TYPE_INT32:
-    case PROTOBUF_C_TYPE_SINT32:
-    case PROTOBUF_C_TYPE_SFIXED32: put_signed(text, *(const int32_t *)value); return;
+    case PROTOBUF_C_TYPE_SINT32: put_signed(text, *(const int32_t *)value); return;
     case PROTOBUF_C_TYPE_INT64:
-    case PROTOBUF_C_TYPE_SINT64:
-    case PROTOBUF_C_TYPE_SFIXED64: put_signed(text, *(const int64_t *)value); return;
-    case PROTOBUF_C_TYPE_UINT32:
-    case PROTOBUF_C_TYPE_FIXED32: put_unsigned(text, *(const uint32_t *)value); return;
-    case PROTOBUF_C_TYPE_UINT64:
-    case PROTOBUF_C_TYPE_FIXED64: put_uint64(text, field, *(const uint64_t *)value); return;
-    case PROTOBUF_C_TYPE_FLOAT: put_double(text, (double)*(const float *)value); return;
+    case PROTOBUF_C_TYPE_SINT64: put_signed(text, *(const int64_t *)value); return;
+    case PROTOBUF_C_TYPE_UINT32: put_unsigned(text, *(const uint32_t *)value); return;
+    case PROTOBUF_C_TYPE_UINT64: put_uint64(text, field, *(const uint64_t *)value); return;
     case PROTOBUF_C_TYPE_DOUBLE: put_double(text, *(const double *)value); return;
     case PROTOBUF_C_TYPE_ENUM: put_enum(text, field->descriptor, *(const int *)value); return;
     case PROTOBUF_C_TYPE_BOOL:
@@ -194,9 +189,8 @@ static void put_value(struct text *text, const ProtobufCFieldDescriptor *field, 
     case PROTOBUF_C_TYPE_MESSAGE:
         put_message(text, *(const ProtobufCMessage *const *)value);
         return;
-    case PROTOBUF_C_TYPE_BYTES: break; /* hidden: never requested */
+    default: g_assert_not_reached(); /* bytes are hidden, and the schema uses no other type */
     }
-    g_assert_not_reached();
 }
 
 static void put_map(struct text *text, ProtobufCMessage *const *entries, size_t count)
@@ -373,12 +367,6 @@ const char *json_enum_name(const ProtobufCEnumDescriptor *type, int value)
 {
     const ProtobufCEnumValue *known = protobuf_c_enum_descriptor_get_value(type, value);
     if (known == NULL) return NULL;
-    char name[64];
-    size_t size = 0;
-    for (; known->name[size] != '\0'; size++) {
-        g_assert(size + 1 < sizeof name);
-        name[size] = g_ascii_tolower(known->name[size]);
-    }
-    name[size] = '\0';
+    g_autofree char *name = g_ascii_strdown(known->name, -1);
     return g_intern_string(name);
 }

@@ -2,6 +2,7 @@
  * below a space as white space, numbers such as 01, invalid UTF-8, duplicate keys and trailing
  * data. So the text is scanned before cJSON parses it, and the tree is checked afterwards. */
 #include "lib/model/json/json_internal.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include <glib.h>
 #include <math.h>
@@ -12,7 +13,6 @@
 struct scan {
     const char *text;
     size_t size, position;
-    unsigned depth;
     bool opaque; /* for json_check: the limits of cJSON do not apply */
     struct fault *fault;
 };
@@ -116,47 +116,6 @@ static bool scan_number(struct scan *scan)
     return true;
 }
 
-static bool scan_all(struct scan *scan)
-{
-    while (scan->position < scan->size) {
-        char c = scan->text[scan->position];
-        switch (c) {
-        case '"':
-            if (!scan_string(scan)) return false;
-            break;
-        case '{':
-        case '[':
-            if (++scan->depth > LIMIT_JSON_DEPTH) return scan_refuse(scan, "nested too deeply");
-            scan->position++;
-            break;
-        case '}':
-        case ']':
-            if (scan->depth == 0) return scan_refuse(scan, "unmatched closing bracket");
-            scan->depth--;
-            scan->position++;
-            break;
-        case ' ':
-        case '\t':
-        case '\r':
-        case '\n':
-        case ':':
-        case ',': scan->position++; break;
-        case '\0': return scan_refuse(scan, "unexpected NUL byte");
-        default:
-            if (c == '-' || g_ascii_isdigit(c)) {
-                if (!scan_number(scan)) return false;
-            } else if (g_ascii_islower(c)) {
-                scan->position++; /* true, false and null are left to cJSON */
-            } else {
-                return scan_refuse(scan, "unexpected character");
-            }
-        }
-    }
-    return true;
-}
-
-static bool walk(const cJSON *item, const struct json_path *path, struct fault *fault);
-
 static bool refuse_repeated(const struct json_path *path, const char *key, struct fault *fault)
 {
     return json_path_refuse_key(path, key, fault, "duplicate key '%s'", key);
@@ -241,15 +200,17 @@ static bool scan_key(struct scan *scan)
     return scan_string(scan) && (scan_take(scan, ':') || scan_refuse(scan, "expected ':'"));
 }
 
-bool json_check(const char *text, size_t size, struct fault *fault)
+static bool scan_document(const char *text, size_t size, bool opaque, struct fault *fault)
 {
-    struct scan scan = {.text = text, .size = size, .opaque = true, .fault = fault};
-    g_autofree char *closers = g_malloc(size + 1); /* a stack of the brackets that are due */
+    struct scan scan = {.text = text, .size = size, .opaque = opaque, .fault = fault};
+    size_t depth_max = opaque ? size : LIMIT_JSON_DEPTH;
+    g_autofree char *closers = g_malloc(depth_max + 1); /* a stack of the brackets that are due */
     size_t depth = 0;
     for (;;) {
         if (depth > 0 && closers[depth - 1] == '}' && !scan_key(&scan)) return false;
         char closer = scan_take(&scan, '{') ? '}' : scan_take(&scan, '[') ? ']' : '\0';
         if (closer == '\0' && !scan_scalar(&scan)) return false;
+        if (closer != '\0' && depth == depth_max) return scan_refuse(&scan, "nested too deeply");
         if (closer != '\0' && !scan_take(&scan, closer)) {
             closers[depth++] = closer;
             continue;
@@ -259,8 +220,13 @@ bool json_check(const char *text, size_t size, struct fault *fault)
         if (depth == 0) break;
         if (!scan_take(&scan, ',')) return scan_refuse(&scan, "expected ',' or a closing bracket");
     }
-    return skip_white_space(text, scan.position, size) == size ||
-           scan_refuse(&scan, "unexpected data after the document");
+    scan.position = skip_white_space(text, scan.position, size);
+    return scan.position == size || scan_refuse(&scan, "unexpected data after the document");
+}
+
+bool json_check(const char *text, size_t size, struct fault *fault)
+{
+    return scan_document(text, size, true, fault);
 }
 
 cJSON *json_parse(const char *text, size_t size, struct fault *fault)
@@ -269,44 +235,24 @@ cJSON *json_parse(const char *text, size_t size, struct fault *fault)
         fault_set(fault, FAULT_INVALID, "", "expected a JSON document, but the input is empty");
         return NULL;
     }
-    struct scan scan = {.text = text, .size = size, .fault = fault};
-    if (!scan_all(&scan)) return NULL;
-    const char *end = NULL;
-    cJSON *tree = cJSON_ParseWithLengthOpts(text, size, &end, 0);
-    size_t position = end != NULL ? (size_t)(end - text) : 0;
-    if (tree == NULL) {
-        refuse_at(text, MIN(position, size), fault,
-                  scan.depth > 0 ? "syntax error or unexpected end of input" : "syntax error");
-        return NULL;
-    }
-    position = skip_white_space(text, position, size);
-    if (position < size) {
-        refuse_at(text, position, fault, "unexpected data after the document");
-        cJSON_Delete(tree);
+    if (!scan_document(text, size, false, fault)) return NULL;
+    const char *end = text;
+    g_autoptr(cJSON) tree = cJSON_ParseWithLengthOpts(text, size, &end, 0);
+    if (tree == NULL) { /* the grammar allows an unpaired surrogate, but cJSON does not */
+        refuse_at(text, (size_t)(end - text), fault, "syntax error in an escape sequence");
         return NULL;
     }
     struct json_path start = json_path_start("");
-    if (!walk(tree, &start, fault)) {
-        cJSON_Delete(tree);
-        return NULL;
-    }
-    return tree;
+    return walk(tree, &start, fault) ? g_steal_pointer(&tree) : NULL;
 }
 
 static ProtobufCMessage *decode_text(const ProtobufCMessageDescriptor *type, const char *text,
                                      size_t size, bool tolerant, struct fault *fault)
 {
-    struct json_path start = json_path_start("");
-    if (skip_white_space(text, 0, size) == size) {
-        text = "{}";
-        size = 2;
-    }
-    cJSON *tree = json_parse(text, size, fault);
-    if (tree == NULL) return NULL;
-    start.tolerant = tolerant;
-    ProtobufCMessage *message = json_decode_besides(type, tree, &start, NULL, fault);
-    cJSON_Delete(tree);
-    return message;
+    bool is_empty = skip_white_space(text, 0, size) == size;
+    g_autoptr(cJSON) tree = is_empty ? cJSON_CreateObject() : json_parse(text, size, fault);
+    struct json_path start = {.key = "", .tolerant = tolerant};
+    return tree != NULL ? json_decode_besides(type, tree, &start, NULL, fault) : NULL;
 }
 
 ProtobufCMessage *json_decode_text(const ProtobufCMessageDescriptor *type, const char *text,

@@ -27,33 +27,15 @@ void json_path_format(const struct json_path *path, char *text, size_t size)
     g_strlcpy(text, pointer->str, size);
 }
 
-static bool refuse(const struct json_path *path, struct fault *fault, const char *format,
-                   va_list arguments)
+bool json_path_refuse(const struct json_path *path, struct fault *fault, const char *format, ...)
 {
     if (fault == NULL) return false;
     char field[sizeof fault->field];
     char detail[sizeof fault->detail];
     json_path_format(path, field, sizeof field);
+    va_list arguments;
+    va_start(arguments, format);
     vsnprintf(detail, sizeof detail, format, arguments);
+    va_end(arguments);
     return fault_set(fault, FAULT_INVALID, field, "%s", detail);
-}
-
-bool json_path_refuse(const struct json_path *path, struct fault *fault, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    refuse(path, fault, format, arguments);
-    va_end(arguments);
-    return false;
-}
-
-bool json_path_refuse_key(const struct json_path *path, const char *key, struct fault *fault,
-                          const char *format, ...)
-{
-    struct json_path member = json_path_key(path, key);
-    va_list arguments;
-    va_start(arguments, format);
-    refuse(&member, fault, format, arguments);
-    va_end(arguments);
-    return false;
 }

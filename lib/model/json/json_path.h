@@ -34,7 +34,7 @@ void json_path_format(const struct json_path *path, char *text, size_t size);
 bool json_path_refuse(const struct json_path *path, struct fault *fault, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* The same for the member `key` of this place. */
-bool json_path_refuse_key(const struct json_path *path, const char *key, struct fault *fault,
-                          const char *format, ...) __attribute__((format(printf, 4, 5)));
+#define json_path_refuse_key(path, member, ...)                                                    \
+    json_path_refuse(&(struct json_path){.parent = (path), .key = (member)}, __VA_ARGS__)
 
 #endif

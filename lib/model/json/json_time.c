@@ -4,7 +4,6 @@
 #include "lib/model/json/json_internal.h"
 #include <glib.h>
 
-#define DAY_MS 86400000ull
 #define LAST_MS 253402300799999ull /* 9999-12-31T23:59:59.999Z, where RFC 3339 ends */
 #define JULIAN_1970 719163         /* 1970-01-01 as GDate counts days */
 
@@ -13,58 +12,40 @@ void json_format_time(uint64_t at_ms, char text[25])
     utc_format(MIN(at_ms, LAST_MS), text);
 }
 
-/* Reads `count` digits and then the character `after` (NUL: none is required), and moves on. */
-static bool parse_digits(const char **text, int count, char after, unsigned *value)
+/* Whether `text` begins with `form`, in which '0' stands for any digit. Ignores case. */
+static bool has_form(const char *text, const char *form)
 {
-    *value = 0;
-    for (int i = 0; i < count; i++, (*text)++) {
-        if (!g_ascii_isdigit(**text)) return false;
-        *value = *value * 10 + (unsigned)(**text - '0');
-    }
-    if (after == '\0') return true;
-    return *(*text)++ == after;
-}
-
-static bool parse_milliseconds(const char **text, unsigned *ms)
-{
-    *ms = 0;
-    if (**text != '.') return true;
-    (*text)++;
-    if (!g_ascii_isdigit(**text)) return false;
-    for (unsigned weight = 100; g_ascii_isdigit(**text); weight /= 10, (*text)++)
-        *ms += weight * (unsigned)(**text - '0');
+    for (; *form != '\0'; text++, form++)
+        if (*form == '0' ? !g_ascii_isdigit(*text) : g_ascii_toupper(*text) != *form) return false;
     return true;
 }
 
-static bool parse_offset(const char **text, int64_t *offset_minutes)
+static int two_digits(const char *text)
 {
-    char sign = *(*text)++;
-    *offset_minutes = 0;
-    if (sign == 'Z' || sign == 'z') return **text == '\0';
-    unsigned hours, minutes;
-    if (sign != '+' && sign != '-') return false;
-    if (!parse_digits(text, 2, ':', &hours) || !parse_digits(text, 2, '\0', &minutes)) return false;
-    if (hours > 23 || minutes > 59 || **text != '\0') return false;
-    *offset_minutes = (int64_t)(hours * 60 + minutes);
-    if (sign == '-') *offset_minutes = -*offset_minutes;
-    return true;
+    return (text[0] - '0') * 10 + (text[1] - '0');
+}
+
+static bool parse_offset(const char *text, int *minutes)
+{
+    *minutes = 0;
+    if (has_form(text, "Z")) return text[1] == '\0';
+    if (!has_form(text, "+00:00") && !has_form(text, "-00:00")) return false;
+    *minutes = (two_digits(text + 1) * 60 + two_digits(text + 4)) * (*text == '-' ? -1 : 1);
+    return two_digits(text + 1) <= 23 && two_digits(text + 4) <= 59 && text[6] == '\0';
 }
 
 bool json_parse_time(const char *text, uint64_t *at_ms)
 {
-    unsigned year, month, day, hour, minute, second, ms;
-    int64_t offset_minutes;
-    if (!parse_digits(&text, 4, '-', &year) || !parse_digits(&text, 2, '-', &month) ||
-        !parse_digits(&text, 2, '\0', &day)) {
-        return false;
-    }
-    if (*text != 'T' && *text != 't') return false;
-    text++;
-    if (!parse_digits(&text, 2, ':', &hour) || !parse_digits(&text, 2, ':', &minute) ||
-        !parse_digits(&text, 2, '\0', &second) || !parse_milliseconds(&text, &ms) ||
-        !parse_offset(&text, &offset_minutes)) {
-        return false;
-    }
+    static const char form[] = "0000-00-00T00:00:00";
+    if (!has_form(text, form)) return false;
+    int year = two_digits(text) * 100 + two_digits(text + 2), month = two_digits(text + 5);
+    int day = two_digits(text + 8), hour = two_digits(text + 11), minute = two_digits(text + 14);
+    int second = two_digits(text + 17), ms = 0, offset_minutes;
+    text += strlen(form);
+    if (has_form(text, ".0"))
+        for (int weight = 100; g_ascii_isdigit(*++text); weight /= 10)
+            ms += weight * (*text - '0');
+    if (!parse_offset(text, &offset_minutes)) return false;
     if (!g_date_valid_dmy((GDateDay)day, (GDateMonth)month, (GDateYear)year)) return false;
     if (hour > 23 || minute > 59 || second > 60) return false; /* 60: a leap second */
     GDate date = {0};

@@ -48,12 +48,9 @@ bool json_is(const cJSON *object, const char *key, const char *text)
 
 cJSON *json_named(const cJSON *array, const char *name)
 {
-    cJSON *item = NULL;
-    cJSON_ArrayForEach(item, array)
-    {
-        if (json_is(item, "name", name)) break;
-    }
-    return item;
+    JSON_EACH (item, array)
+        if (json_is(item, "name", name)) return item;
+    return NULL;
 }
 
 cJSON *json_put(cJSON *object, const char *key, cJSON *value)

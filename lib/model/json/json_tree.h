@@ -11,6 +11,10 @@
 
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(cJSON, cJSON_Delete)
 
+/* A loop over the items of an array or object, which may be NULL. It declares `item`. */
+#define JSON_EACH(item, container)                                                                 \
+    for (cJSON *item = cJSON_GetArrayItem(container, 0); item != NULL; item = item->next)
+
 /* NULL if there is no such member. */
 cJSON *json_member(const cJSON *object, const char *key);
 /* The same for keys joined by dots, such as "limits.pids". */

@@ -1,7 +1,7 @@
 #include "lib/model/json/yaml.h"
 #include "lib/base/error.h"
+#include "lib/model/json/json_tree.h"
 #include <math.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <yaml.h>
@@ -9,6 +9,8 @@
 #define DEPTH_MAX 32
 #define NODES_MAX 1000000             /* nested aliases would otherwise grow exponentially */
 #define BYTES_MAX (64u * 1024 * 1024) /* of all strings, for the same reason */
+
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(yaml_parser_t, yaml_parser_delete)
 
 struct reader {
     yaml_document_t *document;
@@ -51,25 +53,11 @@ static bool parse_integer(const char *text, double *value)
 /* [-+]? ( \. [0-9]+ | [0-9]+ ( \. [0-9]* )? ) ( [eE] [-+]? [0-9]+ )? */
 static bool parse_fraction(const char *text, double *value)
 {
-    static const char digits[] = "0123456789";
-    const char *at = text + (*text == '-' || *text == '+');
-    size_t before = strspn(at, digits), after = 0;
-    at += before;
-    if (*at == '.') {
-        after = strspn(at + 1, digits);
-        at += 1 + after;
-    }
-    if (before + after == 0) return false;
-    if (*at == 'e' || *at == 'E') {
-        at += 1;
-        if (*at == '-' || *at == '+') at += 1;
-        size_t exponent = strspn(at, digits);
-        if (exponent == 0) return false;
-        at += exponent;
-    }
-    if (*at != '\0') return false;
-    *value = g_ascii_strtod(text, NULL);
-    return isfinite(*value);
+    /* These characters leave strtod no other form, such as "inf" or a hexadecimal number. */
+    if (text[strspn(text, "0123456789+-.eE")] != '\0') return false;
+    char *end;
+    *value = g_ascii_strtod(text, &end);
+    return end != text && *end == '\0' && isfinite(*value);
 }
 
 static cJSON *scalar_from_plain(const char *text)
@@ -102,34 +90,30 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth);
 
 static cJSON *sequence_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
 {
-    cJSON *array = cJSON_CreateArray();
+    g_autoptr(cJSON) array = cJSON_CreateArray();
     for (yaml_node_item_t *item = node->data.sequence.items.start;
          item < node->data.sequence.items.top; item++) {
         cJSON *value = node_read(reader, *item, depth + 1);
-        if (value == NULL) {
-            cJSON_Delete(array);
-            return NULL;
-        }
+        if (value == NULL) return NULL;
         cJSON_AddItemToArray(array, value);
     }
-    return array;
+    return g_steal_pointer(&array);
 }
 
 /* Replaces "<<" by the members of its map, or maps, whose keys are not `seen` yet. */
 static void merge(cJSON *object, GHashTable *seen)
 {
-    cJSON *merged = cJSON_DetachItemFromObjectCaseSensitive(object, "<<");
+    g_autoptr(cJSON) merged = cJSON_DetachItemFromObjectCaseSensitive(object, "<<");
     for (cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
         for (cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
             if (g_hash_table_add(seen, item->string))
                 cJSON_AddItemToObject(object, item->string, cJSON_Duplicate(item, true));
     }
-    cJSON_Delete(merged);
 }
 
 static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
 {
-    cJSON *object = cJSON_CreateObject();
+    g_autoptr(cJSON) object = cJSON_CreateObject();
     g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
     for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
          pair < node->data.mapping.pairs.top; pair++) {
@@ -143,15 +127,12 @@ static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsig
                                                                       : NULL;
         cJSON *value =
             wrong == NULL ? node_read(reader, pair->value, depth + 1) : refuse(reader, key, wrong);
-        if (value == NULL) {
-            cJSON_Delete(object);
-            return NULL;
-        }
+        if (value == NULL) return NULL;
         reader->bytes += strlen(name);
         cJSON_AddItemToObject(object, name, value);
     }
     if (g_hash_table_contains(seen, "<<")) merge(object, seen);
-    return object;
+    return g_steal_pointer(&object);
 }
 
 static cJSON *node_read(struct reader *reader, int index, unsigned depth)
@@ -187,7 +168,7 @@ static bool is_empty(yaml_document_t *document)
  * scalars. */
 static bool check_events(const char *text, const struct reader *reader)
 {
-    yaml_parser_t parser;
+    g_auto(yaml_parser_t) parser = {0};
     yaml_event_t event;
     const char *wrong = NULL;
     int depth = 0;
@@ -206,45 +187,28 @@ static bool check_events(const char *text, const struct reader *reader)
         }
         yaml_event_delete(&event);
     }
-    yaml_parser_delete(&parser);
     return wrong == NULL;
 }
 
 static cJSON *parse(const char *text, size_t size, struct reader reader)
 {
-    GError **error = reader.error;
     reader.size = size;
     if (!check_events(text, &reader)) return NULL;
-    yaml_parser_t parser;
+    g_auto(yaml_parser_t) parser = {0};
     if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
-    cJSON *documents = cJSON_CreateArray();
-    bool more = true;
-    while (more) {
-        yaml_document_t document;
-        if (!yaml_parser_load(&parser, &document)) {
-            error_set(error, ERROR_INVALID, "line %zu: %s", parser.problem_mark.line + 1,
-                      parser.problem == NULL ? "invalid YAML" : parser.problem);
-            goto fail;
-        }
-        more = yaml_document_get_root_node(&document) != NULL;
-        cJSON *value = NULL;
-        if (more && !is_empty(&document)) {
-            reader.document = &document;
-            value = node_read(&reader, 1, 0);
-            if (value == NULL) {
-                yaml_document_delete(&document);
-                goto fail;
-            }
-            cJSON_AddItemToArray(documents, value);
-        }
+    g_autoptr(cJSON) documents = cJSON_CreateArray();
+    for (yaml_document_t document; yaml_parser_load(&parser, &document);) {
+        reader.document = &document;
+        bool is_end = yaml_document_get_root_node(&document) == NULL;
+        bool good = is_end || is_empty(&document) ||
+                    cJSON_AddItemToArray(documents, node_read(&reader, 1, 0));
         yaml_document_delete(&document);
+        if (!good) return NULL;
+        if (is_end) return g_steal_pointer(&documents);
     }
-    yaml_parser_delete(&parser);
-    return documents;
-fail:
-    cJSON_Delete(documents);
-    yaml_parser_delete(&parser);
+    error_set(reader.error, ERROR_INVALID, "line %zu: %s", parser.problem_mark.line + 1,
+              parser.problem == NULL ? "invalid YAML" : parser.problem);
     return NULL;
 }
 
@@ -286,39 +250,32 @@ static int add_text(yaml_document_t *document, const char *text)
 
 static bool is_short(const cJSON *list)
 {
-    const cJSON *item = NULL;
-    cJSON_ArrayForEach(item, list)
-    {
+    JSON_EACH (item, list)
         if (cJSON_IsObject(item) || cJSON_IsArray(item)) return false;
-    }
     return true;
 }
 
 /* Returns the node's number; 0 if out of memory. */
 static int add_value(yaml_document_t *document, const cJSON *value)
 {
-    const cJSON *item = NULL;
     if (cJSON_IsString(value)) return add_text(document, value->valuestring);
     if (cJSON_IsArray(value)) {
         int list = yaml_document_add_sequence(
             document, NULL, is_short(value) ? YAML_FLOW_SEQUENCE_STYLE : YAML_BLOCK_SEQUENCE_STYLE);
-        cJSON_ArrayForEach(item, value)
+        JSON_EACH (item, value)
             yaml_document_append_sequence_item(document, list, add_value(document, item));
         return list;
     }
     if (cJSON_IsObject(value)) {
         int map = yaml_document_add_mapping(document, NULL, YAML_BLOCK_MAPPING_STYLE);
-        cJSON_ArrayForEach(item, value)
-        {
+        JSON_EACH (item, value) {
             int key = add_text(document, item->string);
             yaml_document_append_mapping_pair(document, map, key, add_value(document, item));
         }
         return map;
     }
-    char *text = cJSON_PrintUnformatted(value); /* a number, true, false or null */
-    int scalar = add_scalar(document, text, YAML_PLAIN_SCALAR_STYLE);
-    cJSON_free(text);
-    return scalar;
+    g_autofree char *text = cJSON_PrintUnformatted(value); /* a number, true, false or null */
+    return add_scalar(document, text, YAML_PLAIN_SCALAR_STYLE);
 }
 
 static int append(void *data, unsigned char *bytes, size_t size)

@@ -6,7 +6,6 @@
 #include "lib/model/manifest/manifest_rollout.h"
 #include "lib/model/nearest.h"
 #include "lib/model/spec/spec.h"
-#include <glib.h>
 #include <stdio.h>
 
 #define ENTRY_PREFIX "/children/"
@@ -105,14 +104,11 @@ static bool read_supervisor(const cJSON *object, Brood__ApplyManifest__Part *par
         if (!name_check(name->valuestring, "/supervisor", fault)) return false;
         part->supervisor = g_strdup(name->valuestring);
     }
-    cJSON *spec = members_of(&brood__supervisor_spec__descriptor, object);
-    bool any = spec->child != NULL;
-    ProtobufCMessage *decoded =
-        any ? json_decode(&brood__supervisor_spec__descriptor, spec, "", fault) : NULL;
-    cJSON_Delete(spec);
-    if (!any) return true;
-    if (decoded == NULL) return false;
-    part->supervisor_spec = (Brood__SupervisorSpec *)decoded;
+    g_autoptr(cJSON) spec = members_of(&brood__supervisor_spec__descriptor, object);
+    if (spec->child == NULL) return true;
+    part->supervisor_spec =
+        (Brood__SupervisorSpec *)json_decode(&brood__supervisor_spec__descriptor, spec, "", fault);
+    if (part->supervisor_spec == NULL) return false;
     if (name == NULL) {
         return fault_set(
             fault, FAULT_INVALID, "/supervisor",
@@ -163,9 +159,7 @@ static bool read_flag(const cJSON *object, const char *key, bool *flag, struct f
 static const char *common_owner(const cJSON *children)
 {
     const char *owner = NULL;
-    const cJSON *child = NULL;
-    cJSON_ArrayForEach(child, children)
-    {
+    JSON_EACH (child, children) {
         const char *own = cJSON_GetStringValue(member(child, "owner"));
         if (own == NULL || (owner != NULL && strcmp(own, owner) != 0)) return NULL;
         owner = own;

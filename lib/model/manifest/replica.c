@@ -1,4 +1,5 @@
 #include "lib/model/manifest/replica.h"
+#include "lib/base/decimal.h"
 #include "lib/base/hash.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
@@ -17,14 +18,9 @@ bool count_is_valid(int32_t count)
 
 char *replica_name(const char *service, uint32_t index)
 {
-    char digits[sizeof "4294967295"];
-    char *first = digits + sizeof digits - 1;
-    *first = '\0';
-    do { /* printf would take most of the time of an apply */
-        *--first = (char)('0' + index % 10);
-        index /= 10;
-    } while (index > 0);
-    return g_strconcat(service, "-", first, NULL);
+    char digits[DECIMAL_SIZE];
+    decimal_put(digits, index); /* printf would take most of the time of an apply */
+    return g_strconcat(service, "-", digits, NULL);
 }
 
 char *replica_name_on_node(const char *service, const char *node)

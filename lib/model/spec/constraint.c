@@ -14,18 +14,16 @@ static const char *skip_blanks(const char *text)
     return text + strspn(text, " \t");
 }
 
-static bool is_label_character(char c)
+static size_t label_size(const char *text)
 {
-    return g_ascii_isalnum(c) || c == '.' || c == '_' || c == '-' || c == '/';
+    return strspn(text, G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "._-/");
 }
 
 /* Copies the label at the beginning of `text`; returns what follows it, or NULL when there is none
  * that fits. */
 static const char *take_label(const char *text, struct constraint *constraint)
 {
-    size_t size = 0;
-    while (is_label_character(text[size]))
-        size++;
+    size_t size = label_size(text);
     if (size == 0 || size >= sizeof constraint->label) return NULL;
     memcpy(constraint->label, text, size);
     constraint->label[size] = '\0';
@@ -224,10 +222,8 @@ bool constraint_holds(const struct constraint *constraint, const char *node,
 
 bool label_is_valid(const char *key)
 {
-    size_t size = strlen(key);
-    for (size_t i = 0; i < size; i++)
-        if (!is_label_character(key[i])) return false;
-    return size > 0 && size < sizeof((struct constraint *)NULL)->label;
+    size_t size = label_size(key);
+    return key[size] == '\0' && size > 0 && size < sizeof((struct constraint *)NULL)->label;
 }
 
 bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t count,

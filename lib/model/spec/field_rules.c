@@ -33,16 +33,11 @@ double field_number_at(const struct field_values *values, size_t index)
 {
     switch (values->field->type) {
     case PROTOBUF_C_TYPE_INT32:
-    case PROTOBUF_C_TYPE_SINT32:
-    case PROTOBUF_C_TYPE_SFIXED32: return ((const int32_t *)values->array)[index];
-    case PROTOBUF_C_TYPE_UINT32:
-    case PROTOBUF_C_TYPE_FIXED32: return ((const uint32_t *)values->array)[index];
+    case PROTOBUF_C_TYPE_SINT32: return ((const int32_t *)values->array)[index];
+    case PROTOBUF_C_TYPE_UINT32: return ((const uint32_t *)values->array)[index];
     case PROTOBUF_C_TYPE_INT64:
-    case PROTOBUF_C_TYPE_SINT64:
-    case PROTOBUF_C_TYPE_SFIXED64: return (double)((const int64_t *)values->array)[index];
-    case PROTOBUF_C_TYPE_UINT64:
-    case PROTOBUF_C_TYPE_FIXED64: return (double)((const uint64_t *)values->array)[index];
-    case PROTOBUF_C_TYPE_FLOAT: return ((const float *)values->array)[index];
+    case PROTOBUF_C_TYPE_SINT64: return (double)((const int64_t *)values->array)[index];
+    case PROTOBUF_C_TYPE_UINT64: return (double)((const uint64_t *)values->array)[index];
     case PROTOBUF_C_TYPE_DOUBLE: return ((const double *)values->array)[index];
     default: g_assert_not_reached();
     }

@@ -4,7 +4,6 @@
 #include "lib/model/spec/spec.h"
 #include "lib/base/address.h"
 #include "lib/base/compare.h"
-#include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/limits.h"
@@ -347,13 +346,8 @@ static bool check_life(const Brood__ChildSpec *spec, const struct json_path *at,
 
 static bool port_label_is_valid(const char *label)
 {
-    size_t size = 0;
-    for (; label[size] != '\0'; size++) {
-        char c = label[size];
-        if (size == PORT_LABEL_SIZE) return false;
-        if (!g_ascii_islower(c) && !g_ascii_isdigit(c) && c != '_' && c != '-') return false;
-    }
-    return size > 0;
+    size_t size = strspn(label, G_CSET_a_2_z G_CSET_DIGITS "_-");
+    return size > 0 && size <= PORT_LABEL_SIZE && label[size] == '\0';
 }
 
 /* Both "a-b" and "a_b" would be the child's BROOD_PORT_A_B. */
@@ -597,12 +591,9 @@ static bool check_address(const char *address, struct fault *fault)
 {
     if (address == NULL || address[0] == '\0')
         return fault_set(fault, FAULT_INVALID, "/address", "'address' is required");
-    for (const char *at = address; *at != '\0'; at++) {
-        if (g_ascii_iscntrl(*at) || *at == ' ') {
-            return fault_set(fault, FAULT_INVALID, "/address",
-                             "'address' must not contain spaces or control characters");
-        }
-    }
+    if (has_control_character(address) || strchr(address, ' ') != NULL)
+        return fault_set(fault, FAULT_INVALID, "/address",
+                         "'address' must not contain spaces or control characters");
     return true;
 }
 

@@ -207,8 +207,6 @@ static cJSON *shown(const Brood__ChildSpec *spec)
 
 cJSON *spec_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to)
 {
-    cJSON *old = shown(from), *next = shown(to), *diff = json_diff(old, next);
-    cJSON_Delete(old);
-    cJSON_Delete(next);
-    return diff;
+    g_autoptr(cJSON) old = shown(from), next = shown(to);
+    return json_diff(old, next);
 }

@@ -36,10 +36,7 @@ static bool canonicalise_field(const ProtobufCFieldDescriptor *field, ProtobufCM
     }
     if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         ProtobufCMessage **part = (ProtobufCMessage **)member;
-        if (*part != NULL && !canonicalise(*part)) {
-            message_free(*part);
-            *part = NULL;
-        }
+        if (*part != NULL && !canonicalise(*part)) g_clear_pointer(part, message_free);
         return *part != NULL;
     }
     protobuf_c_boolean *has = &JSON_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
@@ -91,10 +88,7 @@ static void sort_exit_codes(Brood__ChildSpec *spec)
             spec->success_exit_codes[kept++] = code;
     }
     spec->n_success_exit_codes = kept;
-    if (kept == 0) {
-        free(spec->success_exit_codes);
-        spec->success_exit_codes = NULL;
-    }
+    if (kept == 0) g_clear_pointer(&spec->success_exit_codes, free);
 }
 
 /* 022 and 0022 are the same. */
@@ -115,8 +109,7 @@ static void write_directory(Brood__ChildSpec *spec)
     while (size > 0 && spec->cwd[size - 1] == '/')
         spec->cwd[--size] = '\0';
     if (size > 0) return;
-    free(spec->cwd);
-    spec->cwd = NULL;
+    g_clear_pointer(&spec->cwd, free);
 }
 
 void spec_canonicalise(Brood__ChildSpec *spec)
@@ -129,8 +122,6 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     write_directory(spec);
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && spec->retries == 0)
         spec->has_retries = false; /* the default of a job */
-    for (size_t i = 0; i < spec->n_artifacts; i++)
-        canonicalise(&spec->artifacts[i]->base);
     canonicalise(&spec->base);
 }
 

@@ -300,27 +300,14 @@ START_TEST(decoding_ignores_the_additions_of_a_later_release)
 }
 END_TEST
 
-START_TEST(a_list_is_decoded_into_messages)
-{
-    g_auto(api_response) response = response_of("{'items':[{'name':'db'}," LATER_CHILD "]}");
-    g_autoptr(GPtrArray) children = api_decode_items(&response, &brood__child__descriptor);
-    ck_assert_msg(children != NULL, "%s", response.error);
-    ck_assert_uint_eq(children->len, 2);
-    ck_assert_str_eq(((Brood__Child *)children->pdata[1])->name, "web");
-}
-END_TEST
-
 START_TEST(a_decoding_error_names_the_field)
 {
-    g_auto(api_response) one = response_of("{'pid':'7'}"), no_list = response_of("<html>");
-    g_auto(api_response) list = response_of("{'items':[{},{'pid':'7'}]}");
+    g_auto(api_response) one = response_of("{'pid':'7'}"), html = response_of("<html>");
     ck_assert_ptr_null(api_decode(&one, &brood__child__descriptor));
     ck_assert_int_eq(one.exit_code, EXIT_FAILED);
     ck_assert_ptr_nonnull(strstr(one.error, ": /pid: must be an integer"));
-    ck_assert_ptr_null(api_decode_items(&list, &brood__child__descriptor));
-    ck_assert_ptr_nonnull(strstr(list.error, ": /items/1/pid: "));
-    ck_assert_ptr_null(api_decode_items(&no_list, &brood__child__descriptor));
-    ck_assert_int_eq(no_list.exit_code, EXIT_FAILED);
+    ck_assert_ptr_null(api_decode(&html, &brood__child__descriptor));
+    ck_assert_int_eq(html.exit_code, EXIT_FAILED);
 }
 END_TEST
 
@@ -329,7 +316,6 @@ START_TEST(decoding_keeps_the_exit_code_of_a_failed_request)
     g_auto(api_response) response = response_of("{'items':[]}");
     response.exit_code = EXIT_NOT_FOUND;
     ck_assert_ptr_null(api_decode(&response, &brood__child__descriptor));
-    ck_assert_ptr_null(api_decode_items(&response, &brood__child__descriptor));
     ck_assert_int_eq(response.exit_code, EXIT_NOT_FOUND);
 }
 END_TEST
@@ -355,7 +341,6 @@ Suite *api_suite(void)
     tcase_add_test(all, a_job_s_output_is_shown_whole);
     tcase_add_test(all, fields_of_another_type_count_as_absent);
     tcase_add_test(all, decoding_ignores_the_additions_of_a_later_release);
-    tcase_add_test(all, a_list_is_decoded_into_messages);
     tcase_add_test(all, a_decoding_error_names_the_field);
     tcase_add_test(all, decoding_keeps_the_exit_code_of_a_failed_request);
     suite_add_tcase(suite, all);

@@ -44,21 +44,21 @@ START_TEST(invalid_json_is_rejected)
     EXPECT_REFUSED("", "", "the input is empty");
     EXPECT_REFUSED("  \n", "", "the input is empty");
     EXPECT_REFUSED("{", "", "line 1");
-    EXPECT_REFUSED("{\"a\":1,}", "", "syntax error");
-    EXPECT_REFUSED("[1,]", "", "syntax error");
-    EXPECT_REFUSED("[1 2]", "", "syntax error");
-    EXPECT_REFUSED("{a:1}", "", "syntax error");
-    EXPECT_REFUSED("{'a':1}", "", "unexpected character");
-    EXPECT_REFUSED("[1}", "", "syntax error");
-    EXPECT_REFUSED("]", "", "unmatched closing bracket");
-    EXPECT_REFUSED("nul", "", "syntax error");
-    EXPECT_REFUSED("True", "", "unexpected character");
-    EXPECT_REFUSED("NaN", "", "unexpected character");
-    EXPECT_REFUSED("// x\n{}", "", "unexpected character");
-    EXPECT_REFUSED("\xef\xbb\xbf{}", "", "unexpected character");
-    EXPECT_REFUSED("\v{}", "", "unexpected character");
-    EXPECT_REFUSED("{}\0", "", "NUL byte");
-    EXPECT_REFUSED("\0", "", "NUL byte");
+    EXPECT_REFUSED("{\"a\":1,}", "", "expected a key");
+    EXPECT_REFUSED("[1,]", "", "expected a value");
+    EXPECT_REFUSED("[1 2]", "", "expected ','");
+    EXPECT_REFUSED("{a:1}", "", "expected a key");
+    EXPECT_REFUSED("{'a':1}", "", "expected a key");
+    EXPECT_REFUSED("[1}", "", "expected ','");
+    EXPECT_REFUSED("]", "", "expected a value");
+    EXPECT_REFUSED("nul", "", "expected a value");
+    EXPECT_REFUSED("True", "", "expected a value");
+    EXPECT_REFUSED("NaN", "", "expected a value");
+    EXPECT_REFUSED("// x\n{}", "", "expected a value");
+    EXPECT_REFUSED("\xef\xbb\xbf{}", "", "expected a value");
+    EXPECT_REFUSED("\v{}", "", "expected a value");
+    EXPECT_REFUSED("{}\0", "", "unexpected data");
+    EXPECT_REFUSED("\0", "", "expected a value");
 }
 END_TEST
 
@@ -101,8 +101,8 @@ START_TEST(numbers_have_the_form_of_json_and_are_finite)
     EXPECT_REFUSED("1.", "", "expected a digit");
     EXPECT_REFUSED("1.e5", "", "expected a digit");
     EXPECT_REFUSED("1e", "", "expected a digit");
-    EXPECT_REFUSED("+1", "", "unexpected character");
-    EXPECT_REFUSED(".5", "", "unexpected character");
+    EXPECT_REFUSED("+1", "", "expected a value");
+    EXPECT_REFUSED(".5", "", "expected a value");
     EXPECT_REFUSED("0x10", "", "unexpected data");
     EXPECT_REFUSED("1-2", "", "unexpected data");
     EXPECT_REFUSED("1e999", "", "too large");
