@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define CONNECT_TIMEOUT_MS 1000
+#define STALL_MS 1000
 #define REQUEST_TIMEOUT_MS 2000
 #define SERVERS_MS 5000 /* for an election, and to get past servers that do not respond */
 
@@ -119,7 +119,7 @@ static bool check_registration(uv_loop_t *loop, const struct agent_options *opti
                                    .node = options->name,
                                    .cluster_id = identity->cluster_id,
                                    .endpoints = endpoints_new(servers),
-                                   .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+                                   .stall_ms = STALL_MS,
                                    .send = send_registration,
                                    .done = on_response},
                           .registration = message_new(&brood__agent_registration__descriptor),

@@ -1,11 +1,11 @@
 #include "http/agent_links.h"
-#include "lib/base/address.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/tls/verify.h"
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
 
-#define CONNECT_MS 3000
+#define CONNECT_MS 3000 /* after the address is resolved */
 #define IDLE_MS 30000
 
 struct agent_links {
@@ -21,7 +21,6 @@ struct link_identity {
     struct tls_credentials *credentials;
 };
 
-/* Reference-counted, because a DNS lookup cannot be interrupted. */
 struct agent_link {
     struct link_identity identity;
     struct agent_links *links; /* NULL: closed */
@@ -29,7 +28,7 @@ struct agent_link {
     gnutls_session_t session;
     bool upgraded, used;
     GHashTable *messages; /* id → struct agent_message; all are sent if `upgraded`, else none */
-    uv_getaddrinfo_t lookup;
+    uint64_t resolve_by_ms;
     uv_timer_t timer;
 };
 
@@ -56,7 +55,7 @@ static void finish(struct agent_message *message, const struct link_frame *resul
 
 static void on_timer_closed(uv_handle_t *timer)
 {
-    g_rc_box_release(timer->data);
+    g_free(timer->data);
 }
 
 static void end_link(struct agent_link *link, enum frame_kind result, const char *error)
@@ -141,51 +140,30 @@ static gnutls_session_t session_new(const struct link_identity *identity, int fd
     return session;
 }
 
-/* Returns NULL, or why it failed. The choice among several addresses is random, so that repeated
- * attempts find the one on which the agent listens. */
-static const char *connect_to(struct agent_link *link, const struct addrinfo *found)
+/* Returns NULL, or why it failed. */
+static const char *connect_to(struct agent_link *link, const struct sockaddr_storage *address)
 {
-    const struct addrinfo *chosen = found;
-    for (int count = 2; (found = found->ai_next) != NULL; count++)
-        if (g_random_int_range(0, count) == 0) chosen = found;
-    int fd = socket(chosen->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd < 0) return g_strerror(errno);
     if (link->identity.credentials != NULL) link->session = session_new(&link->identity, fd);
     link->link = link_open(link->links->loop, fd, link->session, link->identity.address,
                            &(struct link_hooks){link, on_upgraded, on_received, on_broken});
     if (link->link == NULL) return "cannot watch a socket";
-    bool begun = connect(fd, chosen->ai_addr, chosen->ai_addrlen) == 0 || errno == EINPROGRESS;
+    bool begun =
+        connect(fd, (const struct sockaddr *)address, sizeof *address) == 0 || errno == EINPROGRESS;
     return begun ? NULL : g_strerror(errno);
-}
-
-static void on_resolved(uv_getaddrinfo_t *lookup, int status, struct addrinfo *found)
-{
-    struct agent_link *link = lookup->data;
-    if (link->links != NULL) {
-        const char *error = status != 0 ? uv_strerror(status) : connect_to(link, found);
-        if (error != NULL) on_broken(error, link);
-    }
-    uv_freeaddrinfo(found);
-    g_rc_box_release(link);
 }
 
 static void resolve(uv_timer_t *timer)
 {
     struct agent_link *link = timer->data;
-    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
-    if (!address_split(link->identity.address, host, port)) {
-        on_broken("it has no valid HTTP address", link);
-        return;
-    }
+    struct sockaddr_storage address;
+    int code = resolver_pick(link->identity.address, &address);
+    if (code == EAI_INPROGRESS && uv_now(timer->loop) < link->resolve_by_ms) return;
     uv_timer_start(timer, on_timer, CONNECT_MS, IDLE_MS);
-    /* An IP address need not wait for the thread pool, which a slow disk may occupy. */
-    bool is_numeric = g_hostname_is_ip_address(host);
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-                             .ai_flags = is_numeric ? AI_NUMERICHOST : 0};
-    link->lookup.data = g_rc_box_acquire(link);
-    int status = uv_getaddrinfo(timer->loop, &link->lookup, is_numeric ? NULL : on_resolved, host,
-                                port, &hints);
-    if (is_numeric || status != 0) on_resolved(&link->lookup, status, link->lookup.addrinfo);
+    const char *error =
+        code == 0 ? connect_to(link, &address) : "its HTTP address cannot be resolved";
+    if (error != NULL) on_broken(error, link);
 }
 
 static struct agent_link *link_to(struct agent_links *links, const char *address, const char *key)
@@ -194,14 +172,16 @@ static struct agent_link *link_to(struct agent_links *links, const char *address
     struct link_identity wanted = {(char *)address, (char *)key, credentials};
     struct agent_link *link = g_hash_table_lookup(links->all, &wanted);
     if (link != NULL) return link;
-    link = g_rc_box_new0(struct agent_link);
+    link = g_new0(struct agent_link, 1);
     link->identity =
         (struct link_identity){g_strdup(address), g_strdup(key), g_steal_pointer(&credentials)};
     link->links = links;
     link->messages = g_hash_table_new(g_int64_hash, g_int64_equal);
     uv_timer_init(links->loop, &link->timer);
     link->timer.data = link;
-    uv_timer_start(&link->timer, resolve, 0, 0); /* so that a failure is reported from the loop */
+    link->resolve_by_ms = uv_now(links->loop) + RESOLVER_WAIT_MS;
+    /* Even the first try is deferred, so that a failure is reported from the loop. */
+    uv_timer_start(&link->timer, resolve, 0, RESOLVER_POLL_MS);
     g_hash_table_add(links->all, link);
     return link;
 }

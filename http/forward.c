@@ -4,6 +4,7 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/model/limits.h"
 
 #include <string.h>
@@ -265,17 +266,29 @@ struct client_call *forward_side_request(struct request *request, struct call_re
     return call.server[0] != '\0' ? call_send(request->thread->client, &call) : NULL;
 }
 
+/* Any server may lead next, and the name server may fail together with the present leader. */
+static void resolve_servers(struct http_thread *thread)
+{
+    g_auto(GStrv) servers = state_server_addresses(shared_state_read(thread->plane->state));
+    shared_state_done(thread->plane->state);
+    for (size_t i = 0; servers[i] != NULL; i++)
+        resolver_prefetch(servers[i]);
+}
+
 void forward_on_leader(struct http_thread *thread)
 {
     uint64_t leader_id = http_thread_status(thread)->leader_id;
 
+    resolve_servers(thread);
     if (leader_id == 0) return;
     for (struct request *request = thread->requests, *next = NULL; request != NULL;
          request = next) {
         bool sent = request->call != NULL && request->data_free == free_forwarded;
         next = request->next;
-        if (!sent || !is_repeatable(request) ||
-            ((struct forwarded *)request->data)->leader_id == leader_id) {
+        if (!sent || ((struct forwarded *)request->data)->leader_id == leader_id) continue;
+        if (!is_repeatable(request)) {
+            /* An agent repeats its request as soon as it has the error from forward_done. */
+            if (request->route->right == RIGHT_AGENT) client_cancel(request->call);
             continue;
         }
         request_cancel_call(request);

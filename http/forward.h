@@ -13,8 +13,9 @@
  * the request. True: the request was forwarded, redirected (?redirect) or refused with 503, or it
  * waits for an election and is then dispatched again. */
 bool forward_unless_leader(struct request *request);
-/* The leader has changed: sends pending reads to the new one. A leader that lost power or is cut
- * off would never respond to them, and many of them wait for just that failover. */
+/* Call when the servers or their leader have changed. Sends pending reads to a new leader, and
+ * fails the pending writes of agents. A leader that lost power or is cut off would never respond to
+ * them, and many of them wait for just that failover. */
 void forward_on_leader(struct http_thread *thread);
 /* Sends the leader GET /v1/tokens/self with the request's token, as request->call. False: no
  * other server is known to lead. */

@@ -5,6 +5,7 @@
 #include <glib.h>
 
 #define PINGS_MIN 5
+#define STALL_MAX_MS 1500 /* TCP repeats a SYN after a second */
 
 void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms)
 {
@@ -47,9 +48,13 @@ uint64_t lease_renew_at_ms(const struct lease *lease, uint64_t phase)
     return due_ms - (due_ms - phase % lease->renew_ms) % lease->renew_ms;
 }
 
-uint64_t lease_timeout_ms(const struct lease *lease)
+struct lease_limits lease_limits(const struct lease *lease)
 {
-    return MAX(lease->lease_ms / 10, 100);
+    uint64_t hedge_ms = MAX(lease->lease_ms / 20, 50);
+    return (struct lease_limits){.hedge_ms = hedge_ms,
+                                 .stall_ms = MIN(4 * hedge_ms, STALL_MAX_MS),
+                                 .busy_ms = 4 * hedge_ms,
+                                 .timeout_ms = LEASE_REQUESTS_MAX * hedge_ms};
 }
 
 uint64_t lease_retry_ms(const struct lease *lease, uint64_t wait_ms)

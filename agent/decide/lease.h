@@ -37,8 +37,16 @@ bool lease_vouched(struct lease *lease, uint64_t sent_ms, uint64_t now_ms);
  * modulo the interval. Agents with different phases then do not stay in step after they have waited
  * for the same election. */
 uint64_t lease_renew_at_ms(const struct lease *lease, uint64_t phase);
-/* How long one request may take: T/10. Another is sent after half of that. */
-uint64_t lease_timeout_ms(const struct lease *lease);
+
+#define LEASE_REQUESTS_MAX 10 /* in flight at once */
+/* What happens while a renewal has no response, counted from when it was sent. */
+struct lease_limits {
+    uint64_t hedge_ms;   /* T/20: another is sent, to the next server */
+    uint64_t stall_ms;   /* T/5, at most 1.5 s: it fails if TCP gets nothing through */
+    uint64_t busy_ms;    /* T/5: until then, a server that has received it is sent no other */
+    uint64_t timeout_ms; /* T/2: it fails */
+};
+struct lease_limits lease_limits(const struct lease *lease);
 /* The pause after a failed request: `wait_ms`, but at most T/50. */
 uint64_t lease_retry_ms(const struct lease *lease, uint64_t wait_ms);
 

@@ -13,7 +13,7 @@ struct lease_holder {
     unsigned terms_sent;      /* messages to the warden under these terms, up to 2 */
     bool terms_applied;
     /* From the last grant of this session. */
-    uint64_t leader_term, stamp_ms, stamp_received_ms;
+    uint64_t leader_term, stamp_ms, stamp_received_ms, round_trip_ms;
     struct vouches vouches;
     uint64_t vouched_ms; /* when it last vouched for another node, or may have */
     bool in_outage;      /* witnesses have made the last extension */
@@ -189,6 +189,7 @@ void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest 
     MESSAGE_SET(report, term, holder->leader_term);
     MESSAGE_SET(report, stamp_ms, holder->stamp_ms);
     MESSAGE_SET(report, since_stamp_ms, now_ms - holder->stamp_received_ms);
+    MESSAGE_SET(report, round_trip_ms, holder->round_trip_ms);
     MESSAGE_SET(report, since_vouch_ms, now_ms - holder->vouched_ms);
     request->witness = report;
 }
@@ -221,6 +222,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     holder->leader_term = grant->term;
     holder->stamp_ms = grant->stamp_ms;
     holder->stamp_received_ms = now_ms;
+    holder->round_trip_ms = now_ms - sent_ms;
     lease_granted(&holder->lease, sent_ms, (uint64_t)grant->duration_ms);
     if (holder->in_outage) g_message("a leader is renewing the lease again");
     holder->in_outage = false;

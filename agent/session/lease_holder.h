@@ -49,8 +49,9 @@ void lease_holder_new_session(struct lease_holder *holder);
 /* Adds what the leader needs to know. `request` borrows `report`. */
 void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest *request,
                                Brood__WitnessReport *report);
-/* Applies the response to a request that was sent at `sent_ms`. No other request may be in flight
- * afterwards, since it could return older terms. Returns false if the grant is invalid. */
+/* Applies the response to a request that was sent at `sent_ms`. If it has terms, the responses to
+ * all requests then in flight must be ignored, since they may be for older terms.
+ * Returns false if the grant is invalid. */
 bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGrant *grant,
                               uint64_t sent_ms);
 

@@ -37,8 +37,7 @@ struct result {
 struct attempt {
     struct request_slot slot; /* its owner is the attempt */
     struct renewer *renewer;
-    struct attempt *other;
-    uint64_t sent_ms;
+    bool is_superseded; /* its response is ignored; it runs on to keep its connection open */
     char server[ADDRESS_HOST_SIZE + 16];
 };
 
@@ -49,8 +48,10 @@ struct renewer {
     struct client *client;
     struct tls_watch *tls; /* borrowed; may be NULL */
     struct endpoints *servers;
-    /* While no server responds, the two alternate, so that a request is sent every T/20. */
-    struct attempt attempts[2];
+    char *balancer; /* the source of the last grant, if that is no server's own address; or NULL */
+    struct attempt attempts[LEASE_REQUESTS_MAX];
+    struct attempt *newest;      /* the one that was sent last */
+    struct deadline next;        /* of the next renewal, hedge or retry */
     struct lease_holder *holder; /* NULL before the start and after the leave */
     char *cluster_id;
     uint64_t session, lease_ms;
@@ -140,8 +141,14 @@ static void on_notified(uv_async_t *async)
 
 static void stop(struct renewer *renewer)
 {
-    request_slot_cancel(&renewer->attempts[0].slot);
-    request_slot_cancel(&renewer->attempts[1].slot);
+    deadline_set(&renewer->next, UINT64_MAX);
+    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++)
+        request_slot_cancel(&renewer->attempts[i].slot);
+}
+
+static bool is_awaited(const struct attempt *attempt)
+{
+    return attempt->slot.call != NULL && !attempt->is_superseded;
 }
 
 /* The lease, for its timeouts. */
@@ -151,6 +158,18 @@ static struct lease timing_of(const struct renewer *renewer)
     return lease->lease_ms != 0 ? *lease : (struct lease){.lease_ms = renewer->lease_ms};
 }
 
+static void supersede_others(const struct attempt *granted, bool has_terms, bool ends_silence)
+{
+    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
+        struct attempt *other = &granted->renewer->attempts[i];
+        if (other->slot.call == NULL) continue;
+        other->is_superseded |= has_terms || other->slot.sent_ms <= granted->slot.sent_ms;
+        /* All nodes may be returning at once. Spare the servers the handshakes of their hedges. */
+        if (ends_silence && client_call_is_stalled(other->slot.call))
+            request_slot_cancel(&other->slot);
+    }
+}
+
 static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, const char *server)
 {
     struct renewer *renewer = attempt->renewer;
@@ -158,42 +177,46 @@ static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, cons
     uint64_t now_ms = clock_boot_ms();
     uint64_t next_ms = lease_renew_at_ms(lease, hash_pair(renewer->node, ""));
     trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(lease->end_ms - now_ms));
-    stop(renewer);
     endpoints_select(renewer->servers, server);
+    g_free(renewer->balancer);
+    renewer->balancer = endpoints_is_unlisted(renewer->servers) ? g_strdup(server) : NULL;
     endpoints_succeeded(renewer->servers);
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
     char *current = g_strdup(endpoints_current(renewer->servers));
     endpoints_follow(renewer->servers, grant->leader); /* forwarding would triple the cost */
     /* The leader's address may be silent. Try it early, so that the next request is on time. */
     if (!g_str_equal(current, endpoints_current(renewer->servers)))
-        next_ms -= MIN(next_ms, lease_timeout_ms(lease) / 2);
+        next_ms -= MIN(next_ms, lease_limits(lease).hedge_ms);
+    if (is_awaited(renewer->newest)) next_ms = MAX(next_ms, renewer->next.due_ms);
     if (grant->terms != NULL) next_ms = now_ms + ACKNOWLEDGE_MS;
-    deadline_set(&attempt->slot.next, next_ms);
+    deadline_set(&renewer->next, next_ms);
     notify_owner(renewer, (struct result){.grant = grant, .server = current});
 }
 
 static void handle_failure(struct attempt *attempt, const struct call_response *response)
 {
     struct renewer *renewer = attempt->renewer;
-    const struct attempt *other = attempt->other;
     struct lease timing = timing_of(renewer);
     trace_note(TRACE_LEASE, "not renewed status=%u", response->status);
     notify_owner(renewer,
                  (struct result){.failed = request_slot_describe_error(response),
                                  .foreign = call_failed_with(response, FAULT_WRONG_CLUSTER),
                                  .server = g_strdup(response->server)});
-    /* The other request has gone to the next server already, and has set this one's timer. */
-    if (other->slot.call != NULL && other->sent_ms >= attempt->sent_ms) return;
-    request_slot_schedule(&attempt->slot,
-                          lease_retry_ms(&timing, endpoints_failed(renewer->servers)));
+    if (attempt != renewer->newest) return; /* it has been hedged already */
+    deadline_set(&renewer->next,
+                 clock_boot_ms() + lease_retry_ms(&timing, endpoints_failed(renewer->servers)));
 }
 
 static void on_response(struct request_slot *slot, struct call_response *response)
 {
     struct attempt *attempt = slot->owner;
     struct renewer *renewer = attempt->renewer;
-    if (response->message != NULL &&
-        lease_holder_apply_grant(renewer->holder, response->message, attempt->sent_ms)) {
+    if (attempt->is_superseded) return;
+    const Brood__LeaseGrant *grant = response->message;
+    struct lease before = timing_of(renewer);
+    if (grant != NULL && lease_holder_apply_grant(renewer->holder, grant, slot->sent_ms)) {
+        supersede_others(attempt, grant->terms != NULL,
+                         slot->sent_ms >= before.granted_ms + lease_overdue_ms(&before));
         handle_grant(attempt, g_steal_pointer(&response->message), response->server);
     } else if (response->status == 409) {
         trace_note(TRACE_LEASE, "refused");
@@ -227,22 +250,39 @@ static char *get_credentials_error(const struct renewer *renewer)
     return text[0] != '\0' ? g_utf8_make_valid(text, -1) : NULL;
 }
 
-static void send_renewal(void *data)
+/* Whether the server is working on a recent request. Another would only add to its load. */
+static bool is_busy(struct renewer *renewer, const char *server, const struct lease_limits *limits)
 {
-    struct request_slot *slot = data;
-    struct attempt *attempt = slot->owner;
-    struct renewer *renewer = attempt->renewer;
-    struct lease timing = timing_of(renewer);
-    uint64_t timeout_ms = lease_timeout_ms(&timing), now_ms = clock_boot_ms();
-    if (slot->call != NULL) {
-        notify_owner(renewer, (struct result){.failed = g_strdup("the request timed out"),
-                                              .server = g_strdup(attempt->server)});
+    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
+        struct attempt *attempt = &renewer->attempts[i];
+        if (is_awaited(attempt) && g_str_equal(attempt->server, server) &&
+            clock_boot_ms() < attempt->slot.sent_ms + limits->busy_ms &&
+            !client_call_is_stalled(attempt->slot.call))
+            return true;
     }
-    request_slot_cancel(slot);
-    /* The other request has had no response within half of its timeout. */
-    if (attempt->other->slot.call != NULL && attempt->other->sent_ms >= attempt->sent_ms)
-        endpoints_failed(renewer->servers);
+    return false;
+}
 
+/* Returns an unused attempt, for which it may have to cancel the oldest. */
+static struct attempt *take_attempt(struct renewer *renewer)
+{
+    struct attempt *oldest = renewer->attempts;
+    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
+        struct attempt *attempt = &renewer->attempts[i];
+        if (attempt->slot.call == NULL) return attempt;
+        if (attempt->slot.sent_ms < oldest->slot.sent_ms) oldest = attempt;
+    }
+    request_slot_cancel(&oldest->slot);
+    return oldest;
+}
+
+/* Makes `server` current and sends it a renewal. Returns false, and does neither, if it is busy. */
+static bool send_renewal(struct renewer *renewer, const char *server,
+                         const struct lease_limits *limits)
+{
+    if (is_busy(renewer, server, limits)) return false;
+    struct attempt *attempt = renewer->newest = take_attempt(renewer);
+    struct request_slot *slot = &attempt->slot;
     Brood__LeaseRequest request = BROOD__LEASE_REQUEST__INIT;
     Brood__WitnessReport report;
     char waits_for[WAITS_TEXT_SIZE];
@@ -258,19 +298,41 @@ static void send_renewal(void *data)
     g_autofree char *credentials_error = get_credentials_error(renewer);
     request.credentials_error = credentials_error;
     lease_holder_fill_request(renewer->holder, &request, &report);
-    attempt->sent_ms = now_ms;
-    g_strlcpy(attempt->server, endpoints_current(renewer->servers), sizeof attempt->server);
-    deadline_set(&attempt->other->slot.next, now_ms + timeout_ms / 2);
+    attempt->is_superseded = false;
+    g_strlcpy(attempt->server, server, sizeof attempt->server);
+    endpoints_select(renewer->servers, server);
     slot->cluster_id = renewer->cluster_id;
-    request_slot_send(slot, "POST", "/lease", &request.base, timeout_ms);
+    slot->stall_ms = limits->stall_ms;
+    slot->doublings = 0; /* an even later grant would be of no use */
+    request_slot_send(slot, "POST", "/lease", &request.base, limits->timeout_ms);
+    return true;
+}
+
+static void on_renewal_due(void *data)
+{
+    struct renewer *renewer = data;
+    struct lease timing = timing_of(renewer);
+    struct lease_limits limits = lease_limits(&timing);
+    deadline_set(&renewer->next, clock_boot_ms() + limits.hedge_ms);
+    if (is_awaited(renewer->newest) &&
+        g_str_equal(renewer->newest->server, endpoints_current(renewer->servers)))
+        endpoints_failed(renewer->servers);
+    g_auto(GStrv) servers = endpoints_urls(renewer->servers, "");
+    /* The other addresses are probably unreachable, so the balancer does not wait for its turn. */
+    bool is_overdue = clock_boot_ms() >= timing.granted_ms + lease_overdue_ms(&timing);
+    if (is_overdue && renewer->balancer != NULL && !g_str_equal(renewer->balancer, servers[0]))
+        send_renewal(renewer, renewer->balancer, &limits);
+    for (size_t i = 0; servers[i] != NULL; i++)
+        if (send_renewal(renewer, servers[i], &limits)) break;
 }
 
 /* ---------------------------------------------------------- instructions */
 
 static void close_parts(struct renewer *renewer)
 {
-    request_slot_close(&renewer->attempts[0].slot);
-    request_slot_close(&renewer->attempts[1].slot);
+    deadline_close(&renewer->next);
+    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++)
+        request_slot_close(&renewer->attempts[i].slot);
     lease_holder_close(g_steal_pointer(&renewer->holder));
     client_close(g_steal_pointer(&renewer->client), NULL, NULL);
     uv_close((uv_handle_t *)&renewer->instructed, NULL);
@@ -312,7 +374,7 @@ static void on_instruction(uv_async_t *async)
         renewer->session = instruction.session;
         renewer->lease_ms = instruction.lease_ms;
         lease_holder_new_session(renewer->holder);
-        if (instruction.session != 0) request_slot_schedule(&renewer->attempts[0].slot, 0);
+        if (instruction.session != 0) deadline_set(&renewer->next, clock_boot_ms());
     }
     if (instruction.close) close_parts(renewer);
 }
@@ -400,18 +462,15 @@ void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t c
 
 /* ---------------------------------------------------------------- opening and closing */
 
-static void open_attempt(struct renewer *renewer, size_t i)
+static void open_attempt(struct renewer *renewer, struct attempt *attempt)
 {
-    struct attempt *attempt = &renewer->attempts[i];
     *attempt = (struct attempt){.slot = {.owner = attempt,
                                          .client = renewer->client,
                                          .node = renewer->node,
                                          .endpoints = renewer->servers,
                                          .response_type = &brood__lease_grant__descriptor,
-                                         .send = send_renewal,
                                          .done = on_response},
-                                .renewer = renewer,
-                                .other = &renewer->attempts[1 - i]};
+                                .renewer = renewer};
     request_slot_open(&attempt->slot, loop_thread_loop(renewer->thread));
 }
 
@@ -422,6 +481,7 @@ static void renewer_free(uv_handle_t *handle)
     endpoints_free(renewer->servers);
     g_mutex_clear(&renewer->mutex);
     g_free(renewer->cluster_id);
+    g_free(renewer->balancer);
     g_free(renewer->node);
     g_free(renewer);
 }
@@ -449,8 +509,10 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     renewer->socket = socket;
     renewer->hooks = *hooks;
     renewer->instructed.data = renewer->notified.data = renewer;
-    open_attempt(renewer, 0);
-    open_attempt(renewer, 1);
+    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++)
+        open_attempt(renewer, &renewer->attempts[i]);
+    renewer->newest = renewer->attempts;
+    deadline_open(&renewer->next, loop_thread_loop(thread), on_renewal_due, renewer);
     uv_async_init(loop_thread_loop(thread), &renewer->instructed, on_instruction);
     uv_async_init(owner, &renewer->notified, on_notified);
     uv_unref((uv_handle_t *)&renewer->notified);

@@ -2,7 +2,12 @@
  *
  * It has its own thread and its own socket to the warden, so the lease never waits for a disk, a
  * name service or a log. Its owner is the agent's main loop. While that is stalled, renewals go on
- * and report the stall (lease.h) and its cause (waits.h). */
+ * and report the stall (lease.h) and its cause (waits.h).
+ *
+ * A slow renewal is hedged, not cancelled (lease_limits), so grants arrive late and out of order.
+ * A late grant is safe because a lease counts from when its request was sent. Terms stay in order
+ * because a grant is applied only if no terms have arrived since then: it is either for the version
+ * that its request named, which the node still holds, or it brings a later one. */
 #ifndef BROOD_AGENT_SESSION_RENEWER_H
 #define BROOD_AGENT_SESSION_RENEWER_H
 

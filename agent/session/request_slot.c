@@ -1,25 +1,51 @@
 #include "agent/session/request_slot.h"
 #include "lib/base/clock.h"
 
-#define CONNECT_TIMEOUT_MS 2000
+#define STALL_DEFAULT_MS 2000
+#define HANDSHAKE_MS 10000 /* as long as a server waits for it */
+#define DOUBLINGS_MAX 2
 #define RESPONSE_BYTES_MAX (256u * 1024 * 1024)
+
+static void schedule_stall_check(struct request_slot *slot)
+{
+    deadline_set(&slot->stall_check,
+                 clock_boot_ms() + (slot->stall_ms != 0 ? slot->stall_ms : STALL_DEFAULT_MS));
+}
+
+static void check_stall(void *data)
+{
+    struct request_slot *slot = data;
+    if (client_call_is_stalled(slot->call)) client_cancel(slot->call);
+    else schedule_stall_check(slot);
+}
 
 void request_slot_open(struct request_slot *slot, uv_loop_t *loop)
 {
     deadline_open(&slot->next, loop, slot->send, slot);
+    deadline_open(&slot->stall_check, loop, check_stall, slot);
 }
 
 void request_slot_close(struct request_slot *slot)
 {
     request_slot_cancel(slot);
     deadline_close(&slot->next);
+    deadline_close(&slot->stall_check);
 }
 
 static void on_done(struct call_response *response, void *data)
 {
     struct request_slot *slot = data;
-    if (response->outcome == CLIENT_CANCELLED) return;
-    slot->call = NULL;
+    uint64_t taken_ms = clock_boot_ms() - slot->sent_ms;
+    deadline_set(&slot->stall_check, UINT64_MAX);
+    if (g_steal_pointer(&slot->call) == NULL) return; /* by request_slot_cancel */
+    if (response->outcome == CLIENT_CANCELLED) {      /* by check_stall */
+        response->outcome = CLIENT_BROKEN;
+        response->error = "the connection or the name lookup timed out";
+    } else if (taken_ms < slot->timeout_ms / 2) {
+        slot->doublings = 0;
+    } else if (response->outcome != CLIENT_RESPONDED) {
+        slot->doublings = MIN(slot->doublings + 1, DOUBLINGS_MAX);
+    }
     slot->done(slot, response);
 }
 
@@ -30,8 +56,6 @@ void request_slot_send(struct request_slot *slot, const char *method, const char
         slot->cluster_id != NULL ? g_strconcat("X-Brood-Cluster: ", slot->cluster_id, NULL) : NULL;
     const char *const headers[] = {"Accept: application/json", cluster, NULL};
     g_autofree char *full_path = g_strconcat("/v1/agents/", slot->node, path, NULL);
-    uint64_t connect_ms = CONNECT_TIMEOUT_MS;
-    if (slot->connect_timeout_ms != 0) connect_ms = MIN(connect_ms, slot->connect_timeout_ms);
     const struct call_request request = {
         .method = method,
         .server = endpoints_current(slot->endpoints),
@@ -39,12 +63,15 @@ void request_slot_send(struct request_slot *slot, const char *method, const char
         .headers = headers,
         .message = message,
         .response_type = slot->response_type,
-        .connect_timeout_ms = MIN(timeout_ms, connect_ms),
-        .timeout_ms = timeout_ms,
+        .connect_timeout_ms = HANDSHAKE_MS,
+        .timeout_ms = timeout_ms << slot->doublings,
         .body_size_max = RESPONSE_BYTES_MAX,
         .data = slot,
         .done = on_done,
     };
+    slot->sent_ms = clock_boot_ms();
+    slot->timeout_ms = timeout_ms;
+    schedule_stall_check(slot);
     slot->call = call_send(slot->client, &request);
 }
 

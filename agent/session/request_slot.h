@@ -1,5 +1,9 @@
 /* request_slot.h — one kind of request that an agent sends repeatedly (registration, poll, report,
- * renewal): at most one is in flight, and a timer starts the next. Belongs to one loop. */
+ * renewal): at most one is in flight, and a timer starts the next. Belongs to one loop.
+ *
+ * A dead path and a slow one have separate limits. A request fails early if TCP gets nothing
+ * through (client_call_is_stalled). Otherwise it has its whole timeout, and if that was too short,
+ * the next request gets more. */
 #ifndef BROOD_AGENT_SESSION_REQUEST_SLOT_H
 #define BROOD_AGENT_SESSION_REQUEST_SLOT_H
 
@@ -14,14 +18,16 @@ struct request_slot {
     const char *node;
     const char *cluster_id; /* NULL: not known. May be changed between requests */
     struct endpoints *endpoints;
-    uint64_t connect_timeout_ms; /* 0: the default. May be changed between requests */
+    uint64_t stall_ms; /* between checks for a stall; 0: 2000. May be changed between requests */
     const ProtobufCMessageDescriptor *response_type; /* as in call_request */
     void (*send)(void *slot);                        /* called when `next` expires */
     /* Called when `call` is NULL again; not for a cancelled request. */
     void (*done)(struct request_slot *slot, struct call_response *response);
 
     struct client_call *call; /* NULL: no request is in flight */
-    struct deadline next;
+    struct deadline next, stall_check;
+    uint64_t sent_ms, timeout_ms; /* of the last request, as given to request_slot_send */
+    unsigned doublings;           /* of the next request's timeout */
 };
 
 void request_slot_open(struct request_slot *slot, uv_loop_t *loop);

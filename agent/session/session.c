@@ -4,6 +4,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <malloc.h>
@@ -13,9 +14,10 @@
 #define LOG_AGAIN_MS 10000
 #define POLL_WAIT_MAX_MS 30000
 #define SLACK_MIN_MS 1000
-#define WHOLE_MS 10000    /* for all assignments, which may be megabytes */
-#define LARGE_COUNT 100   /* assignments in one response */
-#define POLL_PAUSE_MS 100 /* after an unusable response */
+#define WHOLE_MS 10000     /* for all assignments, which may be megabytes */
+#define LARGE_COUNT 100    /* assignments in one response */
+#define POLL_PAUSE_MS 100  /* after an unusable response */
+#define POLL_ROUND_TRIPS 4 /* for TCP, TLS and the request */
 #define REPORT_TIMEOUT_MS 2000
 #define REFUSED_RETRY_MS 1000
 #define UNREAD_RETRY_MS 5 /* no event signals that the warden has read everything */
@@ -39,14 +41,15 @@ struct session {
     struct request_slot registering, polling, reporting;
     struct deadline poll_begins; /* by when the response to a poll must begin */
     struct deadline renewals_begin, leave_limit;
-    uint64_t id;              /* of the session; 0: not registered */
-    uint64_t index;           /* of the assignments last applied; 0: none in this session */
-    uint64_t min_index;       /* responses below it are stale */
-    uint64_t polled_index;    /* min_index, as the last poll has stated it */
-    uint64_t behind;          /* index of the newest known assignment not yet received */
+    uint64_t id;           /* of the session; 0: not registered */
+    uint64_t index;        /* of the assignments last applied; 0: none in this session */
+    uint64_t min_index;    /* responses below it are stale */
+    uint64_t polled_index; /* min_index, as the last poll has stated it */
+    uint64_t behind;       /* index of the newest known assignment not yet received */
+    uint64_t behind_since_ms;
+    uint64_t patience_ms;     /* with a server that is behind; grows until assignments arrive */
     uint64_t report_due_ms;   /* the earliest deadline requested during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
-    uint64_t polled_ms;       /* when the last poll was sent */
     uint64_t conflict_logged_ms, failure_logged_ms;
     enum leave_stage leave;              /* the node's current stage */
     enum leave_stage leave_sent;         /* what the last report has said */
@@ -127,6 +130,7 @@ static void session_update_servers(struct session *session, char **servers, size
     endpoints_update(session->poll_servers, (const char *const *)servers, count);
     g_autoptr(GString) known = g_string_new(NULL);
     for (size_t i = 0; i < count; i++) {
+        resolver_prefetch(servers[i]); /* the name server may fail together with the leader */
         if (i > 0) g_string_append_c(known, ',');
         g_string_append(known, servers[i]);
     }
@@ -143,6 +147,7 @@ static void apply_assignments(struct session *session, const Brood__Assignments 
 {
     session->index = assignments->index;
     renewer_set_assignments_index(session->renewer, session->index);
+    session->patience_ms = 0;
     if (assignments->index > session->min_index) session->min_index = assignments->index;
     session->hooks.assignments(assignments, whole, session->hooks.data);
 }
@@ -187,8 +192,8 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
     } else if (is_quiet(session, assignments)) {
         endpoints_succeeded(slot->endpoints);
         /* Do not spin on a server that responds at once. */
-        request_slot_schedule(
-            slot, clock_boot_ms() - session->polled_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
+        request_slot_schedule(slot,
+                              clock_boot_ms() - slot->sent_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
         poll_after_stale_response(session, assignments->index);
     } else {
@@ -223,10 +228,9 @@ static void session_poll(void *data)
     g_autofree char *path =
         g_strdup_printf("/assignments?index=%" PRIu64 "&wait_ms=%" PRIu64 "&min_index=%" PRIu64,
                         session->index, wait_ms, session->min_index);
-    session->polled_ms = clock_boot_ms();
     session->polled_index = session->min_index;
     /* A full list may be slow to transfer, but must begin on time. */
-    deadline_set(&session->poll_begins, session->polled_ms + wait_ms + slack_ms_of(session));
+    deadline_set(&session->poll_begins, clock_boot_ms() + wait_ms + slack_ms_of(session));
     request_slot_send(slot, "GET", path, NULL, wait_ms + slack_ms);
 }
 
@@ -248,17 +252,23 @@ static void session_poll_is_late(void *data)
 }
 
 /* The leader knows of an assignment that we have not received. That is normal for a moment; if it
- * is still so at the next renewal, the server that we poll is behind. */
+ * is still so at a later renewal, and a slow link does not explain it, the server that we poll is
+ * behind. */
 static void session_note_newest(struct session *session, uint64_t index)
 {
     if (index <= session->index || session->index == 0 || session->leave == LEAVE_FINAL) {
         session->behind = 0;
         return;
     }
+    uint64_t now_ms = clock_boot_ms(), round_trip_ms = now_ms - session->lease.granted_ms;
     if (session->behind <= session->index) {
         session->behind = index;
+        session->behind_since_ms = now_ms;
         return;
     }
+    uint64_t waited_ms = now_ms - session->behind_since_ms;
+    if (waited_ms < MAX(session->patience_ms, POLL_ROUND_TRIPS * round_trip_ms)) return;
+    session->patience_ms = MIN(2 * waited_ms, slack_ms_of(session));
     g_message("requesting assignments from another server: the previous server is out of date "
               "known=%" PRIu64 " newest=%" PRIu64,
               session->index, index);
@@ -402,10 +412,21 @@ static void on_lease(const struct lease *lease, void *data)
     session->hooks.lease(lease, session->hooks.data);
 }
 
+/* Grants come through a load balancer, so a poll need not try each server's own address first. */
+static void poll_through(struct session *session, const char *balancer)
+{
+    if (session->polling.call == NULL || !client_call_is_stalled(session->polling.call) ||
+        g_str_equal(balancer, endpoints_current(session->poll_servers)))
+        return;
+    poll_next_server(session);
+    endpoints_select(session->poll_servers, balancer);
+}
+
 static void on_granted(const Brood__LeaseGrant *grant, const char *server, void *data)
 {
     struct session *session = data;
     endpoints_select(session->servers, server);
+    if (endpoints_is_unlisted(session->servers)) poll_through(session, server);
     if (session->failure_logged_ms != 0 || session->wrong_cluster != NULL) try_again(session);
     g_clear_pointer(&session->wrong_cluster, g_free);
     session->failure_logged_ms = 0;
@@ -525,7 +546,7 @@ static void send_registration(void *data)
     if (session->witness != NULL) registration->witness = message_copy(&session->witness->base);
     if (note != NULL && registration->past != NULL)
         registration->past->terms = g_steal_pointer(&note->terms);
-    slot->connect_timeout_ms = has_lease_to_lose(session) ? lease_timeout_ms(&session->lease) : 0;
+    slot->stall_ms = has_lease_to_lose(session) ? lease_limits(&session->lease).stall_ms : 0;
     request_slot_send(slot, "PUT", "", &registration->base, REGISTER_TIMEOUT_MS);
     message_free(registration);
 }

@@ -226,15 +226,13 @@ static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t wal
 }
 
 /* The latest time at which the agent can have sent the renewal, which may have waited in the
- * network or in a paused server. The grant whose stamp it cites arrived within the timeout of a
- * request, T/10. */
-static uint64_t latest_sent_ms(const struct leases *leases, const struct lease_renewal *renewal,
-                               uint64_t term, uint64_t now_ms)
+ * network or in a paused server. The grant whose stamp it cites arrived at most one round trip
+ * after that stamp. */
+static uint64_t latest_sent_ms(const struct lease_renewal *renewal, uint64_t term, uint64_t now_ms)
 {
     const Brood__WitnessReport *report = &renewal->witness;
     if (report->term != term) return now_ms;
-    uint64_t since_ms =
-        (uint64_t)leases->terms->longest->lease_ms / 10 + MIN(report->since_stamp_ms, now_ms);
+    uint64_t since_ms = MIN(report->round_trip_ms, now_ms) + MIN(report->since_stamp_ms, now_ms);
     return MIN(MIN(report->stamp_ms, now_ms) + clock_drift_max_ms(since_ms), now_ms);
 }
 
@@ -260,7 +258,7 @@ Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewa
         (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, wall_ms);
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
     note_renewal(lease, renewal, term, now_ms);
-    lease->alive_ms = MAX(lease->alive_ms, latest_sent_ms(leases, renewal, term, now_ms));
+    lease->alive_ms = MAX(lease->alive_ms, latest_sent_ms(renewal, term, now_ms));
     watch_staleness(leases, lease);
     bool has_terms = renewal->terms_version != 0 && renewal->terms_version == terms->version;
     if (has_terms) lease->silent_after_ms = silent_after_ms(terms);

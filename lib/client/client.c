@@ -1,10 +1,13 @@
 #include "lib/client/client.h"
+#include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/origin.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/client/curl_tls.h"
 #include "lib/client/easy.h"
 #include <curl/curl.h>
 #include <linux/close_range.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +22,7 @@
  * (`state`, `resume_wanted`, `work`), and client_settle carries them out as soon as libcurl has
  * returned. `inside` is nonzero while libcurl is running. */
 enum call_state {
-    CALL_QUEUED,  /* to be given to libcurl */
+    CALL_QUEUED,  /* to be given to libcurl, once its host is resolved */
     CALL_RUNNING, /* added to the multi handle */
     CALL_DEAD,    /* `done` has been called; to be removed from libcurl and freed */
 };
@@ -33,6 +36,9 @@ struct client_call {
     CURL *easy;
     struct tls_credentials *credentials; /* which `easy` uses; may be NULL */
     struct curl_slist *headers;
+    char *named_address;         /* see easy_named_address; NULL: libcurl finds the address */
+    struct curl_slist *resolved; /* NULL until that is resolved */
+    uint64_t begun_ms;
     struct client_request request; /* callbacks and limits; its pointers to text are not used */
     GByteArray *body;
     int file;          /* of request.file */
@@ -40,7 +46,7 @@ struct client_call {
     unsigned status;   /* 0 until a final one has come */
     bool sent;         /* the request may have left this machine */
     bool repeatable;
-    bool https;
+    int fd;            /* of its connection; -1: none is chosen yet */
     bool found_dead;   /* the chosen connection was closed; retry on another one */
     int opened_fds[2]; /* its newest sockets for IPv4 and IPv6, until one is used; -1: none */
     bool keeps_chain;  /* the call is repeated to get the dates of a rejected certificate */
@@ -54,13 +60,14 @@ struct client_call {
 struct client {
     uv_loop_t *loop;
     CURLM *multi;
-    GHashTable *fd_of_ends, *ends_of_fd; /* open TLS connections: see connection_is_dead */
+    GHashTable *fd_of_ends, *ends_of_fd; /* open connections: see connection_is_dead */
     struct tls_watch *tls;
     char *authorization;               /* the whole header; NULL: none */
     client_token_source *token_source; /* may be NULL */
     void *token_data;
-    uv_timer_t timer; /* libcurl's own */
-    uv_idle_t soon;   /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
+    uv_timer_t timer;     /* libcurl's own */
+    uv_idle_t soon;       /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
+    uv_timer_t resolving; /* runs while calls wait for the first lookup of a name */
     GQueue calls;
     GQueue work;      /* calls that client_settle must process */
     GPtrArray *spare; /* CURL handles */
@@ -186,6 +193,8 @@ static void call_free(struct client_call *call)
         curl_easy_cleanup(call->easy);
     }
     curl_slist_free_all(call->headers);
+    curl_slist_free_all(call->resolved);
+    g_free(call->named_address);
     tls_credentials_unref(call->credentials);
     g_byte_array_unref(call->body);
     g_free(call);
@@ -201,7 +210,7 @@ static bool connection_is_dead(struct client_call *call, const char *address, in
 {
     struct client *client = call->client;
     g_autofree char *ends = g_strdup_printf("%s %d %d", address, port, local_port);
-    int fd = call->opened_fds[strchr(address, ':') != NULL];
+    int fd = call->fd = call->opened_fds[strchr(address, ':') != NULL];
     call->opened_fds[0] = call->opened_fds[1] = -1;
     if (fd >= 0) {
         g_hash_table_insert(client->fd_of_ends, g_strdup(ends), GINT_TO_POINTER(fd));
@@ -209,8 +218,9 @@ static bool connection_is_dead(struct client_call *call, const char *address, in
         return false;
     }
     void *reused = NULL;
-    return g_hash_table_lookup_extended(client->fd_of_ends, ends, NULL, &reused) &&
-           poll(&(struct pollfd){.fd = GPOINTER_TO_INT(reused), .events = POLLRDHUP}, 1, 0) > 0;
+    if (!g_hash_table_lookup_extended(client->fd_of_ends, ends, NULL, &reused)) return false;
+    call->fd = GPOINTER_TO_INT(reused);
+    return poll(&(struct pollfd){.fd = call->fd, .events = POLLRDHUP}, 1, 0) > 0;
 }
 
 /* Called when the request is about to be sent on a connection. libcurl resends a request by itself
@@ -220,7 +230,7 @@ static int on_request(void *data, char *address, char *local_address, int port, 
     (void)local_address;
     struct client_call *call = data;
     if (call->sent && !call->repeatable) return CURL_PREREQFUNC_ABORT;
-    call->found_dead = call->https && connection_is_dead(call, address, port, local_port);
+    call->found_dead = connection_is_dead(call, address, port, local_port);
     if (call->found_dead) return CURL_PREREQFUNC_ABORT;
     call->sent = true;
     return CURL_PREREQFUNC_OK;
@@ -281,6 +291,9 @@ static int on_new_socket(void *data, curl_socket_t fd, curlsocktype purpose)
     (void)purpose;
     getsockopt(fd, SOL_SOCKET, SO_DOMAIN, &family, &(socklen_t){sizeof family});
     call->opened_fds[family == AF_INET6] = fd;
+    /* The last connection may have ended because the name has moved, so have it looked up again. */
+    if (call->named_address != NULL)
+        resolver_pick(call->named_address, &(struct sockaddr_storage){0});
     return CURL_SOCKOPT_OK;
 }
 
@@ -415,13 +428,43 @@ static void client_close_parts(struct client *client)
     g_ptr_array_set_size(client->spare, 0);
     curl_multi_cleanup(client->multi);
     uv_close((uv_handle_t *)&client->timer, timer_closed);
+    uv_close((uv_handle_t *)&client->resolving, timer_closed);
     uv_close((uv_handle_t *)&client->soon, timer_closed);
+}
+
+static void on_resolving(uv_timer_t *timer)
+{
+    struct client *client = timer->data;
+    for (GList *link = client->calls.head; link != NULL; link = link->next)
+        if (((struct client_call *)link->data)->state == CALL_QUEUED) call_add_work(link->data);
+}
+
+/* Returns whether the call can start. Otherwise it has failed, or on_resolving will retry it. */
+static bool call_resolve(struct client_call *call)
+{
+    if (call->named_address == NULL || call->resolved != NULL) return true;
+    uint64_t waited_ms = clock_boot_ms() - call->begun_ms, timeout_ms = call->request.timeout_ms;
+    int code = easy_set_resolved(call->easy, call->named_address, &call->resolved);
+    if (code == 0) {
+        if (timeout_ms > waited_ms)
+            curl_easy_setopt(call->easy, CURLOPT_TIMEOUT_MS, (long)(timeout_ms - waited_ms));
+    } else if (code != EAI_INPROGRESS || waited_ms >= RESOLVER_WAIT_MS ||
+               (timeout_ms != 0 && waited_ms >= timeout_ms)) {
+        g_snprintf(call->error, sizeof call->error, "cannot resolve %s: %s", call->named_address,
+                   gai_strerror(code == EAI_INPROGRESS ? EAI_AGAIN : code));
+        call_finish(call, CLIENT_UNREACHABLE, call->error);
+    } else if (!uv_is_active((uv_handle_t *)&call->client->resolving)) {
+        uv_timer_start(&call->client->resolving, on_resolving, RESOLVER_POLL_MS, 0);
+    }
+    return code == 0;
 }
 
 static void call_settle(struct client_call *call)
 {
     struct client *client = call->client;
     if (call->state == CALL_QUEUED) {
+        if (!call_resolve(call)) return;
+        call->fd = -1;
         call->state = CALL_RUNNING;
         CURLMcode code = curl_multi_add_handle(client->multi, call->easy);
         if (code != CURLM_OK) call_finish(call, CLIENT_UNREACHABLE, curl_multi_strerror(code));
@@ -483,8 +526,9 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     g_queue_init(&client->work);
     uv_timer_init(loop, &client->timer);
     uv_idle_init(loop, &client->soon);
-    client->timer.data = client->soon.data = client;
-    client->handles = 2;
+    uv_timer_init(loop, &client->resolving);
+    client->timer.data = client->resolving.data = client->soon.data = client;
+    client->handles = 3;
     curl_multi_setopt(multi, CURLMOPT_SOCKETFUNCTION, set_watch);
     curl_multi_setopt(multi, CURLMOPT_SOCKETDATA, client);
     curl_multi_setopt(multi, CURLMOPT_TIMERFUNCTION, set_timer);
@@ -605,8 +649,9 @@ struct client_call *client_send(struct client *client, const struct client_reque
     call->link.data = call->work_link.data = call;
     call->state = CALL_QUEUED;
     call->request = *request;
-    call->https = g_str_has_prefix(request->url, "https:");
-    call->opened_fds[0] = call->opened_fds[1] = -1;
+    call->named_address = request->is_external ? NULL : easy_named_address(request->url);
+    call->begun_ms = clock_boot_ms();
+    call->fd = call->opened_fds[0] = call->opened_fds[1] = -1;
     call->body = g_byte_array_new();
     call->easy = client->spare->len > 0
                      ? g_ptr_array_steal_index_fast(client->spare, client->spare->len - 1)
@@ -616,17 +661,12 @@ struct client_call *client_send(struct client *client, const struct client_reque
     curl_easy_setopt(easy, CURLOPT_PRIVATE, call);
     easy_set_common(easy, request->url);
     curl_easy_setopt(easy, CURLOPT_PROXY, ""); /* the environment's proxy is not for a cluster */
-    /* A server's name may be pointed at another machine. libcurl's default of 60 s outlasts a
-     * lease. */
-    curl_easy_setopt(easy, CURLOPT_DNS_CACHE_TIMEOUT, 1L);
     curl_easy_setopt(easy, CURLOPT_PATH_AS_IS, 1L);
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, call->error);
-    if (call->https) {
-        curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, on_new_socket);
-        curl_easy_setopt(easy, CURLOPT_SOCKOPTDATA, call);
-        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
-        curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, client);
-    }
+    curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, on_new_socket);
+    curl_easy_setopt(easy, CURLOPT_SOCKOPTDATA, call);
+    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket);
+    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, client);
     curl_easy_setopt(easy, CURLOPT_PREREQFUNCTION, on_request);
     curl_easy_setopt(easy, CURLOPT_PREREQDATA, call);
     curl_easy_setopt(easy, CURLOPT_HEADERFUNCTION, on_header_line);
@@ -647,6 +687,20 @@ struct client_call *client_send(struct client *client, const struct client_reque
 unsigned client_call_status(const struct client_call *call)
 {
     return call->status;
+}
+
+static bool socket_delivers(int fd)
+{
+    struct tcp_info info;
+    return fd >= 0 &&
+           getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
+           info.tcpi_state != TCP_SYN_SENT && info.tcpi_retransmits == 0;
+}
+
+bool client_call_is_stalled(const struct client_call *call)
+{
+    return !socket_delivers(call->fd) && !socket_delivers(call->opened_fds[0]) &&
+           !socket_delivers(call->opened_fds[1]);
 }
 
 void client_resume(struct client_call *call)

@@ -1,6 +1,6 @@
 /* client.h — HTTP requests by libcurl's multi interface on a uv loop; used by agents, servers and
  * the command line. Loop thread only. Connections are kept and used again; descriptors are
- * close-on-exec. */
+ * close-on-exec. The names of the cluster's hosts are resolved by resolver.h. */
 #ifndef BROOD_CLIENT_CLIENT_H
 #define BROOD_CLIENT_CLIENT_H
 
@@ -66,7 +66,7 @@ struct client_request {
     const char *body;           /* copied; NULL: none */
     size_t body_size;
     const struct client_file *file; /* of a PUT, in place of `body`; may be NULL */
-    uint64_t connect_timeout_ms;    /* 0: 2000 */
+    uint64_t connect_timeout_ms;    /* for TCP and TLS, after the name is resolved; 0: 2000 */
     uint64_t timeout_ms;            /* for the request and its response; 0: none */
     size_t body_size_max;           /* a longer response counts as broken; 0: 64 MiB */
     void *data;
@@ -86,6 +86,9 @@ struct client_request {
 struct client_call *client_send(struct client *client, const struct client_request *request);
 /* The status of the response once a header has arrived; 0 before. */
 unsigned client_call_status(const struct client_call *call);
+/* Whether the host is not known to receive the request: there is no TCP connection yet, or TCP is
+ * retransmitting. False for a host that acknowledges packets, however slowly it responds. */
+bool client_call_is_stalled(const struct client_call *call);
 void client_resume(struct client_call *call);
 /* `done` is called with CLIENT_CANCELLED before this returns. */
 void client_cancel(struct client_call *call);

@@ -86,7 +86,11 @@ static CURLcode perform(struct transfer *transfer, const char *url, long *status
     struct tls_credentials *tls = cluster != NULL ? tls_watch_current(cluster->tls) : NULL;
     CURL *easy = easy_for(transfer, url);
     struct curl_slist own = {.data = (char[]){ORIGIN_PROGRAM_HEADER ": 1"}};
+    struct curl_slist *resolved = NULL;
     if (cluster != NULL) {
+        /* If no address is known yet, libcurl looks the name up itself. */
+        g_autofree char *address = easy_named_address(url);
+        if (address != NULL) easy_set_resolved(easy, address, &resolved);
         curl_tls_set(easy, tls, NULL);
         curl_easy_setopt(easy, CURLOPT_HTTPHEADER, &own);
         curl_easy_setopt(easy, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
@@ -99,6 +103,7 @@ static CURLcode perform(struct transfer *transfer, const char *url, long *status
     CURLcode code = curl_easy_perform(easy);
     curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, status);
     curl_easy_cleanup(easy);
+    curl_slist_free_all(resolved);
     tls_credentials_unref(tls);
     return code;
 }

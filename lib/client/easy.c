@@ -1,5 +1,7 @@
 #include "config.h"
 
+#include "lib/base/address.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/client/easy.h"
 #include <sys/socket.h>
 
@@ -21,4 +23,28 @@ void easy_set_common(CURL *easy, const char *url)
     curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L);
     curl_easy_setopt(easy, CURLOPT_USERAGENT, "brood/" PACKAGE_VERSION);
     curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+}
+
+char *easy_named_address(const char *url)
+{
+    g_autofree char *host = NULL;
+    int port = -1;
+    if (!g_uri_split_network(url, G_URI_FLAGS_ENCODED, NULL, &host, &port, NULL) ||
+        g_hostname_is_ip_address(host) || address_host_is_loopback(host))
+        return NULL;
+    if (port < 0) port = g_str_has_prefix(url, "https:") ? 443 : 80;
+    return g_strdup_printf("%s:%d", host, port);
+}
+
+int easy_set_resolved(CURL *easy, const char *address, struct curl_slist **list)
+{
+    g_autofree char *host = g_strndup(address, strcspn(address, ":"));
+    struct resolution known = resolver_peek(host);
+    if (known.addresses == NULL) return known.code;
+    g_autofree char *addresses = g_strjoinv(",", known.addresses);
+    g_autofree char *entry = g_strconcat(address, ":", addresses, NULL);
+    g_strfreev(known.addresses);
+    *list = curl_slist_append(NULL, entry);
+    curl_easy_setopt(easy, CURLOPT_RESOLVE, *list);
+    return 0;
 }

@@ -7,4 +7,12 @@
 /* HTTP and HTTPS only, also after a redirect; no signals; sockets that close on exec. */
 void easy_set_common(CURL *easy, const char *url);
 
+/* Returns the URL's host and port as "name:port", for g_free. NULL if the URL is malformed, or its
+ * host needs no name server. */
+char *easy_named_address(const char *url);
+/* Makes the handle use what resolver.h knows of `address`, a result of easy_named_address. Returns
+ * 0 and sets `*list`, for curl_slist_free_all after the transfer, or fails as resolver_pick does.
+ */
+int easy_set_resolved(CURL *easy, const char *address, struct curl_slist **list);
+
 #endif

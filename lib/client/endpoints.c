@@ -9,9 +9,10 @@
 #define WAIT_MAX_MS 2000
 
 struct endpoints {
-    GPtrArray *urls;    /* "http://host:port"; no duplicates; never empty */
-    GPtrArray *given;   /* the initial list, tried again when no server responds */
-    const char *scheme; /* with its "://" */
+    GPtrArray *urls;     /* "http://host:port"; no duplicates; never empty */
+    GPtrArray *given;    /* the initial list, tried again when no server responds */
+    GPtrArray *unlisted; /* those of `given` that no update has listed; always in `urls` */
+    const char *scheme;  /* with its "://" */
     bool has_proxy;
     guint current;
     char *who;           /* the key of endpoints_spread, or NULL */
@@ -69,9 +70,14 @@ static char *proxy_url_of(const char *scheme, const char *address)
     return g_strconcat(scheme, place, NULL);
 }
 
+static bool has_url(const GPtrArray *urls, const char *url)
+{
+    return g_ptr_array_find_with_equal_func((GPtrArray *)urls, url, g_str_equal, NULL);
+}
+
 static void add_url(GPtrArray *urls, char *url)
 {
-    if (g_ptr_array_find_with_equal_func(urls, url, g_str_equal, NULL)) g_free(url);
+    if (has_url(urls, url)) g_free(url);
     else g_ptr_array_add(urls, url);
 }
 
@@ -103,6 +109,8 @@ struct endpoints *endpoints_new(const char *addresses)
     endpoints->has_proxy = has_proxy;
     endpoints->given = g_ptr_array_new_with_free_func(g_free);
     add_urls(endpoints->given, endpoints->urls);
+    endpoints->unlisted = g_ptr_array_new_with_free_func(g_free);
+    add_urls(endpoints->unlisted, endpoints->urls);
     return endpoints;
 }
 
@@ -127,6 +135,7 @@ void endpoints_free(struct endpoints *endpoints)
     if (endpoints == NULL) return;
     g_ptr_array_unref(endpoints->urls);
     g_ptr_array_unref(endpoints->given);
+    g_ptr_array_unref(endpoints->unlisted);
     g_free(endpoints->who);
     g_free(endpoints->tried);
     g_free(endpoints);
@@ -147,11 +156,12 @@ void endpoints_learn(struct endpoints *endpoints, const char *source, const Broo
 
 /* ---------------------------------------------------------------- spreading */
 
-/* Rendezvous hashing: the one with the highest hash of both names. */
-static void choose_own(struct endpoints *endpoints)
+/* Rendezvous hashing: of the first `count` addresses, the one with the highest hash of both names.
+ */
+static void choose_own(struct endpoints *endpoints, guint count)
 {
     uint64_t best = 0;
-    for (guint i = 0; i < endpoints->urls->len; i++) {
+    for (guint i = 0; i < count; i++) {
         uint64_t hash = hash_pair(endpoints->who, g_ptr_array_index(endpoints->urls, i));
         if (i > 0 && hash <= best) continue;
         best = hash;
@@ -163,22 +173,25 @@ void endpoints_spread(struct endpoints *endpoints, const char *who)
 {
     g_free(endpoints->who);
     endpoints->who = g_strdup(who);
-    choose_own(endpoints);
+    choose_own(endpoints, endpoints->urls->len);
 }
 
 static bool has_same_urls(const GPtrArray *a, const GPtrArray *b)
 {
     bool same = a->len == b->len;
-    for (guint i = 0; same && i < a->len; i++) {
-        same = g_ptr_array_find_with_equal_func((GPtrArray *)b, g_ptr_array_index(a, i),
-                                                g_str_equal, NULL);
-    }
+    for (guint i = 0; same && i < a->len; i++)
+        same = has_url(b, a->pdata[i]);
     return same;
 }
 
 const char *endpoints_current(const struct endpoints *endpoints)
 {
     return g_ptr_array_index(endpoints->urls, endpoints->current);
+}
+
+bool endpoints_is_unlisted(const struct endpoints *endpoints)
+{
+    return has_url(endpoints->unlisted, endpoints_current(endpoints));
 }
 
 char **endpoints_urls(const struct endpoints *endpoints, const char *path)
@@ -220,7 +233,7 @@ static bool is_unchanged(const struct endpoints *endpoints, const char *const *a
                          size_t count)
 {
     size_t scheme_length = strlen(endpoints->scheme);
-    bool same = count == endpoints->urls->len;
+    bool same = count + endpoints->unlisted->len == endpoints->urls->len;
     for (size_t i = 0; same && i < count; i++)
         same = g_strcmp0((char *)endpoints->urls->pdata[i] + scheme_length, addresses[i]) == 0;
     return same;
@@ -253,7 +266,12 @@ void endpoints_update(struct endpoints *endpoints, const char *const *addresses,
         char *url = addresses[i] == NULL ? NULL : url_of(endpoints->scheme, addresses[i]);
         if (url != NULL) add_url(urls, url);
     }
-    if (urls->len == 0) return;
+    guint listed = urls->len;
+    if (listed == 0) return;
+    for (guint i = endpoints->unlisted->len; i-- > 0;)
+        if (has_url(urls, endpoints->unlisted->pdata[i]))
+            g_ptr_array_remove_index(endpoints->unlisted, i);
+    add_urls(urls, endpoints->unlisted);
     bool is_another = !has_same_urls(urls, endpoints->urls);
     guint current = 0;
     if (!g_ptr_array_find_with_equal_func(urls, endpoints_current(endpoints), g_str_equal,
@@ -263,6 +281,6 @@ void endpoints_update(struct endpoints *endpoints, const char *const *addresses,
     g_ptr_array_unref(endpoints->urls);
     endpoints->urls = g_steal_pointer(&urls);
     endpoints->current = current;
-    if (endpoints->who != NULL && is_another) choose_own(endpoints);
+    if (endpoints->who != NULL && is_another) choose_own(endpoints, listed);
     endpoints->failed_in_row = MIN(endpoints->failed_in_row, endpoints->urls->len - 1);
 }

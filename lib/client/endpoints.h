@@ -48,7 +48,10 @@ void endpoints_learn(struct endpoints *endpoints, const char *source,
  * spread over the servers, and a new server takes over only its share. */
 void endpoints_spread(struct endpoints *endpoints, const char *who);
 /* Replaces the list. The current address stays if it is in the new one, unless endpoints_spread
- * picks another. Malformed addresses and an empty list are ignored. */
+ * picks another. Malformed addresses and an empty list are ignored. An initial address that
+ * no list has ever contained is kept at the end: it may be a load balancer, and the only way in. */
 void endpoints_update(struct endpoints *endpoints, const char *const *addresses, size_t count);
+/* Whether the current address is such an initial one. */
+bool endpoints_is_unlisted(const struct endpoints *endpoints);
 
 #endif

@@ -15,6 +15,7 @@ struct client_call {
     struct client *client;      /* NULL: it is over */
     void (*done)(const struct client_response *response, void *data);
     void *data;
+    bool is_lost; /* the network has dropped it */
 };
 
 static void call_unref(void *data)
@@ -27,6 +28,13 @@ static struct client_call *call_ref(struct client_call *call)
 {
     g_atomic_ref_count_inc(&call->references);
     return call;
+}
+
+static void call_lose(void *data)
+{
+    struct client_call *call = data;
+    call->is_lost = true;
+    call_unref(call);
 }
 
 static void call_double(void *data)
@@ -166,7 +174,7 @@ struct client_call *client_send(struct client *client, const struct client_reque
     request->caller = process;
     request->caller_life = process->life;
     request->responded = responded;
-    request->lost = call_unref;
+    request->lost = call_lose;
     request->doubled = call_double;
     request->data = call_ref(call);
     uint64_t end_us = machine_monotonic_us(process->machine) + asked->timeout_ms * 1000;
@@ -184,7 +192,19 @@ unsigned client_call_status(const struct client_call *call)
     return 0;
 }
 
+bool client_call_is_stalled(const struct client_call *call)
+{
+    return call->is_lost;
+}
+
 void client_resume(struct client_call *call)
 {
     (void)call;
+}
+
+/* The simulated servers' names must not reach a real name server. */
+void __wrap_resolver_prefetch(const char *address);
+void __wrap_resolver_prefetch(const char *address)
+{
+    (void)address;
 }

@@ -8,13 +8,14 @@
 #define ADDRESSES_MAX 32 /* of one name */
 /* getaddrinfo does not return the TTL, and a server's name may be pointed at another machine. */
 #define REFRESH_MS 1000
+#define PEEK_REFRESH_MS 60000
 
 struct entry {
     GList link; /* in cache.by_use */
     GStrv addresses;
     int code;
     bool is_looking_up; /* then the entry is not evicted, which also bounds the queue of lookups */
-    uint64_t added_ms, refresh_ms;
+    uint64_t added_ms, looked_up_ms;
     char name[];
 };
 
@@ -50,7 +51,7 @@ static void run_lookup(void *data, void *unused)
     struct resolution result = resolve(entry->name, 0);
     g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
     entry->is_looking_up = false;
-    entry->refresh_ms = clock_boot_ms() + REFRESH_MS;
+    entry->looked_up_ms = clock_boot_ms();
     entry->code = result.code;
     if (result.addresses == NULL) return;
     g_strfreev(entry->addresses);
@@ -76,7 +77,7 @@ static struct entry *entry_add(const char *name)
     return entry;
 }
 
-static struct resolution find(const char *host, bool refreshes)
+static struct resolution find(const char *host, uint64_t refresh_ms)
 {
     if (g_hostname_is_ip_address(host)) return resolve(host, AI_NUMERICHOST);
     g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
@@ -90,8 +91,8 @@ static struct resolution find(const char *host, bool refreshes)
     if (entry == NULL) return (struct resolution){.code = EAI_AGAIN};
     g_queue_push_tail_link(&cache.by_use, &entry->link);
     uint64_t now_ms = clock_boot_ms();
-    if (!entry->is_looking_up && now_ms >= entry->refresh_ms &&
-        (refreshes || entry->addresses == NULL)) {
+    if (entry->addresses == NULL) refresh_ms = entry->code == EAI_INPROGRESS ? 0 : REFRESH_MS;
+    if (!entry->is_looking_up && now_ms >= entry->looked_up_ms + refresh_ms) {
         entry->is_looking_up = true;
         g_thread_pool_push(cache.pool, entry, NULL);
     }
@@ -100,7 +101,12 @@ static struct resolution find(const char *host, bool refreshes)
 
 struct resolution resolver_find(const char *host)
 {
-    return find(host, true);
+    return find(host, REFRESH_MS);
+}
+
+struct resolution resolver_peek(const char *host)
+{
+    return find(host, PEEK_REFRESH_MS);
 }
 
 int resolver_pick(const char *address, struct sockaddr_storage *picked)
@@ -125,5 +131,5 @@ void resolver_prefetch(const char *address)
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     if (address_split(address, host, port) && !g_hostname_is_ip_address(host))
-        g_strfreev(find(host, false).addresses);
+        g_strfreev(resolver_peek(host).addresses);
 }

@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #define RESOLVER_POLL_MS 5 /* how often to call again while waiting for a first lookup */
-/* How long that is worth: glibc waits 5 s for each of two silent name servers before the third. */
+/* The limit of that wait: glibc waits 5 s for each of two silent name servers before the third. */
 #define RESOLVER_WAIT_MS 12000
 
 struct resolution {
@@ -23,13 +23,16 @@ struct resolution {
 
 /* `host` has no port and no brackets. */
 struct resolution resolver_find(const char *host);
+/* The same for frequent callers that are not about to connect: known addresses are refreshed only
+ * once a minute. */
+struct resolution resolver_peek(const char *host);
 
 /* Stores one of the addresses of "host:port" in `picked`. The choice is random, so that repeated
  * attempts find the one that works. Returns 0, or a code for gai_strerror if no address is known:
  * EAI_INPROGRESS during the first lookup. */
 int resolver_pick(const char *address, struct sockaddr_storage *picked);
 
-/* Looks up "host:port" unless it has an address already, so that one is known when it is needed. */
+/* Calls resolver_peek for "host:port", so that an address is known when it is needed. */
 void resolver_prefetch(const char *address);
 
 #endif

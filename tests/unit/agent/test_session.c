@@ -19,6 +19,7 @@ struct control_plane {
     _Atomic unsigned first_index, next_index; /* of the assignments: to index=0, and then */
     _Atomic unsigned registrations, renewals, reports, leavings;
     _Atomic uint64_t first_renewal_ms; /* when it arrived */
+    _Atomic unsigned delay_ms;         /* of each grant */
     char *last_report;
     _Atomic bool holds_renewals, holds_assignments; /* it responds to none for now */
     const char *other;                              /* another server's address, or NULL */
@@ -35,6 +36,7 @@ static uint64_t lease_end_ms, first_lease_end_ms;
 static unsigned unread;           /* by the warden, which reads one message per call */
 static _Atomic unsigned lease_ms; /* that is granted */
 static _Atomic bool says_pending; /* the last renewal, to any server */
+static uint64_t longest_lease_ms; /* of all terms that the node has applied */
 static _Atomic bool holds_first_report;
 static _Atomic unsigned reports_received;
 
@@ -77,17 +79,24 @@ static void wait_while(const _Atomic bool *holds)
         g_usleep(1000);
 }
 
+static void delay(const struct control_plane *p)
+{
+    for (uint64_t begun_ms = clock_boot_ms(); clock_boot_ms() < begun_ms + p->delay_ms;)
+        g_usleep(1000);
+}
+
 /* The length of the lease also serves as the version of the terms. */
 static struct fake_response renew(struct control_plane *p, const char *body)
 {
+    unsigned ms = lease_ms;
     if (p->first_renewal_ms == 0) p->first_renewal_ms = clock_boot_ms();
     says_pending = strstr(body, "\"reports_pending\":true") != NULL;
     wait_while(&p->holds_renewals);
+    delay(p);
     unsigned status = p->lease_status;
     if (refuses(p, status))
         return respond_with(status, "{%s}", status == 421 ? "\"code\":\"wrong_cluster\"" : "");
     p->renewals += 1;
-    unsigned ms = lease_ms;
     g_autofree char *known = g_strdup_printf("\"terms_version\":%u,", ms);
     g_autofree char *terms = g_strdup_printf(
         "\"terms\":{\"version\":%u,\"lease_ms\":%u,\"kill_budget_ms\":500,\"renew_ms\":%u,"
@@ -152,6 +161,7 @@ static void on_lease(const struct lease *lease, void *data)
 {
     (void)data;
     lease_end_ms = lease->end_ms;
+    longest_lease_ms = MAX(longest_lease_ms, lease->lease_ms);
     if (first_lease_end_ms == 0) first_lease_end_ms = lease->end_ms;
 }
 
@@ -225,7 +235,7 @@ static void set_up(void)
     reports = reports_new();
     ck_assert_int_eq(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, lease_sockets), 0);
     hook_log = g_string_new(NULL);
-    lease_end_ms = first_lease_end_ms = unread = 0;
+    longest_lease_ms = lease_end_ms = first_lease_end_ms = unread = 0;
     lease_ms = 4000;
     reports_received = 0;
 }
@@ -342,7 +352,7 @@ START_TEST(a_slow_renewal_is_sent_to_a_second_server_as_well)
 {
     struct pair pair;
     pair_open(&pair, 0);
-    lease_ms = 80000; /* a try may take 8000 */
+    lease_ms = 80000; /* hedged after 4000 */
     pair.initial->holds_renewals = true;
     uint64_t before_ms = clock_boot_ms();
     open_session(pair.servers);
@@ -369,6 +379,36 @@ START_TEST(the_first_request_still_counts_after_the_second_has_left)
     pair.initial->holds_renewals = false;
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_le(first_lease_end_ms, pair.initial->first_renewal_ms + lease_ms);
+    pair_close(&pair);
+}
+END_TEST
+
+START_TEST(a_slow_server_grants_the_lease_and_gets_one_request_at_a_time)
+{
+    lease_ms = 8000;
+    plane.delay_ms = 1000;
+    open_session(fake_server_address(plane.server));
+    UNTIL(lease_end_ms != 0);
+    ck_assert_uint_le(first_lease_end_ms, plane.first_renewal_ms + lease_ms);
+    UNTIL(lease_end_ms > first_lease_end_ms);
+    ck_assert_uint_eq(plane.renewals, 2); /* a hedge would have been served in between */
+    plane.delay_ms = 0;
+}
+END_TEST
+
+START_TEST(a_late_grant_does_not_bring_former_terms_back)
+{
+    struct pair pair;
+    pair_open(&pair, 0);
+    lease_ms = 20000;
+    pair.initial->holds_renewals = true;
+    open_session(pair.servers);
+    UNTIL(pair.initial->first_renewal_ms != 0);
+    lease_ms = 4000;
+    UNTIL(lease_end_ms != 0);
+    pair.initial->holds_renewals = false;
+    UNTIL(pair.initial->renewals > 0 && pair.other->renewals >= 5);
+    ck_assert_uint_eq(longest_lease_ms, 4000);
     pair_close(&pair);
 }
 END_TEST
@@ -675,6 +715,8 @@ Suite *suite_session(void)
     tcase_add_test(servers, a_server_of_another_cluster_does_not_end_the_session);
     tcase_add_test(servers, a_slow_renewal_is_sent_to_a_second_server_as_well);
     tcase_add_test(servers, the_first_request_still_counts_after_the_second_has_left);
+    tcase_add_test(servers, a_slow_server_grants_the_lease_and_gets_one_request_at_a_time);
+    tcase_add_test(servers, a_late_grant_does_not_bring_former_terms_back);
     tcase_add_test(servers, new_terms_shorten_the_lease);
     tcase_add_test(servers, renewals_go_to_the_leader_that_a_grant_names);
     tcase_add_test(servers, a_leader_is_tried_so_early_that_the_hedged_request_is_on_time);

@@ -243,9 +243,10 @@ START_TEST(a_delayed_renewal_is_no_sign_of_a_clone)
 {
     struct lease_renewal delayed = renewal_of('x', 0);
     delayed.witness.since_stamp_ms = 500;
+    delayed.witness.round_trip_ms = 4000;
     now_ms += 30000;
     renew(delayed);
-    int64_t since_sent_ms = 30000 - 1530; /* at least: (T/10 + 500) and the drift */
+    int64_t since_sent_ms = 30000 - 4590; /* at least: both times and the drift */
     ck_assert(!leases_may_have_heard(leases, "x", SESSION, since_sent_ms, now_ms));
     ck_assert(leases_may_have_heard(leases, "x", SESSION, since_sent_ms + 1, now_ms));
     delayed.witness.term = TERM - 1; /* the stamp is of another leader's clock */

@@ -48,7 +48,8 @@ END_TEST
 START_TEST(a_failed_request_is_repeated_soon)
 {
     struct lease lease = granted_at(1000);
-    ck_assert_uint_eq(lease_timeout_ms(&lease), 1200);
+    ck_assert_uint_eq(lease_limits(&lease).hedge_ms, 600);
+    ck_assert_uint_eq(lease_limits(&lease).stall_ms, 1500);
     ck_assert_uint_eq(lease_retry_ms(&lease, 100), 100);
     ck_assert_uint_eq(lease_retry_ms(&lease, 2000), 240);
 }

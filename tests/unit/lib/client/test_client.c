@@ -1,9 +1,11 @@
 /* The client against a small HTTP server in a thread of its own. */
+#include "lib/base/threads/resolver.h"
 #include "lib/client/client.h"
 #include "tests/lib/stepped_clock.h"
 #include "tests/unit/lib/client/http_peer.h"
 #include "tests/unit/lib/client/suites.h"
 #include <dirent.h>
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
@@ -139,6 +141,44 @@ START_TEST(a_response_arrives_complete)
     ck_assert_str_eq(seen.index, "17");
     ck_assert_uint_eq(seen.status_in_header, 200);
     seen_close(&seen);
+}
+END_TEST
+
+static _Atomic(const char *) peer_address; /* of "peer.test"; NULL: the name server fails */
+
+/* Replaces libc's, as the name server for "peer.test". */
+int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
+                struct addrinfo **found)
+{
+    __typeof__(getaddrinfo) *real = __extension__(__typeof__(real)) dlsym(RTLD_NEXT, "getaddrinfo");
+    if (g_strcmp0(name, "peer.test") == 0 && (name = peer_address) == NULL) return EAI_AGAIN;
+    return real(name, service, hints, found);
+}
+
+static bool reaches_peer_by_name(void)
+{
+    struct seen seen;
+    seen_open(&seen);
+    g_autofree char *url = g_strdup_printf("http://peer.test:%u/x", http_peer_port());
+    send_to(&seen, (struct client_request){.method = "GET", .connect_timeout_ms = 20000}, url);
+    run_until_done(&seen, 1);
+    seen_close(&seen);
+    return seen.status == 200;
+}
+
+START_TEST(a_name_follows_its_host_and_outlasts_the_name_server)
+{
+    peer_address = "224.0.0.1"; /* TCP cannot connect to a multicast address */
+    ck_assert(!reaches_peer_by_name());
+    peer_address = "127.0.0.1";
+    while (!reaches_peer_by_name())
+        g_usleep(50000);
+    peer_address = NULL;
+    for (struct resolution known = {0}; known.code != EAI_AGAIN; g_usleep(50000)) {
+        known = resolver_find("peer.test");
+        g_strfreev(known.addresses);
+    }
+    ck_assert(reaches_peer_by_name());
 }
 END_TEST
 
@@ -478,6 +518,7 @@ Suite *client_suite(void)
     TCase *all = tcase_create("all");
     tcase_add_checked_fixture(all, http_peer_open, http_peer_close);
     tcase_add_test(all, a_response_arrives_complete);
+    tcase_add_test(all, a_name_follows_its_host_and_outlasts_the_name_server);
     tcase_add_test(all, any_status_is_a_response);
     tcase_add_loop_test(all, methods_and_bodies_arrive_as_they_are, 0,
                         sizeof exchanges / sizeof exchanges[0]);

@@ -146,6 +146,7 @@ END_TEST
 START_TEST(an_update_keeps_the_current_endpoint_if_it_is_still_listed)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
+    endpoints_update(endpoints, (const char *const[]){"a:1", "b:1"}, 2);
     endpoints_failed(endpoints);
     endpoints_update(endpoints, (const char *const[]){"c:1", "b:1", "c:1", "bad", NULL}, 5);
     ck_assert_str_eq(endpoints_current(endpoints), "http://b:1");
@@ -159,6 +160,7 @@ END_TEST
 START_TEST(the_initial_servers_are_tried_again_when_no_other_responds)
 {
     struct endpoints *endpoints = endpoints_new("a:1,b:1");
+    endpoints_update(endpoints, (const char *const[]){"a:1", "b:1"}, 2);
     endpoints_update(endpoints, (const char *const[]){"b:1", "c:1"}, 2);
     endpoints_failed(endpoints);
     ck_assert_str_ne(endpoints_current(endpoints), "http://a:1");
@@ -169,6 +171,23 @@ START_TEST(the_initial_servers_are_tried_again_when_no_other_responds)
     endpoints_succeeded(endpoints);
     endpoints_update(endpoints, (const char *const[]){"a:1", "d:1"}, 2);
     expect_next(endpoints, "http://d:1");
+    endpoints_free(endpoints);
+}
+END_TEST
+
+START_TEST(the_address_of_a_load_balancer_survives_updates)
+{
+    static const char *const servers[] = {"a:1", "b:1"};
+    struct endpoints *endpoints = endpoints_new("balancer:1");
+    endpoints_spread(endpoints, "n1");
+    endpoints_update(endpoints, servers, 2);
+    ck_assert(!endpoints_is_unlisted(endpoints));
+    endpoints_select(endpoints, "http://balancer:1");
+    endpoints_follow(endpoints, "a:1");
+    endpoints_failed(endpoints);
+    endpoints_update(endpoints, servers, 2);
+    ck_assert_str_eq(endpoints_current(endpoints), "http://balancer:1");
+    ck_assert(endpoints_is_unlisted(endpoints));
     endpoints_free(endpoints);
 }
 END_TEST
@@ -242,6 +261,7 @@ Suite *endpoints_suite(void)
     tcase_add_test(all, a_single_endpoint_backs_off_after_each_failure);
     tcase_add_test(all, an_update_keeps_the_current_endpoint_if_it_is_still_listed);
     tcase_add_test(all, the_initial_servers_are_tried_again_when_no_other_responds);
+    tcase_add_test(all, the_address_of_a_load_balancer_survives_updates);
     tcase_add_test(all, an_empty_or_malformed_list_changes_nothing);
     tcase_add_loop_test(all, loopback_addresses_are_learned_only_from_a_loopback_server, 0, 2);
     tcase_add_loop_test(
