@@ -5,7 +5,7 @@
 #include <glib.h>
 
 #define PINGS_MIN 5
-#define STALL_MAX_MS 1500 /* TCP repeats a SYN after a second */
+#define STALL_MAX_MS 1500 /* also the longest round trip at which a node can connect */
 
 void lease_set_terms(struct lease *lease, const Brood__LeaseTerms *terms)
 {

@@ -11,6 +11,7 @@
 
 #define REPORTED_STALL_MS 1000 /* longer stalls are reported to the leader */
 #define ACKNOWLEDGE_MS 20      /* after new terms: time for the warden to read them */
+#define ONE_SYN_MS 950         /* TCP repeats a SYN after a second */
 
 /* From the owner to the thread. A newer instruction replaces an older one. */
 struct instruction {
@@ -37,6 +38,10 @@ struct result {
 struct attempt {
     struct request_slot slot; /* its owner is the attempt */
     struct renewer *renewer;
+    /* It was sent while the lease was overdue. Then all nodes may be about to reconnect at once,
+     * and TLS handshakes are what limits the servers, so such a request causes as few as possible.
+     */
+    bool is_overdue;
     bool is_superseded; /* its response is ignored; it runs on to keep its connection open */
     char server[ADDRESS_HOST_SIZE + 16];
 };
@@ -51,6 +56,8 @@ struct renewer {
     char *balancer; /* the source of the last grant, if that is no server's own address; or NULL */
     struct attempt attempts[LEASE_REQUESTS_MAX];
     struct attempt *newest;      /* the one that was sent last */
+    uint64_t switched_ms;        /* since when attempts have gone to its server */
+    uint64_t round_trip_ms;      /* of the last grant */
     struct deadline next;        /* of the next renewal, hedge or retry */
     struct lease_holder *holder; /* NULL before the start and after the leave */
     char *cluster_id;
@@ -158,14 +165,20 @@ static struct lease timing_of(const struct renewer *renewer)
     return lease->lease_ms != 0 ? *lease : (struct lease){.lease_ms = renewer->lease_ms};
 }
 
-static void supersede_others(const struct attempt *granted, bool has_terms, bool ends_silence)
+static bool is_overdue(const struct renewer *renewer)
+{
+    const struct lease *lease = lease_holder_lease(renewer->holder);
+    uint64_t now_ms = clock_boot_ms();
+    return now_ms >= lease->granted_ms + lease_overdue_ms(lease) && now_ms < lease->end_ms;
+}
+
+static void supersede_others(const struct attempt *granted, bool has_terms)
 {
     for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
         struct attempt *other = &granted->renewer->attempts[i];
         if (other->slot.call == NULL) continue;
         other->is_superseded |= has_terms || other->slot.sent_ms <= granted->slot.sent_ms;
-        /* All nodes may be returning at once. Spare the servers the handshakes of their hedges. */
-        if (ends_silence && client_call_is_stalled(other->slot.call))
+        if (granted->is_overdue && client_call_is_stalled(other->slot.call))
             request_slot_cancel(&other->slot);
     }
 }
@@ -178,12 +191,14 @@ static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, cons
     uint64_t next_ms = lease_renew_at_ms(lease, hash_pair(renewer->node, ""));
     trace_note(TRACE_LEASE, "renewed left_ms=%lld", (long long)(lease->end_ms - now_ms));
     endpoints_select(renewer->servers, server);
+    renewer->round_trip_ms = now_ms - attempt->slot.sent_ms;
     g_free(renewer->balancer);
     renewer->balancer = endpoints_is_unlisted(renewer->servers) ? g_strdup(server) : NULL;
     endpoints_succeeded(renewer->servers);
     endpoints_update(renewer->servers, (const char *const *)grant->servers, grant->n_servers);
     char *current = g_strdup(endpoints_current(renewer->servers));
-    endpoints_follow(renewer->servers, grant->leader); /* forwarding would triple the cost */
+    /* Forwarding triples the cost of a renewal. */
+    if (!attempt->is_overdue) endpoints_follow(renewer->servers, grant->leader);
     /* The leader's address may be silent. Try it early, so that the next request is on time. */
     if (!g_str_equal(current, endpoints_current(renewer->servers)))
         next_ms -= MIN(next_ms, lease_limits(lease).hedge_ms);
@@ -203,8 +218,11 @@ static void handle_failure(struct attempt *attempt, const struct call_response *
                                  .foreign = call_failed_with(response, FAULT_WRONG_CLUSTER),
                                  .server = g_strdup(response->server)});
     if (attempt != renewer->newest) return; /* it has been hedged already */
-    deadline_set(&renewer->next,
-                 clock_boot_ms() + lease_retry_ms(&timing, endpoints_failed(renewer->servers)));
+    uint64_t now_ms = clock_boot_ms(), hedge_ms = lease_limits(&timing).hedge_ms;
+    bool awaits_election = attempt->is_overdue && call_failed_with(response, FAULT_NO_LEADER) &&
+                           now_ms < renewer->switched_ms + hedge_ms;
+    uint64_t wait_ms = awaits_election ? hedge_ms : endpoints_failed(renewer->servers);
+    deadline_set(&renewer->next, now_ms + lease_retry_ms(&timing, wait_ms));
 }
 
 static void on_response(struct request_slot *slot, struct call_response *response)
@@ -213,10 +231,8 @@ static void on_response(struct request_slot *slot, struct call_response *respons
     struct renewer *renewer = attempt->renewer;
     if (attempt->is_superseded) return;
     const Brood__LeaseGrant *grant = response->message;
-    struct lease before = timing_of(renewer);
     if (grant != NULL && lease_holder_apply_grant(renewer->holder, grant, slot->sent_ms)) {
-        supersede_others(attempt, grant->terms != NULL,
-                         slot->sent_ms >= before.granted_ms + lease_overdue_ms(&before));
+        supersede_others(attempt, grant->terms != NULL);
         handle_grant(attempt, g_steal_pointer(&response->message), response->server);
     } else if (response->status == 409) {
         trace_note(TRACE_LEASE, "refused");
@@ -250,13 +266,13 @@ static char *get_credentials_error(const struct renewer *renewer)
     return text[0] != '\0' ? g_utf8_make_valid(text, -1) : NULL;
 }
 
-/* Whether the server is working on a recent request. Another would only add to its load. */
-static bool is_busy(struct renewer *renewer, const char *server, const struct lease_limits *limits)
+/* Whether the server is working on a request that was sent within the last `within_ms`. */
+static bool is_busy(struct renewer *renewer, const char *server, uint64_t within_ms)
 {
     for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
         struct attempt *attempt = &renewer->attempts[i];
         if (is_awaited(attempt) && g_str_equal(attempt->server, server) &&
-            clock_boot_ms() < attempt->slot.sent_ms + limits->busy_ms &&
+            clock_boot_ms() < attempt->slot.sent_ms + within_ms &&
             !client_call_is_stalled(attempt->slot.call))
             return true;
     }
@@ -280,7 +296,8 @@ static struct attempt *take_attempt(struct renewer *renewer)
 static bool send_renewal(struct renewer *renewer, const char *server,
                          const struct lease_limits *limits)
 {
-    if (is_busy(renewer, server, limits)) return false;
+    if (is_busy(renewer, server, limits->busy_ms)) return false;
+    if (!g_str_equal(server, renewer->newest->server)) renewer->switched_ms = clock_boot_ms();
     struct attempt *attempt = renewer->newest = take_attempt(renewer);
     struct request_slot *slot = &attempt->slot;
     Brood__LeaseRequest request = BROOD__LEASE_REQUEST__INIT;
@@ -298,11 +315,15 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     g_autofree char *credentials_error = get_credentials_error(renewer);
     request.credentials_error = credentials_error;
     lease_holder_fill_request(renewer->holder, &request, &report);
+    attempt->is_overdue = is_overdue(renewer);
     attempt->is_superseded = false;
     g_strlcpy(attempt->server, server, sizeof attempt->server);
     endpoints_select(renewer->servers, server);
     slot->cluster_id = renewer->cluster_id;
     slot->stall_ms = limits->stall_ms;
+    /* A repeated SYN would connect in addition to the hedge. Only a slow link needs that long. */
+    if (attempt->is_overdue && renewer->round_trip_ms < ONE_SYN_MS / 2)
+        slot->stall_ms = MIN(slot->stall_ms, ONE_SYN_MS);
     slot->doublings = 0; /* an even later grant would be of no use */
     request_slot_send(slot, "POST", "/lease", &request.base, limits->timeout_ms);
     return true;
@@ -314,13 +335,14 @@ static void on_renewal_due(void *data)
     struct lease timing = timing_of(renewer);
     struct lease_limits limits = lease_limits(&timing);
     deadline_set(&renewer->next, clock_boot_ms() + limits.hedge_ms);
-    if (is_awaited(renewer->newest) &&
-        g_str_equal(renewer->newest->server, endpoints_current(renewer->servers)))
+    const struct attempt *newest = renewer->newest;
+    if (newest->is_overdue && is_busy(renewer, newest->server, 3 * limits.hedge_ms / 2)) return;
+    if (is_awaited(newest) && g_str_equal(newest->server, endpoints_current(renewer->servers)))
         endpoints_failed(renewer->servers);
     g_auto(GStrv) servers = endpoints_urls(renewer->servers, "");
     /* The other addresses are probably unreachable, so the balancer does not wait for its turn. */
-    bool is_overdue = clock_boot_ms() >= timing.granted_ms + lease_overdue_ms(&timing);
-    if (is_overdue && renewer->balancer != NULL && !g_str_equal(renewer->balancer, servers[0]))
+    if (is_overdue(renewer) && renewer->balancer != NULL &&
+        !g_str_equal(renewer->balancer, servers[0]))
         send_renewal(renewer, renewer->balancer, &limits);
     for (size_t i = 0; servers[i] != NULL; i++)
         if (send_renewal(renewer, servers[i], &limits)) break;

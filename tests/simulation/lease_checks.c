@@ -13,9 +13,10 @@
 struct holder {
     Brood__LeaseTerms *terms; /* that it received last; NULL: none */
     moment sent, received;    /* its last request that was granted, and the grant */
-    uint64_t vouched_end_ms;  /* the last that witnesses have set */
-    bool lost;                /* and it has not registered since */
-    bool awaited;             /* it has not registered since the last recovery */
+    moment terms_received;
+    uint64_t vouched_end_ms; /* the last that witnesses have set */
+    bool lost;               /* and it has not registered since */
+    bool awaited;            /* it has not registered since the last recovery */
     bool exempt;
 };
 
@@ -144,6 +145,11 @@ bool __wrap_lease_holder_apply_grant(struct lease_holder *real, const Brood__Lea
     holder->sent = world_now() - MIN(world_now(), (clock_boot_ms() - sent_ms) * MILLISECOND);
     if (grant->terms != NULL) {
         trace("n%u: terms %" G_GUINT64_FORMAT, node->number, grant->terms->version);
+        /* After a recovery, a later request may rightly get an older version. */
+        if (holder->terms != NULL && holder->sent < holder->terms_received &&
+            grant->terms->version < holder->terms->version)
+            world_fail("a late grant has given n%u older terms", node->number);
+        holder->terms_received = world_now();
         message_free(holder->terms);
         holder->terms = message_copy(&grant->terms->base);
     }
