@@ -115,6 +115,7 @@ void agent_stop_all(void *agent);
 /* During a leave, after a child has ended: reports the leave if none is left. */
 void agent_leave_check(struct agent *agent);
 /* session_hooks.left. */
+void agent_on_handed_over(void *data);
 void agent_on_left(bool reported, void *agent);
 /* The callback of agent->leave_limit: some children have not stopped in time. */
 void agent_on_leave_limit(void *agent);

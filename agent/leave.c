@@ -1,11 +1,12 @@
 /* leave.c — a node's clean leave. The agent announces the leave, so that the children are removed
- * from discovery. It then stops them, releases the lease, reports to the servers, and lets the
- * warden exit. */
+ * from discovery. It then stops them, hands over the witness role, releases the lease, reports to
+ * the servers, and lets the warden exit. */
 #include "agent/agent_internal.h"
 #include "lib/base/clock.h"
 
-#define ANNOUNCE_MS 1000       /* how long the stops wait for a server at most */
-#define REPORT_MS 3000         /* for the last report to reach a server */
+#define ANNOUNCE_MS 1000 /* how long the stops wait for a server at most */
+#define HANDOVER_MS 8000 /* up to three renewals and four commits; the warden waits 15 s in all */
+#define REPORT_MS 3000   /* for the last report to reach a server */
 #define REPORT_STATES_MS 10000 /* the same, if states would be lost: enough for an election */
 #define FLUSH_MS 50            /* for the last message to reach the warden */
 
@@ -39,8 +40,14 @@ void agent_leave_check(struct agent *agent)
         supervisor_any_alive(agent->supervisor) || cleanups_are_running(agent->cleanups))
         return;
     agent->reporting_leave = true;
-    g_message("all children have stopped; releasing the lease");
     deadline_set(&agent->leave_limit, UINT64_MAX);
+    session_hand_over(agent->session, HANDOVER_MS);
+}
+
+void agent_on_handed_over(void *data)
+{
+    struct agent *agent = data;
+    g_message("all children have stopped; releasing the lease");
     bool has_states = false;
     supervisor_each(agent->supervisor, find_state, &has_states);
     bool waits = has_states && warden_link_delay_leave(agent->link, REPORT_STATES_MS, NULL);

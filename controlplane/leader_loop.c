@@ -226,6 +226,8 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
         return;
     }
     MESSAGE_SET(result->grant, assignments_index, state_node_wanted_index(state, node->name));
+    if (node->leaving)
+        MESSAGE_SET(result->grant, may_leave, !terms_await_handover(state, node->name));
     result->grant->servers = state_server_addresses(state);
     result->grant->n_servers = g_strv_length(result->grant->servers);
 }

@@ -3978,7 +3978,7 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "flush_ms", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response."}
@@ -4043,7 +4043,8 @@ components:
               advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
               server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
               node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
-          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), slow_renewals, recent_fences (nodes have stopped children because their leases were expiring), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
+          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), slow_flushes, slow_renewals, recent_fences (nodes have stopped children because their leases were expiring), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
+        flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
         maintenance:
           type: "object"
@@ -4362,7 +4363,7 @@ components:
             members: {"type": "array", "items": {"$ref": "#/components/schemas/Witness"}}
           nullable: true
           description: "Set while the witnesses change; a node then needs both sets to vouch."
-        handing_over: {"type": "boolean", "nullable": true, "description": "A live node has been removed from the witnesses, but other nodes may still hold a version that depends on it."}
+        handing_over: {"type": "boolean", "nullable": true, "description": "A live node is being removed from the witnesses, and other nodes may still hold a version that depends on it."}
         longest:
           type: "object"
           properties:

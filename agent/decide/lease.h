@@ -55,8 +55,8 @@ uint64_t lease_retry_ms(const struct lease *lease, uint64_t wait_ms);
 uint64_t lease_overdue_ms(const struct lease *lease);
 /* When the node starts asking the witnesses; UINT64_MAX if they could not extend the lease. */
 uint64_t lease_needs_witnesses_at_ms(const struct lease *lease);
-/* Whether this node may vouch for others. It must hold a lease, so that a lost node is known not to
- * vouch. And no leader may be renewing that lease, so that a single partitioned node is still
+/* Whether this node may vouch for any node. It must hold a lease, so that a lost node is known not
+ * to vouch. And no leader may be renewing that lease, so that a single partitioned node is still
  * fenced. */
 bool lease_may_vouch(const struct lease *lease, uint64_t now_ms);
 

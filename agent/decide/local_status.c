@@ -14,10 +14,7 @@ static Brood__LocalLease__State state_of(const struct local_status_input *input,
     const struct lease *lease = input->lease;
     if (input->terms == NULL) return STATE(NONE);
     if (now_ms >= lease->end_ms) return STATE(ENDED);
-    /* An agent that inherited the lease can detect an extension only from the lease's length. */
-    uint64_t longest_grant_ms = lease->duration_ms + (uint64_t)input->terms->maintenance_ms;
-    bool extended = input->in_outage || lease->end_ms > lease->granted_ms + longest_grant_ms;
-    return extended ? STATE(EXTENDED) : STATE(GRANTED);
+    return input->in_outage ? STATE(EXTENDED) : STATE(GRANTED);
 }
 
 static Brood__LocalLease *describe_lease(const struct local_status_input *input, uint64_t now_ms)

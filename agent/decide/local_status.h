@@ -14,7 +14,7 @@ struct local_status_input {
     const struct lease *lease;
     const Brood__LeaseTerms *terms; /* NULL: the node has had no lease */
     const struct vouches *vouches;
-    bool in_outage;                  /* witnesses are known to have made the last extension */
+    bool in_outage;                  /* witnesses have made the last extension */
     struct warden_watchdog watchdog; /* all zero: the warden has not reported it */
 };
 

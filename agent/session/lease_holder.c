@@ -1,4 +1,5 @@
 #include "agent/session/lease_holder.h"
+#include "agent/decide/vouch_log.h"
 #include "agent/warden_link.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
@@ -15,8 +16,8 @@ struct lease_holder {
     /* From the last grant of this session. */
     uint64_t leader_term, stamp_ms, stamp_received_ms, round_trip_ms;
     struct vouches vouches;
-    uint64_t vouched_ms; /* when it last vouched for another node, or may have */
-    bool in_outage;      /* witnesses have made the last extension */
+    struct vouch_log given; /* to other nodes */
+    bool in_outage;         /* witnesses have made the last extension */
     struct deadline timer;
 };
 
@@ -60,6 +61,7 @@ static struct lease_view view_of(const struct lease_holder *holder)
     Brood__LeaseNote note = BROOD__LEASE_NOTE__INIT;
     note.terms = holder->terms;
     MESSAGE_SET(&note, granted_ms, holder->lease.granted_ms);
+    MESSAGE_SET(&note, in_outage, holder->in_outage);
     if (holder->options.socket != NULL) witness_socket_fill_note(holder->options.socket, &note);
     /* lease_terms_check bounds the size of the terms. */
     g_assert(brood__lease_note__get_packed_size(&note) <= sizeof view.message.note);
@@ -87,15 +89,14 @@ static const Brood__LeaseTerms *get_terms(void *data)
     return holder->terms;
 }
 
-static bool on_vouch_request(void *data)
+static bool on_vouch_request(const struct witness_packet *request, void *data)
 {
     struct lease_holder *holder = data;
     uint64_t now_ms = clock_boot_ms();
-    if (*holder->options.leaving || !lease_may_vouch(&holder->lease, now_ms)) return false;
+    if (*holder->options.leaving) return false;
     /* The next warden may have started another agent, whose reports would not include this. */
     if (warden_is_gone(holder->options.warden)) return false;
-    holder->vouched_ms = now_ms;
-    return true;
+    return vouch_log_request(&holder->given, &holder->lease, request->straggler, now_ms);
 }
 
 static void note_response(struct lease_holder *holder, unsigned slot, uint64_t sent_ms,
@@ -124,11 +125,14 @@ static void send_request(struct lease_holder *holder, unsigned slot, bool is_pro
 {
     holder->vouches.slots[slot].sent_ms = now_ms;
     if (g_str_equal(lease_terms_witness(holder->terms, slot)->name, holder->options.node)) {
-        /* Not recorded in vouched_ms: a node's own report never counts towards its loss. */
+        /* Not recorded: a node's own report never counts towards its loss. */
         note_response(holder, slot, now_ms, !is_probe && lease_may_vouch(&holder->lease, now_ms));
     } else if (holder->options.socket != NULL) {
-        const struct witness_packet request = {is_probe ? WITNESS_PROBE : WITNESS_REQUEST, slot,
-                                               now_ms};
+        const struct witness_packet request = {
+            .kind = is_probe ? WITNESS_PROBE : WITNESS_REQUEST,
+            .slot = slot,
+            .sent_ms = now_ms,
+            .straggler = holder->in_outage ? straggler_tag(holder->options.node) : 0};
         witness_socket_send(holder->options.socket, &request);
     }
 }
@@ -185,12 +189,15 @@ void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest 
     MESSAGE_SET(request, terms_applied, holder->terms_applied);
     request->unreachable = vouches_unreachable(&holder->vouches, holder->terms, now_ms);
     request->has_unreachable = request->unreachable != 0;
+    vouch_log_expire(&holder->given, &holder->lease, now_ms);
+    request->stragglers = holder->given.tags;
+    request->n_stragglers = holder->given.count;
     brood__witness_report__init(report);
     MESSAGE_SET(report, term, holder->leader_term);
     MESSAGE_SET(report, stamp_ms, holder->stamp_ms);
     MESSAGE_SET(report, since_stamp_ms, now_ms - holder->stamp_received_ms);
     MESSAGE_SET(report, round_trip_ms, holder->round_trip_ms);
-    MESSAGE_SET(report, since_vouch_ms, now_ms - holder->vouched_ms);
+    MESSAGE_SET(report, since_vouch_ms, now_ms - holder->given.any_ms);
     request->witness = report;
 }
 
@@ -215,7 +222,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     if (!has_terms || grant->duration_ms <= 0) return false;
     uint64_t now_ms = clock_boot_ms();
     /* Another machine may have had this node's name, and vouched under it, until a moment ago. */
-    if (!holder->terms_of_session && now_ms >= holder->lease.end_ms) holder->vouched_ms = now_ms;
+    if (!holder->terms_of_session && now_ms >= holder->lease.end_ms) holder->given.any_ms = now_ms;
     if (grant->terms != NULL) set_terms(holder, grant->terms);
     bool is_first = !holder->terms_of_session;
     holder->terms_of_session = true;
@@ -238,7 +245,7 @@ struct lease_holder *lease_holder_open(uv_loop_t *loop, const struct lease_holde
 {
     struct lease_holder *holder = g_new0(struct lease_holder, 1);
     holder->options = *options;
-    holder->vouched_ms = clock_boot_ms(); /* the previous agent may have vouched until now */
+    holder->given.any_ms = clock_boot_ms(); /* the previous agent may have vouched until now */
     deadline_open(&holder->timer, loop, tick, holder);
     const struct witness_socket_hooks hooks = {holder, get_terms, on_vouch_request, on_response};
     if (options->socket != NULL) witness_socket_start(options->socket, loop, &hooks);
@@ -247,6 +254,7 @@ struct lease_holder *lease_holder_open(uv_loop_t *loop, const struct lease_holde
     set_terms(holder, note->terms);
     holder->lease.granted_ms = note->granted_ms;
     holder->lease.end_ms = options->inherited.end_ms;
+    holder->in_outage = note->in_outage;
     publish(holder);
     tick(holder);
     return holder;

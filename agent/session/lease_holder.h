@@ -14,7 +14,7 @@ struct lease_view {
     struct lease lease;
     struct warden_lease message; /* as sent to the warden; all zero before the first */
     struct vouches vouches;
-    bool in_outage; /* witnesses have made the last extension that this agent knows of */
+    bool in_outage; /* witnesses have made the last extension */
 };
 
 /* Decodes the note in a lease message. Returns NULL if it has none, or none with valid terms;
@@ -46,7 +46,7 @@ const struct lease *lease_holder_lease(const struct lease_holder *holder);
 /* The servers may now belong to another cluster or era, in which versions of the terms have a
  * different meaning. */
 void lease_holder_new_session(struct lease_holder *holder);
-/* Adds what the leader needs to know. `request` borrows `report`. */
+/* Adds what the leader needs to know. `request` borrows from `report` and from the holder. */
 void lease_holder_fill_request(struct lease_holder *holder, Brood__LeaseRequest *request,
                                Brood__WitnessReport *report);
 /* Applies the response to a request that was sent at `sent_ms`. If it has terms, the responses to

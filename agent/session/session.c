@@ -20,7 +20,8 @@
 #define POLL_ROUND_TRIPS 4 /* for TCP, TLS and the request */
 #define REPORT_TIMEOUT_MS 2000
 #define REFUSED_RETRY_MS 1000
-#define UNREAD_RETRY_MS 5 /* no event signals that the warden has read everything */
+#define HANDOVER_GRANT_MS 2000 /* a handover is abandoned when a grant is this late */
+#define UNREAD_RETRY_MS 5      /* no event signals that the warden has read everything */
 
 enum leave_stage { LEAVE_NONE, LEAVE_ANNOUNCED, LEAVE_FINAL };
 
@@ -50,6 +51,7 @@ struct session {
     uint64_t patience_ms;     /* with a server that is behind; grows until assignments arrive */
     uint64_t report_due_ms;   /* the earliest deadline requested during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
+    uint64_t handover_until_ms; /* 0: hooks.handed_over is not awaited */
     uint64_t conflict_logged_ms, failure_logged_ms;
     enum leave_stage leave;              /* the node's current stage */
     enum leave_stage leave_sent;         /* what the last report has said */
@@ -370,6 +372,35 @@ void session_announce_leave(struct session *session, uint64_t limit_ms)
     session_report(session, 0);
 }
 
+static void finish_handover(struct session *session)
+{
+    deadline_set(&session->leave_limit, UINT64_MAX);
+    session->handover_until_ms = 0;
+    session->hooks.handed_over(session->hooks.data);
+}
+
+/* Only a leader can replace a witness, so the wait lasts only while grants arrive. */
+static void await_handover(struct session *session)
+{
+    uint64_t late_ms = session->lease.granted_ms + session->lease.renew_ms + HANDOVER_GRANT_MS;
+    deadline_set(&session->leave_limit, MIN(session->handover_until_ms, late_ms));
+}
+
+void session_hand_over(struct session *session, uint64_t limit_ms)
+{
+    g_assert(!session->awaits_announcement);
+    struct lease_view view = renewer_view(session->renewer);
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
+    if (note == NULL || !lease_terms_may_hand_over(note->terms, session->node)) {
+        finish_handover(session);
+        return;
+    }
+    session->leave = LEAVE_ANNOUNCED;
+    session->handover_until_ms = clock_boot_ms() + limit_ms;
+    await_handover(session);
+    session_report(session, 0);
+}
+
 void session_leave(struct session *session, uint64_t limit_ms)
 {
     g_assert(!session->awaits_announcement);
@@ -432,6 +463,9 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
     session->failure_logged_ms = 0;
     session_update_servers(session, grant->servers, grant->n_servers);
     session_note_newest(session, grant->assignments_index);
+    if (session->handover_until_ms == 0) return;
+    if (grant->may_leave) finish_handover(session);
+    else await_handover(session);
 }
 
 static void on_refused(void *data)
@@ -511,8 +545,8 @@ static void log_conflict(struct session *session, const struct call_response *re
     g_warning("registration refused node=%s error=%s", session->node, why);
 }
 
-/* Witnesses stop vouching as soon as a leader is back, so a node that must register first has to
- * find that leader as quickly as a renewal would. */
+/* Witnesses do not begin to vouch while they have a leader, so a node that must register first has
+ * to find that leader as quickly as a renewal would. */
 static bool has_lease_to_lose(const struct session *session)
 {
     return clock_boot_ms() < session->lease.end_ms;
@@ -585,6 +619,9 @@ static void leave_limit_passed(void *data)
         g_warning("no server has acknowledged the shutdown; stopping the children node=%s",
                   session->node);
         session_finish_announcement(session);
+    } else if (session->handover_until_ms != 0) {
+        g_warning("leaving before the witness role was handed over node=%s", session->node);
+        finish_handover(session);
     } else {
         g_warning("cannot report to the servers that the node has left node=%s", session->node);
         session_finish_leave(session);

@@ -29,6 +29,7 @@ struct session_hooks {
     bool (*warden_has_read)(void *data); /* all that the agent has sent or queued for it */
     void (*announced)(void *data);       /* after session_announce_leave */
     void (*wrong_cluster)(void *data);   /* see session_wrong_cluster. It keeps trying */
+    void (*handed_over)(void *data);     /* after session_hand_over */
 };
 
 struct session;
@@ -67,6 +68,10 @@ void session_report(struct session *session, uint64_t wait_ms);
 /* Tells the servers that the node is shutting down. Calls `announced` once: when they have
  * acknowledged it, or after `limit_ms`. Polls, reports and renewals go on. */
 void session_announce_leave(struct session *session, uint64_t limit_ms);
+/* After the children have stopped: if the node is a witness, keeps it vouching until the leader has
+ * replaced it. Calls `handed_over` once, possibly before it returns: when that is done, when no
+ * leader responds, or after `limit_ms`. */
+void session_hand_over(struct session *session, uint64_t limit_ms);
 /* Gives the lease up and sends the final report. Calls `left` when it is acknowledged, or after
  * `limit_ms`. */
 void session_leave(struct session *session, uint64_t limit_ms);

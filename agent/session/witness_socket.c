@@ -199,7 +199,7 @@ static bool receive(struct witness_socket *self)
     if (!witness_packet_read(bytes, (size_t)size, &self->keys, hooks->terms(hooks->data), &packet))
         return true;
     if (packet.kind == WITNESS_PROBE || packet.kind == WITNESS_REQUEST) {
-        bool vouched = packet.kind == WITNESS_REQUEST && hooks->vouch(hooks->data);
+        bool vouched = packet.kind == WITNESS_REQUEST && hooks->vouch(&packet, hooks->data);
         witness_packet_respond(vouched, &self->keys, bytes);
         send_to(self, bytes, &from);
     } else {

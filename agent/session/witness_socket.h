@@ -26,7 +26,8 @@ void witness_socket_fill_note(const struct witness_socket *socket, Brood__LeaseN
 struct witness_socket_hooks {
     void *data;
     const Brood__LeaseTerms *(*terms)(void *data); /* the current ones; may be NULL */
-    bool (*vouch)(void *data); /* another node asks this one to vouch; returns whether it does */
+    /* Another node asks this one to vouch; returns whether it does. */
+    bool (*vouch)(const struct witness_packet *request, void *data);
     void (*response)(const struct witness_packet *response, void *data);
 };
 void witness_socket_start(struct witness_socket *socket, uv_loop_t *loop,

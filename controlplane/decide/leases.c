@@ -1,6 +1,5 @@
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/receipts.h"
-#include "controlplane/decide/witness_reports.h"
 #include "lib/base/message.h"
 #include "lib/model/lease_terms.h"
 #include <glib.h>
@@ -19,10 +18,11 @@ struct lease {
     uint64_t applied_version; /* of the terms, as the node has reported it; 0: none */
     uint32_t unreachable;     /* slots of that version */
     uint64_t isolated_ms; /* since when it has reached too few witnesses; 0: it reaches enough */
-    struct quiet_period quiet; /* any node may become a witness */
-    bool assumed;              /* granted_ms is a precaution, not a sign of life */
-    bool over;                 /* leases_each has reported it */
-    bool reports_pending;      /* at the last renewal */
+    struct quiet_period quiet;    /* any node may become a witness */
+    struct stragglers stragglers; /* for which `quiet` does not hold */
+    bool assumed;                 /* granted_ms is a precaution, not a sign of life */
+    bool over;                    /* leases_each has reported it */
+    bool reports_pending;         /* at the last renewal */
     struct agent_stall stall;
     struct receipts receipts; /* kept across sessions, since a registration repairs no network */
     uint64_t fence_recent_until_ms;
@@ -206,6 +206,7 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
         .terms_applied = request->terms_applied,
         .reports_pending = request->reports_pending,
         .unreachable = request->unreachable,
+        .stragglers = stragglers_of(request),
         .stall = {.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms},
         .has_receipts = request->has_assignments_index,
         .assignments_index = request->assignments_index,
@@ -245,7 +246,9 @@ static void note_renewal(struct lease *lease, const struct lease_renewal *renewa
     lease->reports_pending = renewal->reports_pending;
     if (renewal->witness.term != term) return;
     struct quiet_period quiet = quiet_period_of(&renewal->witness, now_ms);
-    if (quiet.to_ms >= lease->quiet.to_ms) lease->quiet = quiet;
+    if (quiet.to_ms < lease->quiet.to_ms) return;
+    lease->quiet = quiet;
+    lease->stragglers = renewal->stragglers;
 }
 
 Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewal *renewal,
@@ -365,7 +368,8 @@ static bool set_proves_gap(const struct leases *leases, unsigned first_slot,
         const struct lease *reporter = find(leases, witness->name);
         uint64_t gone_ms = leases->gone_ms[first_slot + size];
         if (gone_ms != 0) periods[size] = (struct quiet_period){gone_ms, now_ms};
-        else if (reporter != NULL) periods[size] = reporter->quiet;
+        else if (reporter != NULL && !stragglers_include(&reporter->stragglers, lease->node))
+            periods[size] = reporter->quiet;
     }
     int64_t vouched_ms =
         is_acknowledged(leases, lease) ? lease_terms_duration_ms(terms) : terms->longest->lease_ms;
@@ -415,6 +419,18 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
     status->slow = receipts_are_slow(&lease->receipts);
     status->fenced = now_ms < lease->fence_recent_until_ms;
     return true;
+}
+
+bool leases_is_straggler(const struct leases *leases, const char *node, uint64_t now_ms)
+{
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(leases->terms, slot);
+        const struct lease *lease = witness != NULL ? find(leases, witness->name) : NULL;
+        if (lease != NULL && !is_silent(lease, now_ms) &&
+            stragglers_include(&lease->stragglers, node))
+            return true;
+    }
+    return false;
 }
 
 bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms)

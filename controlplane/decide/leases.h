@@ -9,6 +9,7 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_LEASES_H
 #define BROOD_CONTROLPLANE_DECIDE_LEASES_H
 
+#include "controlplane/decide/witness_reports.h"
 #include "raft_fsm/store/era.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -50,6 +51,7 @@ struct lease_renewal {
     bool reports_pending;
     uint32_t unreachable;
     Brood__WitnessReport witness; /* `term` is 0 if the request has none */
+    struct stragglers stragglers;
     struct agent_stall stall;
     bool has_receipts, has_fenced; /* whether the request has the next two fields */
     uint64_t assignments_index, since_fence_ms;
@@ -131,6 +133,9 @@ struct lease_status {
 /* False if the session is unknown. Changes nothing. */
 bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,
                    struct lease_status *status);
+/* Whether a witness that reaches the leader still vouches for `node`, or for any node if it is
+ * NULL. */
+bool leases_is_straggler(const struct leases *leases, const char *node, uint64_t now_ms);
 /* Whether the era should have settled a lease ago, and so waits for witnesses. */
 bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms);
 /* Whether every node that may hold a lease has applied the current terms. O(nodes). */

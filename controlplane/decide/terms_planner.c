@@ -21,7 +21,14 @@ static bool is_member(const Brood__WitnessSet *set, const char *name)
 
 #define NO_CANDIDATE UINT_MAX
 
-/* Lower is better. In order of importance: not draining, in a zone with few witnesses, and already
+/* 0: the node stays; 1: it is draining, so its machine may be turned off; 2: it is shutting down.
+ */
+static unsigned departure_of(const struct node_record *node)
+{
+    return node->leaving ? 2 : node->draining;
+}
+
+/* Lower is better. In order of importance: not departing, in a zone with few witnesses, and already
  * a witness. */
 static unsigned rank_of(const struct node_record *node, const Brood__LeaseTerms *terms,
                         const struct choice *choice)
@@ -37,7 +44,7 @@ static unsigned rank_of(const struct node_record *node, const Brood__LeaseTerms 
         if (choice->nodes[i] == node) return NO_CANDIDATE;
         in_zone += strcmp(node_zone(choice->nodes[i]), node_zone(node)) == 0;
     }
-    return node->draining * 100u + in_zone * 10 + !is_current * 2u + !is_next;
+    return departure_of(node) * 100 + in_zone * 10 + !is_current * 2u + !is_next;
 }
 
 static int compare_names(const void *a, const void *b)
@@ -59,6 +66,8 @@ static struct choice choose_witnesses(const struct state *state)
             best_rank = rank;
         }
         if (best == NULL) break;
+        /* A smaller set is better than one with a member that is about to disappear. */
+        if (choice.count > 0 && departure_of(best) > departure_of(choice.nodes[0])) break;
         choice.nodes[choice.count++] = best;
     }
     qsort(choice.nodes, choice.count, sizeof choice.nodes[0], compare_names);
@@ -83,12 +92,31 @@ static Brood__WitnessSet *witness_set_new(const struct choice *choice)
     return set;
 }
 
+static bool is_chosen(const struct choice *choice, const struct node_record *node)
+{
+    for (size_t i = 0; i < choice->count; i++)
+        if (choice->nodes[i] == node) return true;
+    return false;
+}
+
+/* Whether the state's terms have a live witness that is not chosen any more. */
+static bool drops_live_witness(const struct state *state, const struct choice *choice)
+{
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(state_lease_terms(state), slot);
+        if (witness != NULL && !state_witness_is_gone(state, witness) &&
+            !is_chosen(choice, state_node(state, witness->name)))
+            return true;
+    }
+    return false;
+}
+
 /* A sole witness vouches for itself, so nobody else can report on it if it dies. A node must not
  * become the sole witness merely because the others are still starting. */
 static bool must_wait(struct terms_planner *planner, const struct choice *choice,
                       const Brood__LeaseTerms *terms, uint64_t now_ms)
 {
-    if (choice->count != 1 || has_same_members(terms->witnesses, choice)) {
+    if (choice->count != 1 || terms->handing_over || has_same_members(terms->witnesses, choice)) {
         planner->alone_since_ms = 0;
         return false;
     }
@@ -151,6 +179,8 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
     message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
     bool acknowledged = leases_all_acknowledged(leases);
     struct choice choice = choose_witnesses(state);
+    terms->has_handing_over = terms->handing_over =
+        drops_live_witness(state, &choice) || (current->handing_over && !acknowledged);
     bool waits = must_wait(planner, &choice, terms, now_ms);
 
     if (acknowledged) forget_longer(terms);
@@ -161,7 +191,8 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
         return g_steal_pointer(&terms);
 
     forget_longer(terms);
-    planner->idle = !waits && terms->next_witnesses == NULL && terms->maintenance_ms == 0 &&
+    planner->idle = !waits && !terms->handing_over && terms->next_witnesses == NULL &&
+                    terms->maintenance_ms == 0 &&
                     message_equal(&terms->longest->base, &current->longest->base);
     return NULL;
 }
@@ -178,7 +209,8 @@ bool terms_follow_settings(const struct state *state, uint64_t wall_ms)
 bool terms_are_final(const struct state *state, uint64_t wall_ms)
 {
     const Brood__LeaseTerms *current = state_lease_terms(state);
-    if (state_era(state).settling || current->request_key == NULL) return false;
+    if (state_era(state).settling || current->request_key == NULL || current->handing_over)
+        return false;
     message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
     struct choice choice = choose_witnesses(state);
     forget_longer(terms);
@@ -186,4 +218,12 @@ bool terms_are_final(const struct state *state, uint64_t wall_ms)
     plan_witnesses(terms, &choice, true);
     update_addresses(terms, state);
     return message_equal(&terms->base, &current->base);
+}
+
+bool terms_await_handover(const struct state *state, const char *node)
+{
+    const Brood__LeaseTerms *terms = state_lease_terms(state);
+    if (lease_terms_find_witness(terms, node) == NULL) return terms->handing_over;
+    struct choice choice = choose_witnesses(state);
+    return !is_chosen(&choice, state_node(state, node));
 }

@@ -4,7 +4,8 @@
  * A silent node may hold older terms, so a change has two steps, as in Raft's joint consensus
  * (Ongaro 2014, section 4.3). The first adds to the terms: it names `next_witnesses` beside the
  * current set, and keeps the former durations in `longest`. The second drops the old parts, once
- * every node that may hold a lease has applied the first. */
+ * every node that may hold a lease has applied the first. Until they have also applied the second,
+ * nodes still depend on a witness that it has dropped; `handing_over` is set until then. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_TERMS_PLANNER_H
 #define BROOD_CONTROLPLANE_DECIDE_TERMS_PLANNER_H
 
@@ -28,5 +29,8 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
 bool terms_follow_settings(const struct state *state, uint64_t wall_ms);
 /* Whether the planner will propose nothing more until a setting or a node changes. O(nodes). */
 bool terms_are_final(const struct state *state, uint64_t wall_ms);
+/* Whether a draining or leaving node should stay up, because other nodes would still need it as a
+ * witness if an outage began now. False if no node can take over. O(nodes). */
+bool terms_await_handover(const struct state *state, const char *node);
 
 #endif

@@ -1,6 +1,22 @@
 #include "controlplane/decide/witness_reports.h"
-#include "lib/model/lease_terms.h"
 #include <glib.h>
+
+struct stragglers stragglers_of(const Brood__LeaseRequest *request)
+{
+    struct stragglers stragglers = {.any = request->n_stragglers > 0};
+    for (size_t i = 0; i < request->n_stragglers; i++) {
+        unsigned tag = request->stragglers[i] % STRAGGLER_TAGS;
+        stragglers.bits[tag / 8] |= (uint8_t)(1u << tag % 8);
+    }
+    return stragglers;
+}
+
+bool stragglers_include(const struct stragglers *stragglers, const char *node)
+{
+    if (node == NULL) return stragglers->any;
+    unsigned tag = straggler_tag(node);
+    return (stragglers->bits[tag / 8] & 1u << tag % 8) != 0;
+}
 
 uint64_t clock_drift_min_ms(uint64_t duration_ms)
 {

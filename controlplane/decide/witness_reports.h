@@ -5,11 +5,12 @@
  * good. Every extension needs V witnesses, and V + C exceeds their number. If C witnesses have
  * vouched for nobody during one whole lease, up to a time when the leader's own grant had expired,
  * then the lease had a gap at that time. The witnesses report only on the past and promise nothing,
- * so they need no memory beyond the time at which they last vouched. */
+ * so they need no memory beyond the time at which they last vouched. A report may exclude some
+ * nodes, the stragglers, and then proves nothing about those. */
 #ifndef BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 #define BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 
-#include "lib/model/schema/agent.pb-c.h"
+#include "lib/model/lease_terms.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -17,6 +18,15 @@
 struct quiet_period {
     uint64_t from_ms, to_ms;
 };
+
+/* The tags of the nodes that a report excludes. A plain value; all zero: none. */
+struct stragglers {
+    bool any;
+    uint8_t bits[STRAGGLER_TAGS / 8];
+};
+struct stragglers stragglers_of(const Brood__LeaseRequest *request);
+/* Whether `node` may be one of them. NULL stands for a node whose name is unknown. */
+bool stragglers_include(const struct stragglers *stragglers, const char *node);
 
 /* The least time that passes on one clock while `duration_ms` pass on another. */
 uint64_t clock_drift_min_ms(uint64_t duration_ms);

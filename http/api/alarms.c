@@ -293,11 +293,23 @@ static char *node_list_text(const struct node_list *list)
 
 static void of_unconfirmed_leases(const struct alarms *alarms, const struct state *state)
 {
+    const struct leases *leases = leader_loop_leases(alarms->thread->plane->leader);
     struct node_list stuck = {0};
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (cluster_leases_status(alarms->thread, at.node).stuck) node_list_add(&stuck, at.node);
+    size_t stragglers = 0;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        if (!cluster_leases_status(alarms->thread, at.node).stuck) continue;
+        node_list_add(&stuck, at.node);
+        stragglers += leases_is_straggler(leases, at.node->name, clock_boot_ms());
+    }
     if (stuck.count == 0) return;
     g_autofree char *nodes = node_list_text(&stuck);
+    if (stragglers == stuck.count) {
+        raise_alarm(alarms, "lease_unconfirmed",
+                    "the children on %s are not moved, because witnesses have kept them running "
+                    "since an outage. Restore each node's access to the servers, or stop its agent",
+                    nodes);
+        return;
+    }
     raise_alarm(alarms, "lease_unconfirmed",
                 "the children on %s are not moved, because they may still be running. Too few "
                 "witnesses can reach the leader to confirm that the lease has expired. If a node "
@@ -312,6 +324,12 @@ static void of_unsettled_era(const struct alarms *alarms, const struct state *st
     size_t count = 0;
 
     if (!leases_era_is_stuck(leases, clock_boot_ms())) return;
+    if (leases_is_straggler(leases, NULL, clock_boot_ms())) {
+        raise_alarm(alarms, "era_unsettled",
+                    "the recovered cluster starts no children while witnesses extend the lease of "
+                    "a node that has not reconnected. Reconnect every running agent, or stop it");
+        return;
+    }
     for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
         const Brood__Witness *witness = lease_terms_witness(state_lease_terms(state), slot);
         if (witness == NULL || state_witness_is_gone(state, witness) ||

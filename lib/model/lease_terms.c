@@ -1,5 +1,6 @@
 #include "lib/model/lease_terms.h"
 #include "lib/base/address.h"
+#include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
@@ -32,6 +33,13 @@ const Brood__Witness *lease_terms_find_witness(const Brood__LeaseTerms *terms, c
     return NULL;
 }
 
+bool lease_terms_may_hand_over(const Brood__LeaseTerms *terms, const char *node)
+{
+    if (terms->handing_over) return true;
+    return lease_terms_find_witness(terms, node) != NULL &&
+           witness_set_size(terms->witnesses) + witness_set_size(terms->next_witnesses) > 1;
+}
+
 size_t witness_report_quorum(size_t size)
 {
     /* With up to three nodes, a single survivor must be enough for a failover. */
@@ -56,6 +64,11 @@ bool lease_terms_have_quorum(const Brood__LeaseTerms *terms, uint32_t missing)
     return set_has_quorum(terms->witnesses, missing) &&
            (terms->next_witnesses == NULL ||
             set_has_quorum(terms->next_witnesses, missing >> LIMIT_WITNESSES));
+}
+
+unsigned straggler_tag(const char *node)
+{
+    return 1 + (unsigned)(hash_pair(node, "") % (STRAGGLER_TAGS - 1));
 }
 
 int64_t lease_renew_interval_ms(int64_t lease_ms, size_t nodes)

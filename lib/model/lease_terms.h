@@ -17,6 +17,8 @@
 Brood__Witness *lease_terms_witness(const Brood__LeaseTerms *terms, unsigned slot);
 /* The witness with this name in either set, or NULL. */
 const Brood__Witness *lease_terms_find_witness(const Brood__LeaseTerms *terms, const char *name);
+/* Whether `node` shares the witness role with other nodes, or may have done so until recently. */
+bool lease_terms_may_hand_over(const Brood__LeaseTerms *terms, const char *node);
 
 /* Accepts NULL. */
 size_t witness_set_size(const Brood__WitnessSet *set);
@@ -27,6 +29,11 @@ size_t witness_vouch_quorum(size_t size);
 size_t witness_report_quorum(size_t size);
 /* Whether V witnesses of each set remain without the slots in the bit mask `missing`. */
 bool lease_terms_have_quorum(const Brood__LeaseTerms *terms, uint32_t missing);
+
+/* Identifies a straggler (agent/decide/vouch_log.h) in datagrams and reports: a hash of the node's
+ * name, from 1 to STRAGGLER_TAGS - 1. A collision can only delay a failover. */
+#define STRAGGLER_TAGS 1024
+unsigned straggler_tag(const char *node);
 
 /* The time between two renewals in a cluster of `nodes`: T/20, and up to 2 s in a large one. */
 int64_t lease_renew_interval_ms(int64_t lease_ms, size_t nodes);

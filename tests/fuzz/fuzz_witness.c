@@ -21,8 +21,8 @@ static void prepare(void)
     Brood__Witness *first = lease_terms_witness(terms, 0);
     g_free(first->key);
     first->key = g_base64_encode(keys.public, WITNESS_KEY_BYTES);
-    witness_packet_write_request(&(struct witness_packet){WITNESS_REQUEST, 0, NOW_MS}, &keys, terms,
-                                 request);
+    witness_packet_write_request(&(struct witness_packet){WITNESS_REQUEST, 0, NOW_MS, 0}, &keys,
+                                 terms, request);
     memcpy(response, request, sizeof response);
     witness_packet_respond(true, &keys, response);
 }

@@ -88,7 +88,8 @@ static void send_datagram(const struct datagram *datagram);
 static void respond(struct witness_socket *self, const struct datagram *request)
 {
     struct datagram response = *request;
-    bool vouched = request->packet.kind == WITNESS_REQUEST && self->hooks.vouch(self->hooks.data);
+    bool vouched = request->packet.kind == WITNESS_REQUEST &&
+                   self->hooks.vouch(&request->packet, self->hooks.data);
     if (request->packet.kind == WITNESS_REQUEST)
         coverage_count(vouched ? COVERED_WITNESS_VOUCHED : COVERED_WITNESS_DECLINED);
     response.from = request->to;

@@ -6,7 +6,7 @@
 #include <nettle/eddsa.h>
 #include <string.h>
 
-enum { AT_KIND = 4, AT_SLOT = 5, AT_SENT = 8, AT_NONCE = 16, AT_PROOF = 32 };
+enum { AT_KIND = 4, AT_SLOT = 5, AT_STRAGGLER = 6, AT_SENT = 8, AT_NONCE = 16, AT_PROOF = 32 };
 #define NONCE_BYTES (AT_PROOF - AT_NONCE)
 #define MAC_BYTES 32
 G_STATIC_ASSERT(AT_PROOF + ED25519_SIGNATURE_SIZE == WITNESS_PACKET_BYTES);
@@ -35,7 +35,7 @@ static void compute_mac(const void *key, size_t key_size, const uint8_t *text, s
     g_assert(code == 0);
 }
 
-/* Computes the MAC of slot and sent_ms. The nonce is its first NONCE_BYTES. */
+/* Computes the MAC of slot, straggler and sent_ms. The nonce is its first NONCE_BYTES. */
 static void compute_nonce(const uint8_t *bytes, const struct witness_keys *keys,
                           uint8_t mac[MAC_BYTES])
 {
@@ -51,6 +51,7 @@ void witness_packet_write_request(const struct witness_packet *request,
     memcpy(bytes, magic, sizeof magic);
     bytes[AT_KIND] = (uint8_t)request->kind;
     bytes[AT_SLOT] = (uint8_t)request->slot;
+    little_endian_put(bytes + AT_STRAGGLER, request->straggler, AT_SENT - AT_STRAGGLER);
     little_endian_put(bytes + AT_SENT, request->sent_ms, sizeof request->sent_ms);
     compute_nonce(bytes, keys, nonce);
     memcpy(bytes + AT_NONCE, nonce, NONCE_BYTES);
@@ -91,6 +92,7 @@ bool witness_packet_read(const uint8_t *bytes, size_t size, const struct witness
     *packet = (struct witness_packet){
         .kind = bytes[AT_KIND],
         .slot = bytes[AT_SLOT],
+        .straggler = (unsigned)little_endian_get(bytes + AT_STRAGGLER, AT_SENT - AT_STRAGGLER),
         .sent_ms = little_endian_get(bytes + AT_SENT, sizeof packet->sent_ms),
     };
     switch (packet->kind) {

@@ -1,13 +1,13 @@
 /* witness_packet.h — the UDP datagrams between a node and a witness. Pure; any thread.
  *
  *     0  "BRW1"
- *     4  kind (1 byte), slot (1 byte), zero (2 bytes)
+ *     4  kind (1 byte), slot (1 byte), straggler (2 bytes, little-endian)
  *     8  sent_ms, little-endian: when the node sent the request, on its own clock
  *    16  nonce
  *    32  request: HMAC-SHA-256 of bytes 0 to 31 with the cluster's request key, then 32 zeros
  *        response: Ed25519 signature (RFC 8032) of bytes 0 to 31 by the witness
  *
- * A response repeats slot, sent_ms and nonce. The nonce is derived from the node's private key, so
+ * A response repeats bytes 5 to 31. The nonce is derived from the node's private key, so
  * the node keeps no list of requests, and nobody can obtain a response ahead of time. Only the
  * signature matters for safety; the request key keeps strangers from using the witness. Requests
  * are as long as responses, so that a forged sender address amplifies nothing. */
@@ -29,6 +29,7 @@ struct witness_packet {
     enum witness_packet_kind kind;
     unsigned slot; /* of the witness, in the terms of the node that sent the request */
     uint64_t sent_ms;
+    unsigned straggler; /* the node's tag if witnesses have made its last extension, otherwise 0 */
 };
 
 /* A node's Ed25519 key pair. */

@@ -1,6 +1,7 @@
 /* drain_verdict.c — the verdict on a drain. Only `pending`, `blocked` and `superseded` leave
  * children on the node. */
 #include "controlplane/decide/scheduler.h"
+#include "controlplane/decide/terms_planner.h"
 #include "controlplane/decide/verdict/judges.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/data_locations.h"
@@ -158,5 +159,9 @@ void judge_drain(struct judgement *judgement)
         review_events(judgement, is_empty);
         if (is_empty) state_each_child(judgement->state, NULL, judge_evicted, judgement);
         else judge_remaining(judgement, node);
+        if (is_empty && !node_is_gone(node) && terms_await_handover(judgement->state, name))
+            judgement_find(judgement, OUTCOME(PENDING), 0,
+                           "%s is empty, but not every node has applied the new set of witnesses",
+                           name);
     }
 }

@@ -409,8 +409,7 @@ def test_with_overlap_a_child_that_is_cut_off_lives_on_and_hands_over_when_it_is
     )
 
 
-def test_a_node_that_misses_the_end_of_an_outage_is_fenced_and_replaced(cluster):
-    """It still reaches the witnesses, but they no longer vouch once they have a leader."""
+def test_a_node_that_misses_the_end_of_an_outage_runs_on_while_it_has_witnesses(cluster):
     cluster.witnesses(6, "stubborn")
     before, names = pids(cluster), on(cluster.places(), "n1")
     cluster.wires.separate(cluster.agents, cluster.servers)
@@ -420,8 +419,16 @@ def test_a_node_that_misses_the_end_of_an_outage_is_fenced_and_replaced(cluster)
         1.5 * cluster.lease_ms / 1000,
     )
     cluster.wires.rules.clear()  # and replaced in one step
-    began = time.monotonic_ns()
     cluster.wires.separate(["n1"], cluster.servers)
+    assert_stays(
+        "all children still run",
+        lambda: all(process_alive(pid) for pid, _ in before.values()),
+        cluster.lease_ms / 1000,
+    )
+    alarm = "on n1 are not moved, because witnesses have kept them running"
+    wait_until("an alarm names n1", lambda: alarm in cluster.run("status").stdout, every=0.2)
+    began = time.monotonic_ns()
+    cluster.wires.cut("n1")
     moved = cluster.await_moved(names, began, cluster.bound())
     now = pids(cluster)
     for name in before.keys() - names:

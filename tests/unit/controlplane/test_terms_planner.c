@@ -145,7 +145,25 @@ START_TEST(a_witness_is_replaced_when_it_is_lost_or_drained_but_not_when_silent)
     change(node_change("b", BROOD__NODE_CHANGE__KIND__DRAIN));
     ck_assert_str_eq(planned(), "cdegh");
     change(node_change("c", BROOD__NODE_CHANGE__KIND__DRAIN)); /* no other node is ready */
-    ck_assert_str_eq(planned(), "cdegh");
+    ck_assert_str_eq(planned(), "degh");
+}
+END_TEST
+
+START_TEST(a_handover_ends_when_no_node_holds_terms_with_the_drained_witness)
+{
+    add_witnesses("ab", "11");
+    plan();
+    change(node_change("a", BROOD__NODE_CHANGE__KIND__DRAIN));
+    for (int step = 0; step < 3; step++) { /* both sets, the new set, the end of the handover */
+        ck_assert(terms_await_handover(state, "a"));
+        silent = NULL;
+        renew(state_node(state, "b"), NULL);
+        silent = "b";
+        ck_assert_str_eq(planned(), step == 0 ? "ab>b" : "b");
+    }
+    ck_assert(!terms_await_handover(state, "a"));
+    change(node_change("b", BROOD__NODE_CHANGE__KIND__DRAIN));
+    ck_assert(!terms_await_handover(state, "b")); /* nobody could take over */
 }
 END_TEST
 
@@ -247,6 +265,7 @@ TCase *terms_planner_tests(void)
     tcase_add_test(tests, five_witnesses_are_spread_over_zones_and_stay_unless_that_improves);
     tcase_add_test(tests, the_next_set_takes_over_when_every_node_has_applied_it);
     tcase_add_test(tests, a_witness_is_replaced_when_it_is_lost_or_drained_but_not_when_silent);
+    tcase_add_test(tests, a_handover_ends_when_no_node_holds_terms_with_the_drained_witness);
     tcase_add_test(tests, a_node_becomes_the_sole_witness_only_after_half_a_lease);
     tcase_add_test(tests, the_terms_follow_a_witness_to_its_new_address_and_key);
     tcase_add_test(tests, former_durations_are_kept_until_every_node_has_applied_the_new_ones);

@@ -155,6 +155,21 @@ def test_children_outlive_the_certificate_of_their_server(cluster):
     expect_equal(lost, [], "nodes that were declared lost")
 
 
+@pytest.mark.cluster(closed=True, servers=1, agents=2, lease_ms=SHORT_LEASE_MS)
+@pytest.mark.parametrize("how", ["drain", "shutdown"])
+def test_a_witness_hands_over_before_it_goes_down_with_the_only_server(cluster, how):
+    pids = {"db": start_on(cluster, "n2", "db")}
+    if how == "drain":
+        cluster.api("POST", "/v1/nodes/n1/drain?wait")
+        cluster.kill_node("n1")
+    else:
+        warden = cluster.kill("warden-n1", signal.SIGTERM)
+        wait_until("n1 has left", lambda: not process_alive(warden))
+    cluster.server(1).end()
+    wait_renewer(cluster, EXTENDED, "n2")
+    expect_alive(pids, lease_s(cluster))
+
+
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_the_only_node_vouches_for_itself_until_the_longest_outage_is_over(cluster):
     bound_s = 2 * lease_s(cluster)

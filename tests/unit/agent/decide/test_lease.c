@@ -1,4 +1,5 @@
 #include "agent/decide/lease.h"
+#include "agent/decide/vouch_log.h"
 #include "tests/lib/terms.h"
 #include "tests/unit/agent/suites.h"
 
@@ -118,6 +119,28 @@ START_TEST(a_node_vouches_only_while_its_own_lease_is_overdue_and_runs)
 }
 END_TEST
 
+START_TEST(a_witness_with_a_leader_vouches_only_for_stragglers_and_forgets_no_vouch)
+{
+    struct vouch_log log = {0};
+    struct lease lease = granted_at(1000);
+    ck_assert(vouch_log_request(&log, &lease, 0, 9000));
+    lease = granted_at(15000);
+    ck_assert(!vouch_log_request(&log, &lease, 0, 15000));
+    ck_assert(!vouch_log_request(&log, &lease, STRAGGLER_TAGS, 15000));
+    ck_assert(vouch_log_request(&log, &lease, 7, 15000));
+    ck_assert(vouch_log_request(&log, &lease, 8, 15000));
+    lease = granted_at(25000);
+    ck_assert(vouch_log_request(&log, &lease, 8, 25000));
+    ck_assert(!vouch_log_request(&log, &lease, 9, 25000)); /* the outage has ended too long ago */
+    ck_assert_uint_eq(log.any_ms, 9000);
+    vouch_log_expire(&log, &lease, 30000);
+    ck_assert_uint_eq(log.any_ms, 15000);
+    ck_assert_uint_eq(log.count, 1);
+    ck_assert_uint_eq(log.tags[0], 8);
+    ck_assert(!vouch_log_request(&log, &lease, 8, lease.end_ms));
+}
+END_TEST
+
 START_TEST(a_loop_that_does_not_answer_for_a_minute_has_stopped)
 {
     struct pulse pulse = {.pinged_ms = 0};
@@ -155,6 +178,7 @@ Suite *suite_lease(void)
     tcase_add_test(tests, witnesses_extend_it_no_further_than_the_longest_outage);
     tcase_add_test(tests, during_maintenance_witnesses_are_needed_only_for_its_last_lease);
     tcase_add_test(tests, a_node_vouches_only_while_its_own_lease_is_overdue_and_runs);
+    tcase_add_test(tests, a_witness_with_a_leader_vouches_only_for_stragglers_and_forgets_no_vouch);
     tcase_add_test(tests, a_loop_that_does_not_answer_for_a_minute_has_stopped);
     tcase_add_test(tests, a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped);
     suite_add_tcase(suite, tests);

@@ -52,7 +52,7 @@ static void expect_lease(uint64_t now_ms, Brood__LocalLease__State state, int64_
 START_TEST(a_lease_is_granted_then_extended_then_ended)
 {
     expect_lease(GRANTED_MS + 1000, STATE(GRANTED), 9000, 59000);
-    ck_assert(lease_vouched(&lease, GRANTED_MS + 3000, GRANTED_MS + 3000));
+    input.in_outage = lease_vouched(&lease, GRANTED_MS + 3000, GRANTED_MS + 3000);
     expect_lease(GRANTED_MS + 4000, STATE(EXTENDED), 9000, 56000);
     expect_lease(GRANTED_MS + 13000, STATE(ENDED), 0, 0);
     lease = (struct lease){0};

@@ -33,8 +33,8 @@ static void tear_down(void)
 
 static void write_request(enum witness_packet_kind kind, unsigned slot)
 {
-    witness_packet_write_request(&(struct witness_packet){kind, slot, SENT_MS}, &keys[NODE], terms,
-                                 bytes);
+    witness_packet_write_request(&(struct witness_packet){kind, slot, SENT_MS, 1000}, &keys[NODE],
+                                 terms, bytes);
 }
 
 static bool is_accepted_by(unsigned node)
@@ -52,6 +52,7 @@ START_TEST(a_response_repeats_its_request)
     ck_assert_int_eq(packet.kind, _i ? WITNESS_VOUCHED : WITNESS_DECLINED);
     ck_assert_uint_eq(packet.slot, SECOND_WITNESS);
     ck_assert_uint_eq(packet.sent_ms, SENT_MS);
+    ck_assert_uint_eq(packet.straggler, 1000);
 }
 END_TEST
 
