@@ -19,6 +19,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/consensus/raft_guard_catch_up.c \
 	controlplane/consensus/raft_guard_disk.c \
 	controlplane/consensus/raft_guard_internal.h \
+	controlplane/consensus/raft_guard_elections.c \
 	controlplane/consensus/raft_guard_reads.c \
 	controlplane/consensus/raft_inspect.c controlplane/consensus/raft_inspect.h \
 	controlplane/consensus/raft_node.c controlplane/consensus/raft_node.h \

@@ -50,6 +50,7 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
     struct peer_report *report = g_atomic_rc_box_new(struct peer_report);
     *report = (struct peer_report){.server = view->answered_by,
                                    .received_ms = now_ms,
+                                   .flush_ms = view->flush_ms,
                                    .alarms = g_ptr_array_new_with_free_func(free_alarm)};
     for (size_t i = 0; i < view->n_alarms; i++) {
         const Brood__Alarm *alarm = view->alarms[i];

@@ -15,6 +15,7 @@
 struct peer_report {
     uint64_t server;
     uint64_t received_ms;
+    unsigned flush_ms; /* see raft_node_flush_ms */
     /* Brood__Alarm: those about the server itself, except for its contact with the leader, which
      * the leader judges better. */
     GPtrArray *alarms;

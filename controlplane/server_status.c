@@ -104,6 +104,7 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     status->leader_id = raft_node_leader(node, status->leader_raft, sizeof status->leader_raft);
     const Brood__ServerRecord *leader = state_find_server(state, status->leader_id);
     g_strlcpy(status->leader_http, leader != NULL ? leader->http : "", sizeof status->leader_http);
+    status->flush_ms = raft_node_flush_ms(node);
     status->term = raft_node_term(node);
     status->commit_raft_index = raft_node_commit_raft_index(node);
     status->log_entries = raft_node_log_entries(node);

@@ -23,6 +23,7 @@ struct server_status {
     uint64_t last_contact_ms; /* since the leader was heard; 0 on the leader; UINT64_MAX: never */
     bool failed;              /* the disk has failed; nothing is accepted */
     char failure[256];        /* why, in a sentence */
+    unsigned flush_ms;        /* see raft_node_flush_ms */
     struct disk_state disk;
     struct backup_status backups;
     int64_t certificate_good_until; /* its last second, since 1970; 0: there is none */

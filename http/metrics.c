@@ -332,6 +332,9 @@ static void append_raft(GString *out, const struct server_status *status)
                      "When the newest snapshot in --snapshot-dir was saved (leader only).",
                      status->backups.newest_ms / 1000);
     }
+    append_seconds(out, "brood_raft_flush_seconds",
+                   "The median duration of this server's last nine writes to the Raft log.",
+                   status->flush_ms * UINT64_C(1000));
     append_seconds(out, "brood_loop_longest_turn_seconds",
                    "The longest iteration of the server's event loop in the last 10 to 20 seconds.",
                    status->longest_turn_us);

@@ -85,6 +85,7 @@ void raft_guard_check(struct raft_guard *guard)
                           detail[0] != '\0' ? detail : "reason unknown");
         return;
     }
+    raft_guard_elections_check(guard);
     raft_leader(guard->raft, &leader, &address);
     bool changed = state != guard->state || term != guard->term || leader != guard->leader;
     if (state != guard->state || term != guard->term) {
@@ -340,6 +341,7 @@ static void guard_receive(struct raft_io *io, struct raft_message *message)
         return;
     }
     if (guard_keeps_snapshot(guard, message)) return;
+    if (type == RAFT_IO_REQUEST_VOTE_RESULT && raft_guard_is_yielding(guard)) return;
     if (type == RAFT_IO_TIMEOUT_NOW && guard_must_not_campaign(guard)) {
         raft_guard_count(guard, RAFT_GUARD_H20);
         return; /* the message owns no memory */
@@ -407,7 +409,7 @@ static void guard_tick(struct raft_io *io)
             raft->follower_state.current_leader.id = 0;
         }
     }
-    guard->tick(io);
+    raft_guard_run_timers(guard);
     guard_deliver_kept_snapshot(guard);
     raft_guard_watch_writes(guard);
     raft_guard_check(guard);
@@ -517,12 +519,12 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
         if (silent != NULL && raft_guard_enabled(RAFT_GUARD_H8))
             return guard_ping(guard, silent, message);
     }
-    if (result && guard->handled.active) {
-        struct raft_message response = *message;
-        guard_correct(guard, &response.append_entries_result);
-        return guard->original.send(io, request, &response, done);
-    }
-    return guard->original.send(io, request, message, done);
+    if (message->type == RAFT_IO_REQUEST_VOTE && raft_guard_is_yielding(guard))
+        return RAFT_NOCONNECTION;
+    struct raft_message sent = *message;
+    if (result && guard->handled.active) guard_correct(guard, &sent.append_entries_result);
+    if (sent.type == RAFT_IO_REQUEST_VOTE_RESULT) raft_guard_elections_respond(guard, &sent);
+    return guard->original.send(io, request, &sent, done);
 }
 
 /* ---- ahead of libraft's timers */
@@ -548,7 +550,7 @@ void raft_guard_campaign(struct raft_guard *guard)
     if (guard->writing > 0 || guard->installing) return;
     if (!guard_is_in(guard, RAFT_FOLLOWER) && !guard_is_in(guard, RAFT_CANDIDATE)) return;
     raft->election_timer_start = guard->io->time(guard->io) - 2 * raft->election_timeout;
-    guard->tick(guard->io);
+    raft_guard_run_timers(guard);
     raft_guard_check(guard);
 }
 
@@ -563,7 +565,7 @@ bool raft_guard_heartbeat(struct raft_guard *guard)
         progress->last_send = 0;
         one_writes = one_writes || progress->match_index < raft->commit_index;
     }
-    guard->tick(guard->io);
+    raft_guard_run_timers(guard);
     raft_guard_check(guard);
     return one_writes;
 }

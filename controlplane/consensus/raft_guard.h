@@ -31,6 +31,8 @@ struct raft_guard_hooks {
     void (*snapshot_put)(void *data, int status);
     /* For how many milliseconds the loop has been busy in its current turn. */
     uint64_t (*turn_ms)(void *data);
+    /* Advances the io's cached clock, after a write has blocked the loop. */
+    void (*update_time)(void *data);
 };
 
 struct raft_guard;
@@ -72,6 +74,8 @@ const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_i
 bool raft_guard_is_frozen(const struct raft_guard *guard);
 /* Whether this server is the leader and has applied an entry of its own term. */
 bool raft_guard_is_ready(const struct raft_guard *guard);
+/* As raft_node_flush_ms. */
+unsigned raft_guard_flush_ms(const struct raft_guard *guard);
 /* As raft_node_is_catching_up. */
 bool raft_guard_is_catching_up(const struct raft_guard *guard);
 

@@ -46,6 +46,7 @@ void raft_guard_catch_up_tick(struct raft_guard *guard)
     const struct catch_up *catch_up = &guard->catch_up;
     if (catch_up->laps_left == 0 || guard->raft->last_applied < catch_up->goal) return;
     raft_time took_ms = guard->io->time(guard->io) - catch_up->began_ms;
+    took_ms -= MIN(took_ms, raft_guard_flush_ms(guard)); /* a slow disk is not a backlog */
     begin_lap(guard,
               took_ms < guard->raft->election_timeout ? catch_up->laps_left - 1 : SHORT_LAPS);
 }

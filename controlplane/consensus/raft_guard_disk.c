@@ -4,6 +4,8 @@
 #include "raft_fsm/fsm.h"
 #include <glib.h>
 #include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
 
 #define WRITE_LIMIT_MS 10000
 
@@ -13,20 +15,47 @@ static void guard_freeze_disk(struct raft_guard *guard, const char *what, int st
     raft_guard_freeze_for(guard, what, status);
 }
 
+static void guard_note_flush(struct raft_guard *guard, raft_time began_ms)
+{
+    unsigned *samples = guard->flushes_ms;
+    memmove(samples + 1, samples, (FLUSH_SAMPLES - 1) * sizeof *samples);
+    samples[0] = (unsigned)MIN(guard->io->time(guard->io) - began_ms, WRITE_LIMIT_MS);
+}
+
+static int compare_samples(const void *a, const void *b)
+{
+    return (int)*(const unsigned *)a - (int)*(const unsigned *)b;
+}
+
+unsigned raft_guard_flush_ms(const struct raft_guard *guard)
+{
+    unsigned sorted[FLUSH_SAMPLES];
+    memcpy(sorted, guard->flushes_ms, sizeof sorted);
+    qsort(sorted, FLUSH_SAMPLES, sizeof *sorted, compare_samples);
+    return sorted[FLUSH_SAMPLES / 2];
+}
+
+/* Storing a term or a vote blocks the loop, whose cached clock still shows when that began. The
+ * election timer, which libraft starts next, must count from the end. */
+static int guard_stored(struct raft_guard *guard, int status, const char *failure)
+{
+    raft_time began_ms = guard->io->time(guard->io);
+    if (guard->hooks.update_time) guard->hooks.update_time(guard->hooks.data);
+    guard_note_flush(guard, began_ms);
+    if (status != 0) guard_freeze_disk(guard, failure, status);
+    return status;
+}
+
 static int guard_set_term(struct raft_io *io, raft_term term)
 {
     struct raft_guard *guard = raft_guard_of(io);
-    int status = guard->original.set_term(io, term);
-    if (status != 0) guard_freeze_disk(guard, "cannot store the Raft term", status);
-    return status;
+    return guard_stored(guard, guard->original.set_term(io, term), "cannot store the Raft term");
 }
 
 static int guard_set_vote(struct raft_io *io, raft_id id)
 {
     struct raft_guard *guard = raft_guard_of(io);
-    int status = guard->original.set_vote(io, id);
-    if (status != 0) guard_freeze_disk(guard, "cannot store the Raft vote", status);
-    return status;
+    return guard_stored(guard, guard->original.set_vote(io, id), "cannot store the Raft vote");
 }
 
 struct guarded_append {
@@ -35,6 +64,7 @@ struct guarded_append {
     struct raft_io_append *original;
     raft_io_append_cb done;
     raft_term term;
+    raft_time began_ms;
     bool leading, changes_members;
     struct guarded_append *next;
 };
@@ -89,6 +119,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
         return;
     }
     if (status != 0) guard_freeze_disk(guard, "cannot write the Raft log", status);
+    guard_note_flush(guard, append->began_ms);
     guard_on_members(guard, append);
     if (guard->frozen) {
         guard_withhold(append);
@@ -121,6 +152,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *request,
     append->guard = guard;
     append->original = request;
     append->done = done;
+    append->began_ms = io->time(io);
     append->term = guard->raft->current_term;
     append->leading = guard->raft->state == RAFT_LEADER;
     for (unsigned i = 0; i < count && !append->leading; i++)

@@ -1,11 +1,11 @@
-/* raft_guard_internal.h — what raft_guard.c (messages, elections), raft_guard_disk.c (disk, state
- * machine), raft_guard_reads.c and raft_guard_catch_up.c share. */
+/* raft_guard_internal.h — what the files raft_guard*.c share. */
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_GUARD_INTERNAL_H
 
 #include "controlplane/consensus/raft_guard.h"
 
 #define PEERS_MAX 16 /* servers of a cluster; there are three or five */
+#define FLUSH_SAMPLES 9
 
 /* A read that is waiting for confirmation. */
 struct read {
@@ -33,6 +33,12 @@ struct catch_up {
     unsigned laps_left;   /* 0: it has caught up */
     raft_index goal;      /* of this lap */
     raft_time began_ms;
+};
+
+/* The time without a leader; all zero while there is one. */
+struct elections {
+    unsigned terms;            /* that have begun */
+    raft_time yields_until_ms; /* to another candidate; 0: it has not yielded in this term */
 };
 
 struct raft_guard {
@@ -82,6 +88,8 @@ struct raft_guard {
     raft_time leader_heard_ms;
     struct peer peers[PEERS_MAX];
     struct catch_up catch_up;
+    struct elections elections;
+    unsigned flushes_ms[FLUSH_SAMPLES]; /* how long the last writes took, the newest first */
 
     struct read read;     /* this server's own */
     uint64_t number;      /* of the latest round or request */
@@ -128,6 +136,14 @@ void raft_guard_reads_respond(struct raft_guard *guard);
 /* Sends a ping, which carries the leader's commit index. The follower responds, but commits
  * nothing. */
 void raft_guard_reads_ping(struct raft_guard *guard, raft_id id, const char *address);
+
+/* raft_guard_elections.c: after each event, before `term` is updated; in the place of libraft's
+ * tick; before the response to a vote request is sent, which it may change. */
+void raft_guard_elections_check(struct raft_guard *guard);
+void raft_guard_run_timers(struct raft_guard *guard);
+void raft_guard_elections_respond(struct raft_guard *guard, struct raft_message *message);
+/* Whether this server's pre-vote is suspended in favour of another candidate. */
+bool raft_guard_is_yielding(const struct raft_guard *guard);
 
 /* raft_guard_catch_up.c: before libraft sees a message; after each tick; on a leader, before
  * libraft sees a rejection; after the state machine has applied an entry. */

@@ -92,6 +92,12 @@ static uint64_t node_turn_ms(void *data)
     return now_ms - MIN(uv_now(node->loop), now_ms);
 }
 
+static void node_update_time(void *data)
+{
+    const struct raft_node *node = data;
+    uv_update_time(node->loop);
+}
+
 struct fsm_hooks raft_node_fsm_hooks(struct raft_node *node)
 {
     return (struct fsm_hooks){.data = node,
@@ -111,7 +117,8 @@ struct raft_guard_hooks raft_node_guard_hooks(struct raft_node *node)
                                      .frozen = node_frozen,
                                      .installing = node_installing,
                                      .snapshot_put = raft_node_snapshot_put,
-                                     .turn_ms = node_turn_ms};
+                                     .turn_ms = node_turn_ms,
+                                     .update_time = node_update_time};
 }
 
 /* ---- notifying the followers of what is committed, before the next heartbeat would */
@@ -486,6 +493,11 @@ bool raft_node_is_ready(const struct raft_node *node)
 bool raft_node_is_catching_up(const struct raft_node *node)
 {
     return raft_guard_is_catching_up(node->guard);
+}
+
+unsigned raft_node_flush_ms(const struct raft_node *node)
+{
+    return raft_guard_flush_ms(node->guard);
 }
 
 uint64_t raft_node_term(const struct raft_node *node)

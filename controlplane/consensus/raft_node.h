@@ -111,6 +111,8 @@ bool raft_node_is_ready(const struct raft_node *node);
 /* Whether the node has just started or has missed much of the log, and does not keep up with its
  * leader yet. A majority cannot rely on it. */
 bool raft_node_is_catching_up(const struct raft_node *node);
+/* The median duration of the last nine durable writes: of entries, the term or the vote. */
+unsigned raft_node_flush_ms(const struct raft_node *node);
 uint64_t raft_node_term(const struct raft_node *node);
 uint64_t raft_node_last_raft_index(const struct raft_node *node);
 uint64_t raft_node_commit_raft_index(const struct raft_node *node);

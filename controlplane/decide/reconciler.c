@@ -221,19 +221,22 @@ struct round {
     GPtrArray *assign, *forget;
 };
 
-/* The brake holds back the children of lost nodes. */
-static bool is_held_back(const struct reconciler *reconciler, const struct child_record *child)
+/* The brake holds back the child of a lost node, until that node has returned. */
+static bool is_held_back(const struct round *round, const struct child_record *child)
 {
-    return reconciler->brake.until_ms != 0 &&
-           (child->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
-            child->failure == BROOD__CHILD_STATUS__FAILURE__LOST);
+    bool lost = child->failure == BROOD__CHILD_STATUS__FAILURE__FENCED ||
+                child->failure == BROOD__CHILD_STATUS__FAILURE__LOST;
+    if (!lost || round->reconciler->brake.until_ms == 0) return false;
+    const struct node_record *node =
+        child->previous_node != NULL ? state_node(round->state, child->previous_node) : NULL;
+    return node == NULL || node->state != BROOD__NODE_STATE__NODE_READY;
 }
 
 /* False, with a reason, if the child has to wait whether or not a node fits. */
 static bool may_place(const struct round *round, const struct child_record *child, char *reason,
                       size_t reason_size)
 {
-    if (is_held_back(round->reconciler, child)) {
+    if (is_held_back(round, child)) {
         g_strlcpy(reason,
                   "more than half of the nodes are lost; children are not moved until the nodes "
                   "return or one minute has passed",

@@ -34,7 +34,7 @@ void reconciler_flush_reasons(struct reconciler *reconciler, GPtrArray *commands
 bool reconciler_has_many_reasons(const struct reconciler *reconciler);
 
 /* Appends commands that mark nodes as silent, heard again or lost, according to their leases. While
- * the brake (leases.h) holds, no node is declared lost and no child of a lost node is placed.
+ * the brake (leases.h) holds, no node is declared lost and no child of a missing node is placed.
  * `now_ms` is CLOCK_BOOTTIME. */
 void reconciler_watch_nodes(struct reconciler *reconciler, const struct state *state,
                             struct leases *leases, uint64_t now_ms, GPtrArray *commands);

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #define KEEPALIVE_S 5
+#define UNHEARD_ROUND_TRIPS 4 /* enough for two retransmissions */
 
 /* ---- handles */
 
@@ -118,21 +119,28 @@ void peer_connection_expect(struct peer_connection *connection, uint64_t limit_m
     uv_timer_start(&connection->timer, on_deadline, limit_ms, 0);
 }
 
-/* Nagle's algorithm delays small messages until the previous one is acknowledged, which the peer's
- * kernel delays by 40 ms. libraft queues all unacknowledged entries again with each heartbeat,
- * without a limit, so a connection that makes no progress must be dropped. That must happen
- * quickly, because the kernel retransmits after 0.2, 0.4, 0.8 and 1.6 s, when a new connection
- * might already work. A failure to set an option is ignored. */
-void peer_connection_set_options(struct peer_connection *connection)
+/* libraft queues all unacknowledged entries again with each heartbeat, without a limit, so a
+ * connection that makes no progress must be dropped. That must happen quickly, because the kernel
+ * retransmits after 0.2, 0.4, 0.8 and 1.6 s, when a new connection might already work. */
+void peer_connection_limit_silence(struct peer_connection *connection)
 {
     uv_os_fd_t descriptor;
-    unsigned unheard_ms = PEER_UNHEARD_MS;
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    if (!raft_guard_enabled(RAFT_GUARD_H8)) return;
+    if (uv_fileno((uv_handle_t *)connection->tcp, &descriptor) != 0) return;
+    getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size);
+    unsigned unheard_ms = PEER_UNHEARD_MS + UNHEARD_ROUND_TRIPS * (info.tcpi_rtt / 1000);
+    setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &unheard_ms, sizeof unheard_ms);
+}
+
+/* Nagle's algorithm delays small messages until the previous one is acknowledged, which the peer's
+ * kernel delays by 40 ms. A failure to set an option is ignored. */
+void peer_connection_set_options(struct peer_connection *connection)
+{
     uv_tcp_nodelay(connection->tcp, 1);
     uv_tcp_keepalive(connection->tcp, 1, KEEPALIVE_S);
-    if (raft_guard_enabled(RAFT_GUARD_H8) &&
-        uv_fileno((uv_handle_t *)connection->tcp, &descriptor) == 0) {
-        setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &unheard_ms, sizeof unheard_ms);
-    }
+    peer_connection_limit_silence(connection);
 }
 
 /* ---- reading */
@@ -256,6 +264,7 @@ void peer_connection_write(struct peer_connection *connection, const uint8_t *by
     if (connection->closing) return;
     g_assert(connection->writing.done == NULL && connection->writing.sealed == NULL);
     connection->writing.done = done;
+    if (connection->pump == NULL) peer_connection_expect(connection, PEER_HANDSHAKE_MS);
     if (connection->tls != NULL) {
         if (!peer_tls_write(connection->tls, bytes, size)) {
             peer_connection_refuse_tls(connection);

@@ -25,7 +25,6 @@ struct peer_stream {
     int hangups; /* an epoll set of the outgoing connections; -1: none */
     uv_poll_t hangups_poll;
     bool listening, watching, closing;
-    unsigned lookups;       /* DNS lookups in progress */
     GPtrArray *connections; /* the oldest first */
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
@@ -48,17 +47,17 @@ struct peer_connection {
     struct peer_stream *stream;
     enum peer_role role;
     bool closing;
-    unsigned handles; /* that are still open, and the lookup */
+    unsigned handles; /* that are still open */
 
     uv_tcp_t *tcp; /* by raft_malloc; NULL when libraft has it */
     uv_timer_t timer;
     char place[PEER_ADDRESS_SIZE]; /* where the peer is, for the log */
 
     /* Of the connector. */
-    uv_getaddrinfo_t lookup;
     uv_connect_t dial;
     struct raft_uv_connect *request; /* NULL: completed */
     raft_uv_connect_cb connected;
+    bool spare; /* connected after its request had failed; serves the next one */
 
     /* What is being read and written. */
     struct {
@@ -103,6 +102,9 @@ void peer_connection_released(struct peer_connection *connection);
 /* libraft has taken `tcp`. */
 void peer_connection_let_go(struct peer_connection *connection);
 void peer_connection_set_options(struct peer_connection *connection);
+/* Makes the kernel drop the connection when data stays unacknowledged for PEER_UNHEARD_MS plus a
+ * few round trips, as they are measured now. */
+void peer_connection_limit_silence(struct peer_connection *connection);
 
 /* Reads at least `least` and at most `most` bytes. Without TLS, no further bytes are taken from the
  * socket. `bytes` must stay valid until `done`. One read at a time. If the connection ends first,

@@ -127,6 +127,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
     struct peer_pump *pump = connection->pump;
+    peer_connection_limit_silence(connection);
     if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_enabled(RAFT_GUARD_H8))
         peer_connection_refuse(connection, PEER_REFUSED_STUCK);
 }

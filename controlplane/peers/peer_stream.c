@@ -2,6 +2,7 @@
 #include "controlplane/peers/peer_internal.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
+#include "lib/base/threads/resolver.h"
 
 #include <netdb.h>
 #include <netinet/in.h>
@@ -9,8 +10,6 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-/* A lookup occupies a thread of libuv's pool; libraft needs the others for its files. */
-#define LOOKUPS_MAX 1
 #define LOG_MS 60000 /* between two lines about one kind of refusal */
 
 /* ---- refusals, for the log and the status */
@@ -280,14 +279,13 @@ static bool listen_at(struct peer_stream *stream, const struct sockaddr *address
     return false;
 }
 
-static int look_up(struct peer_stream *stream, uv_getaddrinfo_t *lookup, const char *address,
-                   uv_getaddrinfo_cb done)
+static int look_up(struct peer_stream *stream, uv_getaddrinfo_t *lookup)
 {
     char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
     struct addrinfo hints = {
         .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-    if (!address_split(address, host, port)) return UV_EINVAL;
-    return uv_getaddrinfo(stream->loop, lookup, done, host, port, &hints);
+    if (!address_split(stream->address, host, port)) return UV_EINVAL;
+    return uv_getaddrinfo(stream->loop, lookup, NULL, host, port, &hints);
 }
 
 static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_cb accepted)
@@ -295,7 +293,7 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
     struct peer_stream *stream = transport->impl;
     uv_getaddrinfo_t lookup;
     stream->accepted = accepted;
-    int status = look_up(stream, &lookup, stream->address, NULL); /* blocks; nothing runs yet */
+    int status = look_up(stream, &lookup); /* blocks; nothing runs yet */
     if (status != 0) {
         g_snprintf(stream->error, sizeof stream->error, "cannot resolve %s: %s", stream->address,
                    uv_strerror(status));
@@ -317,88 +315,67 @@ static int transport_listen(struct raft_uv_transport *transport, raft_uv_accept_
 
 /* ---- connecting */
 
-static void on_dialled(uv_connect_t *dial, int status)
+static void begin_handshake(struct peer_connection *connection)
 {
-    struct peer_connection *connection = dial->data;
-    if (connection->closing) return;
-    if (status == UV_ECONNREFUSED) notify_hangup(connection->stream, connection->id);
-    if (status != 0) {
-        peer_connection_close(connection);
-        return;
-    }
-    peer_connection_expect(connection, PEER_HANDSHAKE_MS);
+    connection->spare = false;
     peer_connection_set_options(connection);
     peer_probe_note_address(connection);
     peer_handshake_begin(connection);
 }
 
-static void dial(struct peer_connection *connection, const struct sockaddr *address)
+static void on_dialled(uv_connect_t *dial, int status)
 {
+    struct peer_connection *connection = dial->data;
+    if (connection->closing) return;
+    if (status == UV_ECONNREFUSED) notify_hangup(connection->stream, connection->id);
+    if (status != 0) peer_connection_close(connection);
+    else if (connection->request != NULL) begin_handshake(connection);
+    else connection->spare = true;
+}
+
+/* Makes libraft dial again, in case the SYN was lost. This attempt continues, in case the peer is
+ * only far away. */
+static void on_dial_slow(uv_timer_t *timer)
+{
+    struct peer_connection *connection = timer->data;
+    peer_connection_expect(connection, PEER_LATE_DIAL_MS);
+    connection->connected(g_steal_pointer(&connection->request), NULL, RAFT_NOCONNECTION);
+}
+
+/* A failure is reported from the loop: after a synchronous one libraft would not trim its queue. */
+static void dial(struct peer_connection *connection, const char *address)
+{
+    struct sockaddr_storage picked;
     connection->dial.data = connection;
-    peer_connection_expect(connection, PEER_DIAL_MS);
-    if (uv_tcp_connect(&connection->dial, connection->tcp, address, on_dialled) != 0)
+    uv_timer_start(&connection->timer, on_dial_slow, PEER_DIAL_MS, 0);
+    if (resolver_pick(address, &picked) != 0 ||
+        uv_tcp_connect(&connection->dial, connection->tcp, (struct sockaddr *)&picked,
+                       on_dialled) != 0)
         peer_connection_close(connection);
 }
 
-/* Picks one of the addresses at random. If it does not respond, libraft retries soon. */
-static const struct addrinfo *choose(const struct addrinfo *found)
+static struct peer_connection *find_spare(const struct peer_stream *stream, raft_id id)
 {
-    int count = 0;
-    for (const struct addrinfo *each = found; each != NULL; each = each->ai_next)
-        count++;
-    for (int skip = g_random_int_range(0, count); skip > 0 && found->ai_next != NULL; skip--)
-        found = found->ai_next;
-    return found;
-}
-
-static void on_looked_up(uv_getaddrinfo_t *lookup, int status, struct addrinfo *found)
-{
-    struct peer_connection *connection = lookup->data;
-    connection->lookup.data = NULL;
-    connection->stream->lookups--;
-    if (!connection->closing) {
-        if (status == 0 && found != NULL) dial(connection, choose(found)->ai_addr);
-        else peer_connection_close(connection);
+    for (guint i = 0; i < stream->connections->len; i++) {
+        struct peer_connection *connection = stream->connections->pdata[i];
+        if (connection->spare && !connection->closing && connection->id == id) return connection;
     }
-    uv_freeaddrinfo(found);
-    peer_connection_released(connection);
-}
-
-/* A numeric address needs no lookup. */
-static bool dial_number(struct peer_connection *connection, const char *address)
-{
-    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
-    struct sockaddr_in four;
-    struct sockaddr_in6 six;
-    if (!address_split(address, host, port)) return false;
-    int number = (int)g_ascii_strtoll(port, NULL, 10);
-    if (uv_ip4_addr(host, number, &four) == 0) dial(connection, (const struct sockaddr *)&four);
-    else if (uv_ip6_addr(host, number, &six) == 0) dial(connection, (const struct sockaddr *)&six);
-    else return false;
-    return true;
+    return NULL;
 }
 
 static int transport_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
                              raft_id id, const char *address, raft_uv_connect_cb connected)
 {
     struct peer_stream *stream = transport->impl;
-    struct peer_connection *connection = peer_connection_new(stream, PEER_CONNECTOR);
+    struct peer_connection *connection = find_spare(stream, id);
+    if (connection == NULL) connection = peer_connection_new(stream, PEER_CONNECTOR);
     connection->request = request;
     connection->connected = connected;
     connection->id = id;
     g_snprintf(connection->place, sizeof connection->place, "server %" G_GUINT64_FORMAT " at %s",
                (guint64)id, address);
-    if (dial_number(connection, address)) return 0;
-    connection->lookup.data = connection;
-    if (stream->lookups < LOOKUPS_MAX &&
-        look_up(stream, &connection->lookup, address, on_looked_up) == 0) {
-        stream->lookups++;
-        connection->handles++;
-        return 0;
-    }
-    connection->lookup.data = NULL;
-    /* Reported from the loop: after a synchronous failure libraft would not trim its queue. */
-    peer_connection_close(connection);
+    if (connection->spare) begin_handshake(connection);
+    else dial(connection, address);
     return 0;
 }
 
@@ -435,11 +412,8 @@ static void transport_close(struct raft_uv_transport *transport, raft_uv_transpo
     if (stream->hangups >= 0) uv_close((uv_handle_t *)&stream->hangups_poll, on_hangups_closed);
     tls_watch_set_listener(stream->credentials, NULL, NULL);
     if (stream->watching) uv_close((uv_handle_t *)&stream->reloaded, on_reloaded_closed);
-    for (guint i = 0; i < stream->connections->len; i++) {
-        struct peer_connection *connection = stream->connections->pdata[i];
-        peer_connection_close(connection);
-        if (connection->lookup.data != NULL) uv_cancel((uv_req_t *)&connection->lookup);
-    }
+    for (guint i = 0; i < stream->connections->len; i++)
+        peer_connection_close(stream->connections->pdata[i]);
     maybe_closed(stream);
 }
 

@@ -18,10 +18,11 @@
 #define PEER_PUMPS_MAX 64     /* connections from others that pass through a pump */
 #define PEER_PUMPS_OF_ONE_MAX 4
 /* The kernel retransmits a SYN after 1, 3 and 7 s. Dialling again is faster after a partition. */
-#define PEER_DIAL_MS 500
-#define PEER_HANDSHAKE_MS 3000
+#define PEER_DIAL_MS 250
+#define PEER_LATE_DIAL_MS 2000 /* how much longer the earlier attempt continues */
+#define PEER_HANDSHAKE_MS 3000 /* for each response */
 #define PEER_RELOAD_WAIT_MS 50 /* for the credentials to be reread before a handshake */
-#define PEER_UNHEARD_MS 1000   /* the kernel drops a connection unacknowledged for this long */
+#define PEER_UNHEARD_MS 1000   /* see peer_connection_limit_silence */
 #define PEER_STUCK_MS 3000     /* a peer that reads nothing for this long is dropped */
 
 struct peer_hooks {

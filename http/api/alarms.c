@@ -18,6 +18,7 @@
 #include <time.h>
 
 #define WAITED_MIN_MS 3000 /* an agent that is blocked for longer raises an alarm */
+#define SLOW_FLUSH_MS 250  /* an election then takes more than a second */
 
 struct alarms {
     struct http_thread *thread;
@@ -541,6 +542,27 @@ static void of_loopback_nodes(const struct alarms *warnings, const struct state 
                 nodes);
 }
 
+/* Only the leader has reports of the other servers. */
+static void of_slow_flushes(const struct alarms *warnings, const struct state *state)
+{
+    const struct http_thread *thread = warnings->thread;
+
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        uint64_t id = state_server(state, i)->id;
+        struct peer_report *report =
+            peer_reports_get(thread->plane->peer_reports, id, clock_boot_ms());
+        unsigned flush_ms = report != NULL ? report->flush_ms : 0;
+        g_clear_pointer(&report, peer_report_unref);
+        if (id == thread->status.id) flush_ms = thread->status.flush_ms;
+        if (flush_ms < SLOW_FLUSH_MS) continue;
+        raise_alarm(warnings, "slow_flushes",
+                    "server %" G_GUINT64_FORMAT " needs %u ms to flush a write to its disk. An "
+                    "election takes five flushes, during which no lease is renewed. Move the "
+                    "data directory to a faster disk",
+                    id, flush_ms);
+    }
+}
+
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Token *viewer, const Brood__Tolerance *tolerance,
                    alarm_function *each, void *data)
@@ -571,6 +593,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
         raise_alarm(&warnings, "nodes_at_risk", "%s", risk);
     }
     of_lease_margins(&warnings, state);
+    of_slow_flushes(&warnings, state);
     of_tokens(&warnings, state, viewer);
     of_loopback_nodes(&warnings, state);
     of_foreign_agents(&warnings, false); /* a stranger must not be able to raise an alarm */

@@ -86,6 +86,7 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, rebalancing, state_rebalance_index(state) != 0);
     MESSAGE_SET(cluster, format, settings.format);
     MESSAGE_SET(cluster, known_format, state_known_format(state));
+    MESSAGE_SET(cluster, flush_ms, thread->status.flush_ms);
     describe_servers(cluster, thread, state);
     g_autoptr(GPtrArray) alarms = g_ptr_array_new();
     alarms_each(thread, state, add_alarm, alarms);

@@ -92,6 +92,7 @@ void add_disk_tests(Suite *suite);
 void add_follower_tests(Suite *suite);
 void add_member_tests(Suite *suite);
 /* Of what the guard adds to libraft. */
+void add_election_tests(Suite *suite);
 void add_read_tests(Suite *suite);
 void add_catch_up_tests(Suite *suite);
 

@@ -47,6 +47,7 @@ tests_unit_controlplane_test_raft_guard_SOURCES = tests/unit/controlplane/test_r
 	tests/unit/controlplane/test_raft_guard_terms.c tests/unit/controlplane/test_raft_guard_disk.c \
 	tests/unit/controlplane/test_raft_guard_followers.c tests/unit/controlplane/test_raft_guard_members.c \
 	tests/unit/controlplane/test_raft_guard_catch_up.c \
+	tests/unit/controlplane/test_raft_guard_elections.c \
 	tests/unit/controlplane/test_raft_guard_reads.c tests/unit/controlplane/guard_rig.c tests/unit/controlplane/guard_rig.h $(GUARD_REMOVABLE)
 tests_unit_controlplane_test_raft_guard_CPPFLAGS = $(AM_CPPFLAGS) -DBROOD_GUARD_REMOVABLE
 tests_unit_controlplane_test_raft_guard_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)

@@ -95,6 +95,23 @@ START_TEST(the_brake_is_released_when_all_nodes_return)
 }
 END_TEST
 
+START_TEST(the_brake_releases_a_child_whose_own_node_has_returned)
+{
+    struct leases *leases = add_nodes(5);
+    watch(leases, 1, 1000, 10000);
+    apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    apply_code(state, node_change("n3", BROOD__NODE_CHANGE__KIND__LOST));
+    watch(leases, 1, 10000, 10200);
+    ck_assert_ptr_null(place_of("c2"));
+    add_node("n2", "a");
+    watch(leases, 2, 10200, 10400);
+    ck_assert_uint_ne(reconciler_held_until_ms(reconciler), 0);
+    ck_assert_pstr_eq(place_of("c2"), "n2");
+    ck_assert_ptr_null(place_of("c3"));
+    leases_free(leases);
+}
+END_TEST
+
 /* Two go first and are moved; when more follow within the lease, the rest is held, and what had no
  * place yet too. */
 START_TEST(recently_lost_nodes_count_towards_the_brake)
@@ -238,6 +255,7 @@ TCase *brake_tests(void)
     tcase_add_test(tests, losing_most_nodes_at_once_delays_the_failover);
     tcase_add_test(tests, losing_half_of_the_nodes_or_two_of_three_does_not_brake);
     tcase_add_test(tests, the_brake_is_released_when_all_nodes_return);
+    tcase_add_test(tests, the_brake_releases_a_child_whose_own_node_has_returned);
     tcase_add_test(tests, recently_lost_nodes_count_towards_the_brake);
     tcase_add_test(tests, a_loss_counts_against_a_node_unless_most_nodes_are_missing);
     tcase_add_test(tests, neither_a_pause_nor_an_election_makes_a_silent_node_ready);

@@ -85,6 +85,7 @@ int main(void)
     add_disk_tests(suite);
     add_follower_tests(suite);
     add_member_tests(suite);
+    add_election_tests(suite);
     add_read_tests(suite);
     add_catch_up_tests(suite);
     SRunner *runner = srunner_create(suite);
