@@ -229,7 +229,7 @@ static bool is_held_back(const struct round *round, const struct child_record *c
     if (!lost || round->reconciler->brake.until_ms == 0) return false;
     const struct node_record *node =
         child->previous_node != NULL ? state_node(round->state, child->previous_node) : NULL;
-    return node == NULL || node->state != BROOD__NODE_STATE__NODE_READY;
+    return node == NULL || node_is_gone(node) || node->state == BROOD__NODE_STATE__NODE_SILENT;
 }
 
 /* False, with a reason, if the child has to wait whether or not a node fits. */

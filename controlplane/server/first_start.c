@@ -7,7 +7,7 @@
 #include "lib/base/random.h"
 
 #define POLL_MS 200
-#define REQUEST_TIMEOUT_MS 2000
+#define REQUEST_TIMEOUT_MS 3000 /* with TLS, a first request takes three round trips */
 #define LOG_MS 5000
 
 struct first_start {

@@ -10,7 +10,7 @@
 
 #define POLL_MS 500
 #define SILENCE_MS 3000 /* of the leader, before the other servers are queried */
-#define REQUEST_TIMEOUT_MS 2000
+#define REQUEST_TIMEOUT_MS 3000 /* with TLS, a first request takes three round trips */
 #define RELEASE_PAUSE_TICKS 10
 
 struct removal_watch {

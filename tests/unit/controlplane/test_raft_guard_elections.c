@@ -67,10 +67,10 @@ END_TEST
 START_TEST(a_candidate_that_hears_nothing_does_not_block_the_others)
 {
     campaign_together(30);
-    silence_from(1, 0);
-    silence_from(2, 0);
     raft_set_pre_vote(raft_of(2), true);
     raft_fixture_revive(&fixture, 2);
+    silence_from(1, 0);
+    silence_from(2, 0);
     for (unsigned i = 0; i < 30; i++) {
         raft_guard_campaign(guards[0]);
         pass(100);
@@ -85,12 +85,10 @@ START_TEST(the_longest_log_wins_although_its_term_is_old)
     campaign_together(30);
     pass(1000);
     raft_fixture_kill(&fixture, 1);
-    silence_from(0, 2);
     pass(3000); /* server 0 steps down */
     raft_of(2)->current_term = 9;
     raft_set_pre_vote(raft_of(2), true);
     raft_fixture_revive(&fixture, 2);
-    raft_fixture_desaturate(&fixture, 0, 2);
     pass(6000);
     ck_assert(raft_guard_is_ready(guards[0]));
     close_cluster();

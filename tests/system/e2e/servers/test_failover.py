@@ -11,8 +11,9 @@ import time
 
 import pytest
 
-from tests.lib.cluster import Cluster
+from tests.lib.cluster import STEADY_LEADER, Cluster
 from tests.lib.harness import expect, expect_equal, free_port, remark, wait_until
+from tests.lib.slow_disk import SlowDisk
 
 ELECTION_S, HEARTBEAT_S = 5, 1
 SLOW_TIMERS = ["--election-ms", str(ELECTION_S * 1000), "--heartbeat-ms", str(HEARTBEAT_S * 1000)]
@@ -97,3 +98,31 @@ def test_consistent_reads_wait_for_a_majority_without_keeping_their_server_awake
         for follower in followers:
             follower.thaw()
         expect_equal({reader.recv(12) for reader in readers}, {b"HTTP/1.1 200"}, "the answers")
+
+
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(servers=1, agents=0)
+def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
+    cluster = Cluster(
+        cluster, os.path.join(cluster.directory, "slow"), free_port(), server_flags=STEADY_LEADER
+    )
+
+    def warns_after_a_write():
+        cluster.server(cluster.wait_leader()).put(f"c{time.monotonic_ns()}")
+        return any(
+            warning["code"] == "slow_flushes" and f"server {follower.number} " in warning["detail"]
+            for warning in cluster.api("GET", "/v1/cluster")["warnings"]
+        )
+
+    with contextlib.ExitStack() as stack:
+        stack.callback(cluster.stop, signal.SIGKILL)
+        cluster.start(60)
+        follower = cluster.server(1 + cluster.wait_leader() % 3)
+        follower.stop()
+        disk = SlowDisk(cluster, follower)
+        follower.start()
+        cluster.wait_ready()
+        disk.set_flush_ms(300)
+        wait_until("the warning appears", warns_after_a_write, every=0.2)
+        disk.set_flush_ms(0)
+        wait_until("the warning ends", lambda: not warns_after_a_write(), every=0.2)
