@@ -338,7 +338,11 @@ static void on_dialled(uv_connect_t *dial, int status)
 static void on_dial_slow(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
+    struct sockaddr_storage address;
+    int size = sizeof address;
     peer_connection_expect(connection, PEER_LATE_DIAL_MS);
+    /* After a stall of this loop, it may have connected without on_dialled having run yet. */
+    if (uv_tcp_getpeername(connection->tcp, (struct sockaddr *)&address, &size) == 0) return;
     connection->connected(g_steal_pointer(&connection->request), NULL, RAFT_NOCONNECTION);
 }
 
