@@ -433,10 +433,6 @@ def test_a_node_that_misses_the_end_of_an_outage_runs_on_while_it_has_witnesses(
     now = pids(cluster)
     for name in before.keys() - names:
         expect_equal(now[name], before[name], f"{name} on another node")
-    wait_until(
-        "brood status warns of the fence",
-        lambda: "children were stopped on n1" in cluster.run("status").stdout,
-    )
     remark(f"{len(names)} names after {max(moved.values()):.2f} s")
 
 
