@@ -16,6 +16,7 @@ struct lease {
     uint64_t renew_ms;       /* between two renewals */
     uint64_t duration_ms;    /* of an extension by witnesses */
     uint64_t max_outage_ms;
+    bool fence_suspended; /* children with the policy `auto` outlive the lease */
 };
 
 /* Applies the durations of new terms and drops the lease held under the previous terms. A grant

@@ -49,7 +49,8 @@ static struct warden_lease message_without_note(const struct lease *lease)
 {
     return (struct warden_lease){.header = warden_header(WARDEN_LEASE, sizeof(struct warden_lease)),
                                  .end_ms = lease->end_ms,
-                                 .lease_ms = lease->lease_ms};
+                                 .lease_ms = lease->lease_ms,
+                                 .fence_suspended = lease->fence_suspended};
 }
 
 static struct lease_view view_of(const struct lease_holder *holder)
@@ -65,7 +66,7 @@ static struct lease_view view_of(const struct lease_holder *holder)
     if (holder->options.socket != NULL) witness_socket_fill_note(holder->options.socket, &note);
     /* lease_terms_check bounds the size of the terms. */
     g_assert(brood__lease_note__get_packed_size(&note) <= sizeof view.message.note);
-    view.message.note_size = brood__lease_note__pack(&note, view.message.note);
+    view.message.note_size = (uint32_t)brood__lease_note__pack(&note, view.message.note);
     return view;
 }
 
@@ -209,6 +210,8 @@ static void set_terms(struct lease_holder *holder, const Brood__LeaseTerms *term
     holder->terms_sent = 0;
     holder->terms_applied = false;
     lease_set_terms(&holder->lease, terms);
+    holder->lease.fence_suspended =
+        terms->fence_suspended && lease_terms_is_unfenced(terms, holder->options.node);
     if (lease_terms_find_witness(terms, holder->options.node) != NULL)
         lease_set_witness(&holder->lease);
 }

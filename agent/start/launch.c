@@ -302,12 +302,18 @@ static void copy_account(struct warden_start *start, const struct account *accou
     memcpy(start->groups, account->groups, account->group_count * sizeof start->groups[0]);
 }
 
+static enum warden_fence fence_of(const Brood__ChildSpec *spec)
+{
+    if (spec->partition == BROOD__PARTITION_POLICY__AUTO) return WARDEN_FENCE_UNLESS_SUSPENDED;
+    return spec_ends_with_lease(spec) ? WARDEN_FENCE_ALWAYS : WARDEN_FENCE_NEVER;
+}
+
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec)
 {
     const Brood__Limits *limits = spec->limits;
     start->umask = spec->umask != NULL ? (uint32_t)g_ascii_strtoull(spec->umask, NULL, 8) : 022;
     start->umask &= 0777; /* as umask(2) does; the warden refuses more */
-    start->ends_with_lease = spec_ends_with_lease(spec);
+    start->ends_with_lease = fence_of(spec);
     start->shutdown_ms = spec->shutdown_ms;
     start->stop_signal = signal_from_name(spec->stop_signal);
     start->channel = spec->channel;

@@ -43,6 +43,11 @@ bool fence_allows_start(const struct warden_start *start)
     return now_ms < fence_latest_start_ms(start);
 }
 
+static bool must_fence(const struct process *process)
+{
+    return process->ends_with_lease && !(process->suspendable && last_message.fence_suspended);
+}
+
 static void set_lease(const struct warden_lease *message)
 {
     uint64_t now_ms = clock_boot_ms();
@@ -52,14 +57,16 @@ static void set_lease(const struct warden_lease *message)
                     (unsigned long long)message->lease_ms, (unsigned long long)message->end_ms);
         return;
     }
+    bool same_rules = lease.lease_ms == former.lease_ms &&
+                      message->fence_suspended == last_message.fence_suspended;
     last_message = *message;
-    if (lease.end_ms == former.end_ms && lease.lease_ms == former.lease_ms) return;
+    if (lease.end_ms == former.end_ms && same_rules) return;
     fence_reported = false;
     loop_wake_at(lease_clock_kill_ms(&lease));
     trace_note(TRACE_LEASE, "extended left_ms=%lld", (long long)(lease.end_ms - now_ms));
-    guardian_set_deadline(lease_clock_guard_ms(&lease));
-    /* An earlier end, or other margins, may bring a deadline forward. */
-    if (lease.end_ms < former.end_ms || lease.lease_ms != former.lease_ms) stop_on_tick(now_ms);
+    guardian_set_deadline(lease_clock_guard_ms(&lease), message->fence_suspended != 0);
+    /* An earlier end, or other rules, may bring a deadline forward. */
+    if (lease.end_ms < former.end_ms || !same_rules) stop_on_tick(now_ms);
 }
 
 void fence_set_lease(const struct warden_lease *message)
@@ -76,6 +83,7 @@ void fence_restore_lease(const struct warden_lease *message)
 void fence_enforce(struct process *process, uint64_t now_ms)
 {
     warden_assert(process_is_live(process) && process->ends_with_lease);
+    if (!must_fence(process)) return;
     uint64_t stop_ms = lease_clock_stop_ms(&lease, process->shutdown_ms);
     uint64_t kill_ms = lease_clock_kill_ms(&lease);
     if (now_ms >= kill_ms) {
@@ -107,7 +115,7 @@ static void report_unkillable(uint64_t now_ms)
         return;
     }
     TABLE_EACH (process) {
-        if (!process_is_live(process) || !process->ends_with_lease) continue;
+        if (!process_is_live(process) || !must_fence(process)) continue;
         process->outlived_lease = true;
         uint64_t report_ms = lease_clock_unkillable_ms(&lease, process->end->killed_ms);
         if (now_ms >= report_ms) process_report_unkillable(process);
@@ -131,7 +139,7 @@ bool fence_is_needed(void)
 
 bool fence_is_due(const struct process *process)
 {
-    return process->ends_with_lease &&
+    return must_fence(process) &&
            clock_boot_ms() >= lease_clock_stop_ms(&lease, process->shutdown_ms);
 }
 

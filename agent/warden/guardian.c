@@ -33,6 +33,7 @@ static struct {
 /* A page that warden and guardian share. */
 struct shared {
     _Atomic uint64_t deadline_ms;
+    _Atomic bool fence_suspended;
     _Atomic uint64_t turn_ms; /* when the warden has run last */
 };
 static struct shared *shared;
@@ -95,8 +96,10 @@ static void ping_warden(int warden, struct liveness *liveness)
  * after the lease (spawn_run). */
 static void fence(const int descriptors[static KEPT])
 {
-    bool late = cgroup_has_fenced(descriptors[KEPT_BASE], ".");
-    if (!cgroup_kill_fenced(descriptors[KEPT_BASE]) && write(descriptors[KEPT_KILL], "1", 1) == 1)
+    bool suspended = atomic_load(&shared->fence_suspended);
+    bool late = cgroup_has_fenced(descriptors[KEPT_BASE], ".", suspended);
+    if (!cgroup_kill_fenced(descriptors[KEPT_BASE], suspended) &&
+        write(descriptors[KEPT_KILL], "1", 1) == 1)
         log_error("guardian: killed all children, because the children that must be fenced could "
                   "not be killed separately");
     else if (late)
@@ -211,10 +214,11 @@ void guardian_open(char **arguments)
     start();
 }
 
-void guardian_set_deadline(uint64_t deadline_ms)
+void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended)
 {
     if (shared == NULL) return;
     uint64_t former_ms = atomic_exchange(&shared->deadline_ms, deadline_ms);
+    atomic_store(&shared->fence_suspended, fence_suspended);
     if (former_ms <= deadline_ms && former_ms > clock_boot_ms()) return; /* it wakes up by then */
     ssize_t ignored = write(poke, &(uint64_t){1}, sizeof(uint64_t));
     (void)ignored;

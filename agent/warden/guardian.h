@@ -16,9 +16,9 @@
 
 /* `arguments` is main's argv, which the guardian overwrites with its name. */
 void guardian_open(char **arguments);
-/* At that time (CLOCK_BOOTTIME), any remaining process that ends with the lease is killed. A later
- * call replaces the deadline. */
-void guardian_set_deadline(uint64_t deadline_ms);
+/* At that time (CLOCK_BOOTTIME), any remaining process that ends with the lease is killed, except
+ * for the suspendable ones if `fence_suspended`. A later call replaces both. */
+void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended);
 /* The warden's heartbeat: call it at each turn of the loop. */
 void guardian_note_turn(void);
 /* Kills the guardian and waits for it to exit. */

@@ -62,6 +62,7 @@ struct process {
     uint16_t unsent;          /* enum process_message */
     uint8_t state;            /* enum process_state */
     bool ends_with_lease : 1; /* its policy */
+    bool suspendable : 1;     /* that policy does not apply while the fence is suspended */
     bool fenced : 1;          /* it was stopped or killed because the lease ended */
     bool outlived_lease : 1;  /* it should have ended with a lease, and lived at its end */
     bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;

@@ -177,6 +177,13 @@ static inline bool warden_is_cleanup(const struct warden_identity *identity)
     return (identity->incarnation & WARDEN_CLEANUP) != 0;
 }
 
+/* What happens to a process when the lease ends. */
+enum warden_fence {
+    WARDEN_FENCE_NEVER,
+    WARDEN_FENCE_ALWAYS,
+    WARDEN_FENCE_UNLESS_SUSPENDED, /* see warden_lease.fence_suspended */
+};
+
 /* Followed by `argument_count` + `variable_count` zero-terminated strings, then the working
  * directory ("" for "/"). The response is STARTED or NOT_STARTED, unless this identity is already
  * live. */
@@ -188,7 +195,7 @@ struct warden_start {
     uint32_t uid, gid, group_count;
     uint32_t groups[WARDEN_GROUPS_MAX];
     uint32_t umask;
-    uint32_t ends_with_lease; /* 1: dies when the lease ends */
+    uint32_t ends_with_lease; /* enum warden_fence */
     int64_t shutdown_ms;      /* -1: forever (a fence still kills) */
     int32_t stop_signal;
     uint32_t has_nofile; /* 0: at most 1024, the usual limit */
@@ -235,8 +242,10 @@ struct warden_lease {
     struct warden_header header;
     uint64_t end_ms;   /* absolute; 0: there is no lease */
     uint64_t lease_ms; /* T, for the margins */
+    /* 1: WARDEN_FENCE_UNLESS_SUSPENDED processes outlive this lease, but still need it to start. */
+    uint32_t fence_suspended;
     /* Not read by the warden, which only returns it in WARDEN_HELLO: a packed LeaseNote. */
-    uint64_t note_size;
+    uint32_t note_size;
     uint8_t note[WARDEN_NOTE_SIZE];
 };
 

@@ -213,7 +213,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
     enum warden_step step;
     struct pipes pipes;
     pid_t pid = -1;
-    process->ends_with_lease = start->ends_with_lease != 0;
+    process->ends_with_lease = start->ends_with_lease != WARDEN_FENCE_NEVER;
+    process->suspendable = start->ends_with_lease == WARDEN_FENCE_UNLESS_SUSPENDED;
     if (start->notify && (process->notify = raised(notify_open(strings->variables))) < 0) {
         process_fail(process, WARDEN_STEP_NOTIFY, errno);
         return;

@@ -41,6 +41,9 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
     spec_fill_defaults(assignment->spec);
     assignment->key = g_strdup(child_key(child));
+    /* The policy is fixed for the epoch, even if the child is bound or unbound meanwhile. */
+    if (child->held && assignment->spec->partition == BROOD__PARTITION_POLICY__AUTO)
+        MESSAGE_SET(assignment->spec, partition, BROOD__PARTITION_POLICY__HOLD);
     /* A successful exit ends the assignment, and the worker sleeps. */
     if (child->is_worker) MESSAGE_SET(assignment->spec, restart, BROOD__RESTART_POLICY__TRANSIENT);
     /* These may be the secrets of the next process, which may run on another node. */

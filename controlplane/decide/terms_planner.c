@@ -152,6 +152,37 @@ static void update_addresses(Brood__LeaseTerms *terms, const struct state *state
     }
 }
 
+/* ---------------------------------------------------------------- the only node */
+
+/* Whether no process can outlive the unfenced node's lease any more, given that the current terms
+ * do not suspend its fence. Unlike for other terms, the end of its lease proves nothing. */
+static bool fences_again(const struct state *state, const struct leases *leases, uint64_t now_ms)
+{
+    const struct node_record *node = state_unfenced_node(state);
+    if (node == NULL) return true;
+    if (node_is_gone(node)) return !state_node_may_run_children(state, node);
+    struct lease_status status;
+    return leases_status(leases, node->name, node->session, now_ms, &status) && status.acknowledged;
+}
+
+/* Suspends the fence of the cluster's only node, and ends that in two steps: see decision 56.
+ * Returns whether there is nothing left to wait for. */
+static bool plan_fence(Brood__LeaseTerms *terms, const struct state *state,
+                       const struct leases *leases, uint64_t now_ms)
+{
+    if (!terms->fence_suspended && fences_again(state, leases, now_ms))
+        g_clear_pointer(&terms->unfenced_node, g_free);
+    struct node_cursor only = {0};
+    bool is_alone = state_node_count(state) == 1 && state_next_node(state, &only);
+    /* The first node of a new cluster is not alone merely because the others are still starting. */
+    if (is_alone && terms->unfenced_node == NULL &&
+        (only.children > 0 || lease_terms_find_witness(terms, only.node->name) != NULL))
+        terms->unfenced_node = g_strdup(only.node->name);
+    terms->has_fence_suspended = terms->fence_suspended =
+        is_alone && lease_terms_is_unfenced(terms, only.node->name);
+    return is_alone ? terms->fence_suspended : terms->unfenced_node == NULL;
+}
+
 /* ---------------------------------------------------------------- durations */
 
 /* Reduces `longest` to the durations of the terms themselves. */
@@ -187,12 +218,13 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
     plan_durations(terms, state, wall_ms);
     if (!waits) plan_witnesses(terms, &choice, acknowledged);
     update_addresses(terms, state);
+    bool fence_is_final = plan_fence(terms, state, leases, now_ms);
     if (terms->request_key == NULL || !message_equal(&terms->base, &current->base))
         return g_steal_pointer(&terms);
 
     forget_longer(terms);
-    planner->idle = !waits && !terms->handing_over && terms->next_witnesses == NULL &&
-                    terms->maintenance_ms == 0 &&
+    planner->idle = fence_is_final && !waits && !terms->handing_over &&
+                    terms->next_witnesses == NULL && terms->maintenance_ms == 0 &&
                     message_equal(&terms->longest->base, &current->longest->base);
     return NULL;
 }
@@ -211,6 +243,8 @@ bool terms_are_final(const struct state *state, uint64_t wall_ms)
     const Brood__LeaseTerms *current = state_lease_terms(state);
     if (state_era(state).settling || current->request_key == NULL || current->handing_over)
         return false;
+    const struct node_record *unfenced = state_unfenced_node(state);
+    if (unfenced != NULL && !node_is_gone(unfenced) && state_node_count(state) > 1) return false;
     message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
     struct choice choice = choose_witnesses(state);
     forget_longer(terms);

@@ -40,6 +40,11 @@ bool lease_terms_may_hand_over(const Brood__LeaseTerms *terms, const char *node)
            witness_set_size(terms->witnesses) + witness_set_size(terms->next_witnesses) > 1;
 }
 
+bool lease_terms_is_unfenced(const Brood__LeaseTerms *terms, const char *node)
+{
+    return terms->unfenced_node != NULL && strcmp(terms->unfenced_node, node) == 0;
+}
+
 size_t witness_report_quorum(size_t size)
 {
     /* With up to three nodes, a single survivor must be enough for a failover. */
@@ -141,6 +146,8 @@ bool lease_terms_check(const Brood__LeaseTerms *terms, const char *path, struct 
         !is_within(longest->max_outage_ms, terms->max_outage_ms, LIMIT_OUTAGE_MAX_MS) ||
         (terms->request_key != NULL && strlen(terms->request_key) > REQUEST_KEY_LENGTH_MAX))
         return fault_set(fault, FAULT_INVALID, path, "a lease setting is out of range");
+    if (terms->unfenced_node != NULL && !name_is_valid(terms->unfenced_node))
+        return fault_set(fault, FAULT_INVALID, path, "'unfenced_node' must be a valid name");
     return set_check(terms->witnesses, path, fault) &&
            set_check(terms->next_witnesses, path, fault);
 }

@@ -20,6 +20,9 @@ const Brood__Witness *lease_terms_find_witness(const Brood__LeaseTerms *terms, c
 /* Whether `node` shares the witness role with other nodes, or may have done so until recently. */
 bool lease_terms_may_hand_over(const Brood__LeaseTerms *terms, const char *node);
 
+/* Whether the node's children with the partition policy `auto` may outlive its lease. */
+bool lease_terms_is_unfenced(const Brood__LeaseTerms *terms, const char *node);
+
 /* Accepts NULL. */
 size_t witness_set_size(const Brood__WitnessSet *set);
 /* How many of `size` witnesses must vouch to extend a lease (V). Never 0. */

@@ -385,7 +385,8 @@ void node_release_children(struct state *state, const char *node, enum release_r
         /* Look it up again: releasing one child can begin a restart that changes its siblings. */
         const struct child_record *child = state_child(state, g_ptr_array_index(names, i));
         bool still = child != NULL && g_strcmp0(child->node, node) == 0;
-        if (still && (held_too || !child->held)) child_release(state, child, why, NULL);
+        if (still && (held_too || !child_is_held(state, child)))
+            child_release(state, child, why, NULL);
     }
 }
 

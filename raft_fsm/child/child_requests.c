@@ -58,6 +58,11 @@ static bool check_move(const struct state *state, const struct child_record *chi
 {
     const char *to = command->node;
     if (cancels_rebind(child, command)) return true;
+    if (command->rebind && child->node != NULL && node_is_gone(state_node(state, child->node)))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "cannot rebind '%s': it may still be running on the lost node "
+                         "'%s'; " ADVICE_CONFIRM_DEAD " first",
+                         child->name, child->node, child->node);
     bool ends_wait = command->rebind && child_awaits_data(child);
     if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
     if (child->rare->pinned_node != NULL) {

@@ -62,7 +62,8 @@ static void replace_spec(const struct state *state, struct child_record *next, s
         next->rare->turn = TURN(NONE); /* it no longer restarts with its former siblings */
         next->rare->stopped_by_supervisor = false;
     }
-    if (next->node != NULL && next->spec->partition == BROOD__PARTITION_POLICY__OVERLAP &&
+    if (next->node != NULL &&
+        child_assigned_spec(next)->partition == BROOD__PARTITION_POLICY__OVERLAP &&
         spec->partition != BROOD__PARTITION_POLICY__OVERLAP) {
         next->held = true; /* the old process outlives the lease, and may no longer overlap */
     }

@@ -28,18 +28,27 @@ void child_book_node(struct child_record *next, const struct node_record *node)
         string_set(&next->rare->booked_node, node->name);
 }
 
+static char *unreachable_reason(const struct state *state, const struct child_record *child,
+                                const struct node_record *node)
+{
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT)
+        return g_strdup_printf(
+            "its node '%s' is silent, so it is unknown whether the child is still running",
+            node->name);
+    if (!child_is_held(state, child)) return g_strdup_printf("its node '%s' is lost", node->name);
+    return g_strdup_printf(
+        "its node '%s' is lost; the child is held there, because it may still be "
+        "running; " ADVICE_CONFIRM_DEAD,
+        node->name, node->name);
+}
+
 void child_settle(const struct state *state, struct child_record *next)
 {
     g_assert(next->node != NULL);
     const struct node_record *node = state_node(state, next->node);
     if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
         node->state == BROOD__NODE_STATE__NODE_LOST) {
-        const char *what =
-            node->state == BROOD__NODE_STATE__NODE_SILENT
-                ? "silent, so it is unknown whether the child is still running"
-            : next->held ? "lost; the child is held there until it is confirmed to have stopped"
-                         : "lost";
-        g_autofree char *reason = g_strdup_printf("its node '%s' is %s", node->name, what);
+        g_autofree char *reason = unreachable_reason(state, next, node);
         child_transition(next, ON_UNREACHABLE);
         shared_string_set(&next->reason, reason);
         return;

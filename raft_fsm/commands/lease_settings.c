@@ -103,6 +103,10 @@ void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *regi
     merged.longest = &longest;
     merged.witnesses = terms->witnesses;
     merged.next_witnesses = terms->next_witnesses;
+    if (terms->unfenced_node != NULL) {
+        merged.unfenced_node = terms->unfenced_node;
+        merged.has_fence_suspended = merged.fence_suspended = terms->fence_suspended;
+    }
     if (merged.request_key == NULL) merged.request_key = terms->request_key;
     MESSAGE_SET(&merged, version, terms->version);
     store_terms(state, &merged);

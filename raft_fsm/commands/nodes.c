@@ -97,7 +97,7 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
             &result->fault, FAULT_EXISTS, path, "%s, and its lease may still be valid.%s%s", in_use,
             relation_text(relation), node->state == BROOD__NODE_STATE__NODE_SILENT ? advice : "");
     }
-    if (state_node_child_count(state, node->name) > 0 || state_node_may_hold_strays(state, node)) {
+    if (state_node_may_run_children(state, node)) {
         return fault_set(&result->fault, FAULT_EXISTS, path,
                          "%s, and may still run children.%s Confirm that it is dead (brood nodes "
                          "confirm-dead), or choose another name.",
@@ -306,12 +306,18 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
         }
         return true;
     case BROOD__NODE_CHANGE__KIND__REMOVE_NODE:
-        if (!gone || state_node_child_count(state, node->name) > 0) {
+        if (!gone) {
             return fault_set(&result->fault, FAULT_CONFLICT, "",
                              "cannot remove node '%s', which is %s: a node must be lost or have "
                              "left, and must have no children",
                              node->name, state_node_state_name(state, node));
         }
+        if (state_node_may_run_children(state, node))
+            return fault_set(
+                &result->fault, FAULT_CONFLICT, "",
+                "cannot remove node '%s', which may still run children; " ADVICE_CONFIRM_DEAD
+                " first",
+                node->name, node->name);
         return true;
     default: return true;
     }

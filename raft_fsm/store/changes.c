@@ -52,7 +52,8 @@ static bool may_unblock(const struct child_record *old, const struct child_recor
     if (old == NULL) return false;
     if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
     bool may_leave_group = !spec_equal(old->spec, next->spec) || old->rare->n_joined > 0;
-    bool may_be_stranded = old->no_node_fits != next->no_node_fits || next->held;
+    bool may_be_stranded =
+        old->no_node_fits != next->no_node_fits || next->state == BROOD__CHILD_STATE__UNKNOWN;
     return !child_is_up(old) && (!child_is_missed(next) || may_leave_group || may_be_stranded);
 }
 

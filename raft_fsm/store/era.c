@@ -1,5 +1,6 @@
 #include "raft_fsm/store/era.h"
 #include "lib/base/message.h"
+#include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -54,10 +55,12 @@ bool state_node_is_awaited(const struct state *state, const struct node_record *
 
 /* A child with the policy `hold` outlives its lease, so it may run on any node that has not
  * registered. That includes a node that had left, which may have returned after the copy, and a new
- * child, whose name may have been in use. */
+ * child, whose name may have been in use. The unfenced node may run any child. */
 static const struct node_record *may_be_held_by(const struct state *state,
                                                 const struct child_record *child)
 {
+    const struct node_record *unfenced = state_unfenced_node(state);
+    if (unfenced != NULL && state_node_is_awaited(state, unfenced)) return unfenced;
     if (!is_held(child)) return NULL;
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (state_node_is_awaited(state, at.node)) return at.node;
@@ -74,7 +77,8 @@ static const char *stray_node(const struct state *state, const struct child_reco
         const struct stray *stray = g_tree_node_key(at);
         if (strcmp(stray->name, child->name) != 0) break;
         const struct node_record *node = state_node(state, stray->node);
-        if (node != NULL && (node->state != BROOD__NODE_STATE__NODE_LOST || is_held(child)))
+        if (node != NULL && (node->state != BROOD__NODE_STATE__NODE_LOST || is_held(child) ||
+                             lease_terms_is_unfenced(state->terms, node->name)))
             return node->name;
     }
     return NULL;
@@ -99,9 +103,9 @@ bool state_may_place(const struct state *state, const struct child_record *child
     const struct node_record *holder = may_be_held_by(state, child);
     if (holder == NULL) return true;
     g_snprintf(reason, reason_size,
-               "it may still be running on '%s' (partition: hold), and that node has not reported "
-               "since the cluster was recovered",
-               holder->name);
+               "it may still be running on '%s', which has not reported "
+               "since the cluster was recovered; " ADVICE_CONFIRM_DEAD,
+               holder->name, holder->name);
     return false;
 }
 
@@ -196,11 +200,13 @@ static bool find_held(const struct child_record *child, void *data)
     return !*found;
 }
 
-bool state_node_may_hold_strays(const struct state *state, const struct node_record *node)
+bool state_node_may_run_children(const struct state *state, const struct node_record *node)
 {
+    if (state_node_child_count(state, node->name) > 0) return true;
     g_autoptr(GPtrArray) strays = strays_on(state, node->name);
+    if (!state_node_is_awaited(state, node) && strays->len == 0) return false;
+    if (lease_terms_is_unfenced(state->terms, node->name)) return true;
     bool found = false;
-    if (state_node_is_awaited(state, node) || strays->len > 0)
-        state_each_child(state, NULL, find_held, &found);
+    state_each_child(state, NULL, find_held, &found);
     return found;
 }

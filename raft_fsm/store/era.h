@@ -30,6 +30,8 @@ Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
 bool state_index_is_lost(const struct state *state, uint64_t index);
 /* Has the node not registered since the era began? */
 bool state_node_is_awaited(const struct state *state, const struct node_record *node);
+/* Whether processes may be alive on a node that is gone: held children, or held strays. */
+bool state_node_may_run_children(const struct state *state, const struct node_record *node);
 /* Whether the child can start without meeting a process from before the recovery. If not, `reason`
  * says why; it may be NULL with size 0. */
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_locations.h"
@@ -71,7 +72,7 @@ static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
 static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
 {
     spec->restart = message->restart;
-    spec->partition = message->partition;
+    spec->partition = spec_partition(message);
     spec->retain_ms = message->has_retain_ms ? message->retain_ms : -1;
     spec->retries = message->retries;
     spec->keep_runs = message->keep_runs;
@@ -495,6 +496,17 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
     }
     return child->state == BROOD__CHILD_STATE__STARTING ? WAITING_FOR(READINESS)
                                                         : WAITING_FOR(NOTHING);
+}
+
+bool child_is_held(const struct state *state, const struct child_record *child)
+{
+    if (child->held) return true;
+    if (child->node == NULL || !lease_terms_is_unfenced(state_lease_terms(state), child->node))
+        return false;
+    /* The process may have been started with `auto` before the spec changed or was bound. */
+    return child->spec->partition == BROOD__PARTITION_POLICY__AUTO ||
+           child->spec->partition == BROOD__PARTITION_POLICY__HOLD ||
+           child->assigned_generation != child->generation;
 }
 
 bool child_wants_to_run(const struct child_record *child)

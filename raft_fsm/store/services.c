@@ -377,7 +377,7 @@ bool node_keeps_replica(const struct state *state, const char *service,
     if (node_is_gone(node)) {
         g_autofree char *name = replica_name_on_node(service, node->name);
         const struct child_record *replica = state_child(state, name);
-        return replica != NULL && replica->held && !replica->removing;
+        return replica != NULL && child_is_held(state, replica) && !replica->removing;
     }
     bool has_others = false;
     if (node->draining) state_each_assigned(state, node->name, 0, find_unpinned, &has_others);

@@ -382,6 +382,12 @@ const Brood__LeaseTerms *state_lease_terms(const struct state *state)
     return state->terms;
 }
 
+const struct node_record *state_unfenced_node(const struct state *state)
+{
+    const char *name = state->terms->unfenced_node;
+    return name != NULL ? state_node(state, name) : NULL;
+}
+
 void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms)
 {
     MESSAGE_SET(terms, lease_ms, state->lease_ms);

@@ -26,8 +26,8 @@ struct spec {
     char *follows;         /* placement.same_node_as, or NULL */
     uint64_t memory_bytes; /* its limit; 0: none */
     Brood__RestartPolicy restart;
-    Brood__PartitionPolicy partition;
-    int64_t retain_ms; /* -1: for ever */
+    Brood__PartitionPolicy partition; /* see spec_partition */
+    int64_t retain_ms;                /* -1: for ever */
     uint32_t retries, keep_runs;
     bool hands_off; /* see spec_hands_off */
     char **blobs;   /* that its artifacts name; NULL-terminated, or NULL */
@@ -266,6 +266,12 @@ const struct child_record *state_child(const struct state *state, const char *na
 const struct node_record *state_node(const struct state *state, const char *name);
 const struct supervisor_record *state_supervisor(const struct state *state, const char *name);
 
+/* Whether the child's process may outlive its node's lease, and must not overlap with another. Its
+ * assignment then ends only with proof that the process is gone. */
+bool child_is_held(const struct state *state, const struct child_record *child);
+/* How an operator gives that proof: a format that takes the node's name. */
+#define ADVICE_CONFIRM_DEAD "if the machine is off, run 'brood nodes confirm-dead %s'"
+
 /* A registered name. It is never also the name of a child. */
 const struct name_record *state_name(const struct state *state, const char *name);
 size_t state_name_count(const struct state *state);
@@ -400,6 +406,8 @@ uint64_t state_rebalance_index(const struct state *state);
 struct cluster_settings state_settings(const struct state *state);
 /* Borrowed; never NULL. Their version is 0 until a leader has stored the first ones. */
 const Brood__LeaseTerms *state_lease_terms(const struct state *state);
+/* The node that the terms name as `unfenced_node`, or NULL. Borrowed. */
+const struct node_record *state_unfenced_node(const struct state *state);
 /* Copies the durations of the settings into `terms`, and raises terms->longest to them. */
 void state_fill_lease_terms(const struct state *state, Brood__LeaseTerms *terms);
 /* Whether a witness of the terms is known to hold no lease, without which it cannot vouch. */

@@ -93,8 +93,6 @@ bool state_apply_stray_status(struct state *state, const char *node,
                               const Brood__ChildStatus *status);
 /* Forgets all strays of a node. Lease expiry is not enough for this: held strays outlive it. */
 void state_end_strays(struct state *state, const char *node);
-/* Whether a held child may still run on this node from before a recovery. */
-bool state_node_may_hold_strays(const struct state *state, const struct node_record *node);
 
 struct proposer {
     uint64_t session, sequence, revision;

@@ -175,8 +175,9 @@ const char *cgroup_path(void)
     return "/nowhere";
 }
 
-void guardian_set_deadline(uint64_t deadline_ms)
+void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended)
 {
+    (void)fence_suspended;
     g_assert(deadline_ms != 0);
 }
 

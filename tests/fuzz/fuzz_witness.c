@@ -39,7 +39,7 @@ static void read_datagram(const uint8_t *data, size_t size)
 /* What an agent does with the lease that it inherits. */
 static void read_note(const uint8_t *data, size_t size)
 {
-    struct warden_lease message = {.end_ms = NOW_MS + 1000, .note_size = size};
+    struct warden_lease message = {.end_ms = NOW_MS + 1000, .note_size = (uint32_t)size};
     if (size > 0) memcpy(message.note, data, MIN(size, sizeof message.note));
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&message);
     struct lease lease = lease_of_message(&message);

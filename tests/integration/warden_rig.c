@@ -363,7 +363,7 @@ void rig_renew(struct rig *rig, uint64_t end_ms, uint64_t lease_ms, const char *
     struct warden_lease lease = {.header = {.kind = WARDEN_LEASE, .size = sizeof lease},
                                  .end_ms = end_ms,
                                  .lease_ms = lease_ms,
-                                 .note_size = strlen(note)};
+                                 .note_size = (uint32_t)strlen(note)};
     memcpy(lease.note, note, (size_t)lease.note_size);
     /* As the agent does: when the warden has read the second, it has acted on the first. */
     for (int i = 0; i < 2; i++)

@@ -187,11 +187,15 @@ void checks_began(const struct task *task)
 
 /* ---- leases */
 
-void checks_lease_ended(unsigned node)
+void checks_lease_ended(unsigned node, bool fence_suspended)
 {
     for (guint i = 0; i < checks.live->len; i++) {
         const struct task *task = checks.live->pdata[i];
         if (task->node != node || !task->fence || checks.exempt[node] > 0) continue;
+        if (fence_suspended && task->fence == WARDEN_FENCE_UNLESS_SUSPENDED) {
+            coverage_count(COVERED_FENCE_SUSPENDED);
+            continue;
+        }
         world_fail("%s %" G_GUINT64_FORMAT "/%u on n%u lives beyond its lease", task->name,
                    task->epoch, task->incarnation, node);
     }

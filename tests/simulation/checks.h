@@ -21,7 +21,7 @@ void checks_ended(const struct task *task);
 /* The exec of a main process has succeeded. */
 void checks_executed(const struct task *task);
 /* A node's lease has ended, and its warden is alive. */
-void checks_lease_ended(unsigned node);
+void checks_lease_ended(unsigned node, bool fence_suspended);
 /* Ignores violations on this node, which cannot fence in time and so is outside the assumptions. */
 void checks_exempt(unsigned node, bool exempt);
 void checks_warden_died(unsigned node);

@@ -85,7 +85,7 @@ static void begin_probing(struct kernel *kernel)
     world_in(SECOND, NULL, probe, g_free, probing);
 }
 
-static void call_guard_at(void *data, uint64_t time_ms);
+static void call_guard_at(void *data, uint64_t time_ms, bool fence_suspended);
 
 /* The guardian is a separate process: only a suspended machine keeps it from running. */
 static void guard(void *data)
@@ -99,11 +99,12 @@ static void guard(void *data)
     if (machine_boot_us(kernel->machine) / 1000 < kernel->guard_ms) {
         /* The deadline was moved, or its clock was slowed. */
         if (kernel->guard_ms != UINT64_MAX && world_now() >= kernel->guard_due)
-            call_guard_at(kernel, kernel->guard_ms);
+            call_guard_at(kernel, kernel->guard_ms, kernel->guard_suspended);
         return;
     }
     for (guint i = 0; i < kernel->cgroups->len; i++) {
         struct cgroup *cgroup = kernel->cgroups->pdata[i];
+        if (cgroup->fence == WARDEN_FENCE_UNLESS_SUSPENDED && kernel->guard_suspended) continue;
         if (cgroup->fence && cgroup->tasks->len > 0) {
             trace("n%u: the guardian kills %s", kernel->number, cgroup->identity.name);
             coverage_count(COVERED_GUARDIAN_KILLED);
@@ -113,11 +114,12 @@ static void guard(void *data)
     begin_probing(kernel);
 }
 
-static void call_guard_at(void *data, uint64_t time_ms)
+static void call_guard_at(void *data, uint64_t time_ms, bool fence_suspended)
 {
     struct kernel *kernel = data;
     moment due = machine_when_boot(kernel->machine, time_ms * 1000);
     kernel->guard_ms = time_ms;
+    kernel->guard_suspended = fence_suspended;
     if (kernel->guard_due > world_now() && kernel->guard_due <= due) return;
     kernel->guard_due = due;
     world_at(kernel->guard_due, NULL, guard, NULL, kernel);

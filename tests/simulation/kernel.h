@@ -15,7 +15,7 @@ struct task {
     bool main;     /* false if forked by the main process */
     bool executed; /* it has executed its program */
     bool ended, dying;
-    bool fence; /* it must not outlive the lease */
+    enum warden_fence fence;
     unsigned node;
     struct cgroup *cgroup;
 };

@@ -11,7 +11,8 @@ struct cgroup {
     GPtrArray *tasks; /* live tasks (struct task *) */
     int watch;        /* descriptor of cgroup.events, or -1 */
     uint32_t slot;    /* the slot to notify */
-    bool killed, fence;
+    bool killed;
+    enum warden_fence fence;
 };
 
 enum descriptor_kind { DESCRIPTOR_PIPE, DESCRIPTOR_CGROUP, DESCRIPTOR_WATCH };
@@ -42,12 +43,13 @@ struct kernel {
     unsigned messages; /* the generation of both queues */
     void (*on_message)(void *data, const void *message, size_t size);
     void *on_message_data;
-    moment lease_due;      /* the next check of the lease's expiry */
-    moment late_fence_due; /* not before this, after a shorter lease was read too late */
-    uint64_t guard_ms;     /* when the guardian kills what is fenced */
-    moment guard_due;      /* the next check of guard_ms */
-    bool starting_missing; /* the program being started does not exist */
-    bool starting_fence;   /* the child being started is fenced */
+    moment lease_due;                 /* the next check of the lease's expiry */
+    moment late_fence_due;            /* not before this, after a shorter lease was read too late */
+    uint64_t guard_ms;                /* when the guardian kills what is fenced */
+    moment guard_due;                 /* the next check of guard_ms */
+    bool starting_missing;            /* the program being started does not exist */
+    bool guard_suspended;             /* the guardian spares suspendable processes */
+    enum warden_fence starting_fence; /* of the child being started */
     void *library;
     const struct warden_core *core;
 };

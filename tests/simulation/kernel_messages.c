@@ -1,4 +1,6 @@
+#include "lib/model/limits.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
 
 #define KILL_BUDGET (500 * MILLISECOND)
@@ -57,7 +59,7 @@ static void lease_ends(void *data)
         await_lease_end(kernel); /* it was extended, or its clock was slowed */
         return;
     }
-    checks_lease_ended(kernel->number);
+    checks_lease_ended(kernel->number, kernel->core->lease()->fence_suspended != 0);
     kernel_crash_unfenced(kernel);
 }
 
@@ -84,9 +86,14 @@ void kernel_deliver_leases(struct kernel *kernel)
 {
     if (kernel->leases.length == 0) return;
     uint64_t former_end_ms = kernel_lease_end_ms(kernel);
+    bool was_suspended = kernel->core->lease()->fence_suspended;
     while (kernel->leases.length > 0) {
         g_autofree struct warden_lease *lease = g_queue_pop_head(&kernel->leases);
         kernel->core->set_lease(lease);
+    }
+    if (was_suspended && !kernel->core->lease()->fence_suspended) {
+        coverage_count(COVERED_FENCE_RESUMED);
+        former_end_ms = machine_boot_us(kernel->machine) / 1000 + LIMIT_LEASE_MAX_MS; /* no end */
     }
     allow_late_fence(kernel, former_end_ms);
     await_lease_end(kernel);
@@ -116,7 +123,7 @@ static void note_message(struct kernel *kernel, const void *message)
 {
     const struct warden_start *start = message;
     if (((const struct warden_header *)message)->kind != WARDEN_START) return;
-    kernel->starting_fence = start->ends_with_lease != 0;
+    kernel->starting_fence = start->ends_with_lease;
     kernel->starting_missing = strcmp((const char *)(start + 1), "/no/such") == 0;
 }
 

@@ -224,6 +224,14 @@ void run_end(void)
 
 /* ---- a seed */
 
+/* The cluster begins with one node, and the others join in the middle of the faults. */
+static void delay_other_nodes(const struct setting *setting)
+{
+    for (unsigned i = 2; i <= setting->nodes; i++)
+        fault_begin(&(struct fault_event){
+            .kind = FAULT_CUT_NODE, .target = i, .lasts = setting->faults.until / 2});
+}
+
 struct run_result run_seed(const struct run_options *options)
 {
     struct run_result result = {.failure = NULL};
@@ -235,6 +243,7 @@ struct run_result run_seed(const struct run_options *options)
     result.faults = faults->len;
     boot_all();
     faults_begin(faults, options->skipped);
+    if (options->seed % 7 == 3 && !setting.faults.gentle) delay_other_nodes(&setting);
     workload_begin();
     run_until(setting.faults.until);
     while (world_failure() == NULL && faults_active() > 0)

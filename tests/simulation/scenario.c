@@ -1,4 +1,5 @@
 #include "tests/simulation/scenario.h"
+#include "lib/base/message.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/node.h"
@@ -213,6 +214,12 @@ static bool do_event(char **words)
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__DRAIN), NULL, NULL);
     } else if (strcmp(verb, "undrain") == 0) {
         workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
+    } else if (strcmp(verb, "remove-node") == 0) {
+        workload_submit(workload_node(name, BROOD__NODE_CHANGE__KIND__REMOVE_NODE), NULL, NULL);
+    } else if (strcmp(verb, "rebind") == 0) {
+        Brood__Command *command = workload_child(name, BROOD__CHILD_REQUEST__KIND__MOVE, words[2]);
+        MESSAGE_SET(command->child_request, rebind, true);
+        workload_submit(command, NULL, NULL);
     } else if (strcmp(verb, "confirm-dead") == 0) {
         workload_confirm_dead(name);
     } else if (strcmp(verb, "set") == 0) {

@@ -9,8 +9,8 @@
  *
  * Events:
  *   supervisor NAME [JSON members], put NAME [JSON members]
- *   start | stop | restart | delete NAME, crash NAME, move NAME [NODE]
- *   drain | undrain | confirm-dead NODE, set lease | max-outage | maintenance TIME
+ *   start | stop | restart | delete NAME, crash NAME, move | rebind NAME [NODE]
+ *   drain | undrain | confirm-dead | remove-node NODE, set lease | max-outage | maintenance TIME
  *   fault KIND TARGET [other N] for TIME, clock MACHINE PPM
  *
  * Assertions:

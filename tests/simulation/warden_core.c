@@ -285,9 +285,9 @@ _Noreturn void spawn_run(const struct spawn *spawn)
 
 /* ---- guardian.h: what the guardian does is the simulated kernel's matter */
 
-void guardian_set_deadline(uint64_t deadline_ms)
+void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended)
 {
-    kernel.guard_at(kernel.machine, deadline_ms);
+    kernel.guard_at(kernel.machine, deadline_ms, fence_suspended);
 }
 
 /* ---- in the place of warden.c */

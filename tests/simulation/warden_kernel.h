@@ -31,7 +31,7 @@ struct warden_kernel {
     uint64_t (*now_ms)(void *machine); /* CLOCK_BOOTTIME */
     void (*wake_at)(void *machine, uint64_t time_ms);
     /* When the guardian kills what is fenced, whether the warden runs or not. */
-    void (*guard_at)(void *machine, uint64_t time_ms);
+    void (*guard_at)(void *machine, uint64_t time_ms, bool fence_suspended);
     void (*log)(void *machine, const char *line);
     int (*cgroup_make)(void *machine, const struct warden_identity *identity);
     void (*cgroup_kill)(void *machine, const struct warden_identity *identity);

@@ -358,7 +358,8 @@ static char *draw_spec(const char *name)
         random_below(RANDOM_WORKLOAD, 3), restart, shutdown_ms,
         name_hash / 101 % 6 == 0    ? "hold"
         : process_may_overlap(name) ? "overlap"
-                                    : "fence",
+        : name_hash / 503 % 4 == 0  ? "fence"
+                                    : "auto",
         name_hash / 211 % 2 == 0 ? "true" : "false", 2 + (unsigned)(name_hash / 7 % 3));
 }
 

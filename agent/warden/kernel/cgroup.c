@@ -67,13 +67,29 @@ static bool is_fenced(const char *name)
            strcmp(name, "fenced") == 0;
 }
 
+/* The guardian has no process table, so the sticky bit marks the cgroup of a suspendable process.
+ */
+#define SUSPENDABLE_MODE (S_ISVTX | 0755)
+
+struct search {
+    bool suspended; /* skip the cgroups of suspendable processes */
+    bool result;
+};
+
+static bool matches(const struct search *search, int at, const char *name)
+{
+    struct stat status;
+    return is_fenced(name) && !(search->suspended && fstatat(at, name, &status, 0) == 0 &&
+                                (status.st_mode & S_ISVTX) != 0);
+}
+
 /* Visits the cgroups in a base. False with errno if that cannot be opened. */
 static bool each_in_base(int at, const char *path, bool (*visit)(int, const char *, void *),
-                         bool *result)
+                         struct search *search)
 {
     int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
-    kernel_tree_each_directory(directory, visit, result);
+    kernel_tree_each_directory(directory, visit, search);
     close(directory);
     return true;
 }
@@ -81,34 +97,34 @@ static bool each_in_base(int at, const char *path, bool (*visit)(int, const char
 static bool find_populated(int at, const char *name, void *data)
 {
     char file[NAME_MAX + 32], text[256];
-    bool *found = data;
+    struct search *search = data;
     snprintf(file, sizeof file, "%s/cgroup.events", name);
-    *found = is_fenced(name) && kernel_file_read(at, file, text, sizeof text) &&
-             strstr(text, "populated 1") != NULL;
-    return !*found;
+    search->result = matches(search, at, name) && kernel_file_read(at, file, text, sizeof text) &&
+                     strstr(text, "populated 1") != NULL;
+    return !search->result;
 }
 
-bool cgroup_has_fenced(int at, const char *path)
+bool cgroup_has_fenced(int at, const char *path, bool suspended)
 {
-    bool found = false;
-    return each_in_base(at, path, find_populated, &found) && found;
+    struct search search = {.suspended = suspended};
+    return each_in_base(at, path, find_populated, &search) && search.result;
 }
 
 static bool kill_if_fenced(int at, const char *name, void *data)
 {
     char file[NAME_MAX + 32];
-    bool *killed = data;
+    struct search *search = data;
     snprintf(file, sizeof file, "%s/cgroup.kill", name);
     /* ENOENT, ENODEV: it has been removed, so it was empty. */
-    *killed =
-        !is_fenced(name) || kernel_file_write(at, file, "1") || errno == ENOENT || errno == ENODEV;
-    return *killed;
+    search->result = !matches(search, at, name) || kernel_file_write(at, file, "1") ||
+                     errno == ENOENT || errno == ENODEV;
+    return search->result;
 }
 
-bool cgroup_kill_fenced(int directory)
+bool cgroup_kill_fenced(int directory, bool suspended)
 {
-    bool killed = true;
-    return each_in_base(directory, ".", kill_if_fenced, &killed) && killed;
+    struct search search = {.suspended = suspended, .result = true};
+    return each_in_base(directory, ".", kill_if_fenced, &search) && search.result;
 }
 
 /* ---- the base ---- */
@@ -123,7 +139,7 @@ static bool kill_and_wait(const char *path, int watch, int interrupt, cgroup_wai
     if (!kernel_file_write(AT_FDCWD, file, "1"))
         log_warning("cannot kill the processes in %s: %s", path, log_why(errno));
     for (unsigned polls = 1; cgroup_is_populated(watch); polls++) {
-        on_wait(cgroup_has_fenced(AT_FDCWD, path));
+        on_wait(cgroup_has_fenced(AT_FDCWD, path, false));
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
         if (poll(polled, 2, CLEAR_POLL_MS) == 0 && polls % CLEAR_WARNING_POLLS == 0) {
@@ -319,6 +335,8 @@ int cgroup_make(const struct process *process)
     char entry[ENTRY_SIZE];
     entry_of(entry, process, "");
     if (!kernel_tree_make_fresh(base.directory, entry)) return -1;
+    if (process->suspendable && fchmodat(base.directory, entry, SUSPENDABLE_MODE, 0) != 0)
+        log_warning("%s: cannot mark its cgroup: %s", process->identity.name, log_why(errno));
     int directory = openat(base.directory, entry, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) {
         int saved = errno;

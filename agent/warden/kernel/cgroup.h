@@ -38,11 +38,12 @@ bool cgroup_enable(const char *controller);
 int cgroup_open_base(void);
 /* The base's cgroup.kill, open for writing: a "1" kills all that is below; or -1 with errno. */
 int cgroup_open_kill(void);
-/* Whether the base at `path` (as for openat) has a process that ends with the lease. */
-bool cgroup_has_fenced(int at, const char *path);
+/* Whether the base at `path` (as for openat) has a process that ends with the lease. With
+ * `suspended`, suspendable processes do not count. */
+bool cgroup_has_fenced(int at, const char *path, bool suspended);
 /* Kills those processes, one cgroup at a time, in the base that `directory` is a descriptor of.
  * False if it may have missed some. */
-bool cgroup_kill_fenced(int directory);
+bool cgroup_kill_fenced(int directory, bool suspended);
 
 /* Makes the cgroup for this start. Returns its descriptor, or -1 with errno. */
 int cgroup_make(const struct process *process);

@@ -548,6 +548,12 @@ bool spec_ends_with_lease(const Brood__ChildSpec *spec)
            spec->partition == BROOD__PARTITION_POLICY__AUTO;
 }
 
+Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec)
+{
+    bool holds = spec->partition == BROOD__PARTITION_POLICY__AUTO && spec_is_bound(spec);
+    return holds ? BROOD__PARTITION_POLICY__HOLD : spec->partition;
+}
+
 bool spec_uses_notify(const Brood__ChildSpec *spec)
 {
     return (spec->ready != NULL && spec->ready->type == BROOD__READY__TYPE__NOTIFY) ||

@@ -43,8 +43,10 @@ void spec_fill_defaults_in(Brood__ChildSpec *spec, ProtobufCAllocator *arena);
 bool spec_uses_notify(const Brood__ChildSpec *spec);
 /* Returns the name in entry `i` of `may_call`, borrowed, and sets `*supervisor`, for g_free. */
 const char *spec_callee(const Brood__ChildSpec *spec, size_t i, char **supervisor);
-/* Is the child killed when its node's lease ends (partition policy `fence`)? */
+/* Whether the process of an assignment is subject to the fence: `fence` or `auto`. */
 bool spec_ends_with_lease(const Brood__ChildSpec *spec);
+/* The policy of a new assignment: `auto` becomes `hold` for a child that is bound to its data. */
+Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec);
 
 bool spec_has_state_directory(const Brood__ChildSpec *spec);
 /* Does the child start only where its data is? See placement.bind_to_data. */

@@ -53,8 +53,9 @@ void process_report_unkillable(struct process *process)
     process->unkillable = true;
 }
 
-void guardian_set_deadline(uint64_t deadline_ms)
+void guardian_set_deadline(uint64_t deadline_ms, bool fence_suspended)
 {
+    (void)fence_suspended;
     (void)deadline_ms;
 }
 

@@ -38,7 +38,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'apart_from':[],'strategy':'spread',"
         "'same_node_as':null,'bind_to_data':null},"
-        "'partition':'fence','retain_ms':null,'channel':false,"
+        "'partition':'auto','retain_ms':null,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':null,"
         "'logs':{'max_bytes':10485760,'keep':5},'success_signals':[],'owner':null,"
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"

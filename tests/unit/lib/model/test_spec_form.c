@@ -28,7 +28,7 @@ START_TEST(the_canonical_form_omits_defaults)
         "'within_ms':60000},'ready':{'type':'exec','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'strategy':'spread'},"
-        "'partition':'fence','retries':null,'keep_runs':10,'channel':false,"
+        "'partition':'auto','retries':null,'keep_runs':10,'channel':false,"
         "'handoff_timeout_ms':5000,'limits':{},"
         "'logs':{'max_bytes':10485760,'keep':5}}");
     expect_same_form("{'name':'web','command':['a'],'health':{'port':'80'}}",
