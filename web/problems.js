@@ -139,8 +139,8 @@ const failedJob = (name) => ({
 
 function nodeProblem({code, subject, children, child_count: count}, store) {
   const lost = code === 'node_lost';
-  const state = lost ? (count === 1 ? 'is down' : 'are down') : 'may be down';
   const assigned = store.nodes.find((node) => node.name === subject)?.children > 0;
+  const state = lost && !assigned ? (count === 1 ? 'is down' : 'are down') : 'may be down';
   // A node that children wait for must not be forgotten by a quick click.
   const action = !lost || assigned ? {kind: 'confirm-dead', label: 'Confirm it is dead…'}
                                    : count === 0 && {kind: 'forget', label: 'Forget it…'};

@@ -156,8 +156,9 @@ const struct cli_option spec_options[] = {
     {"meta", 0, SPEC(field_pairs, "meta", "KEY=VALUE"), "Metadata entry (repeatable)"},
     {"description", 0, SPEC(field_text, "description", "TEXT"), "Free-form description"},
     {"partition", 0, SPEC(field_text, "partition", "POLICY"),
-     "What happens to the child if its node is cut off: fence (kill it, then start it elsewhere; "
-     "default), hold (keep it running) or overlap (keep it running and start a second process "
+     "What happens to the child if its node is cut off: auto (hold if it cannot move, else fence; "
+     "default), fence (kill it, then start it elsewhere), hold (keep it running) or overlap (keep "
+     "it running and start a second process "
      "elsewhere)"},
     {"shutdown", 0, SPEC(field_shutdown, "shutdown_ms", "DURATION"),
      "Time from the stop signal to SIGKILL; may be 0 or infinity (default: 5s)"},

@@ -8,6 +8,7 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
 
 #include <string.h>
@@ -122,10 +123,14 @@ static bool judge_node(const struct node_record *node, void *data)
     g_hash_table_insert(search->nodes, g_strdup(node->name), problem);
     if (problem != NULL) {
         problem->detail = state_and_reason(lost ? "lost" : "silent", node->reason);
-        problem->advice = lost ? g_strconcat("restart the node's agent; if the node is permanently "
-                                             "gone, run: brood nodes rm ",
-                                             node->name, NULL)
-                               : g_strdup("check the node's machine, network and agent");
+        if (!lost) problem->advice = g_strdup("check the node's machine, network and agent");
+        else if (state_node_may_run_children(search->state, node))
+            problem->advice =
+                g_strdup_printf("bring the node back; " ADVICE_CONFIRM_DEAD, node->name);
+        else
+            problem->advice = g_strconcat("restart the node's agent; if the node is permanently "
+                                          "gone, run: brood nodes rm ",
+                                          node->name, NULL);
     }
     return may_continue(search, node->name, 1);
 }
@@ -368,6 +373,13 @@ static bool judge_child(const struct child_record *child, void *data)
         return may_continue(search, child->name, 1);
     const char *node = missing_node_of(child), *code = code_of(search, child);
     Brood__ClusterProblem *cause = node != NULL ? g_hash_table_lookup(search->nodes, node) : NULL;
+    if (cause != NULL && cause->child_count == 0) {
+        /* Children that are still assigned to the node may be running there. */
+        g_autofree char *detail = cause->detail;
+        cause->detail =
+            g_strdup_printf("%s; children that %s down: ", detail,
+                            state_node_child_count(search->state, node) > 0 ? "may be" : "are");
+    }
     if (cause != NULL) add_child_name(cause, child->name);
     if (code != NULL) add_child(search, child, code);
     if (child->spec->scheduled) judge_scheduled_job(search, child);
@@ -418,7 +430,7 @@ static void name_children_in_detail(Brood__ClusterProblem *problem)
     g_autofree char *detail = problem->detail;
     g_autofree char *names = node_names_text(
         problem->children, MIN(problem->n_children, CHILDREN_IN_DETAIL), problem->child_count);
-    problem->detail = g_strconcat(detail, "; children that are down: ", names, NULL);
+    problem->detail = g_strconcat(detail, names, NULL);
 }
 
 static gboolean collect_count(void *code, void *count, void *counts)

@@ -130,8 +130,14 @@ def reboot(nodes, home):
     nodes.has_its_rows("rebooted", home)
 
 
-def node_loss_and_late_mount(nodes, home):
+def lose(nodes, home):
     nodes.power_off(home)
+    wait_until("it is held", lambda: f"confirm-dead {home}" in nodes.child(NAME)["reason"])
+    nodes.brood_does("nodes", "confirm-dead", home, "--reason", "it is off")
+
+
+def node_loss_and_late_mount(nodes, home):
+    lose(nodes, home)
     nodes.waits("lost", f"its data is on '{home}'", "(lost)", "--rebind")
     mount_point, data = nodes.cluster_directory(home), nodes.disk(home) / "data"
     mount_point.rename(data)
@@ -144,7 +150,7 @@ def node_loss_and_late_mount(nodes, home):
 
 
 def wiped_node(nodes, home):
-    nodes.power_off(home)
+    lose(nodes, home)
     nodes.waits("lost again", "(lost)")
     backup = pathlib.Path(nodes.directory, "backup.tar")
     call("tar", "-C", nodes.disk(home) / "data", "-cf", backup, ".")

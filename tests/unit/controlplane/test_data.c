@@ -75,6 +75,12 @@ static void start_on_n1(const char *fields)
     runs();
 }
 
+static void n1_dies(void)
+{
+    must(node_change("n1", NODE(LOST)));
+    must(node_change("n1", NODE(CONFIRM_DEAD)));
+}
+
 static Brood__Command *move(const char *node, bool rebind)
 {
     Brood__Command *command = child_request("db", BROOD__CHILD_REQUEST__KIND__MOVE, node);
@@ -126,7 +132,8 @@ END_TEST
 
 START_TEST(a_bound_child_waits_for_its_lost_node)
 {
-    start_on_n1(_i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY ",'partition':'overlap'");
+    start_on_n1(_i == 0 ? STATE_DIRECTORY ",'partition':'fence'"
+                        : STATE_DIRECTORY ",'partition':'overlap'");
     must(node_change("n1", NODE(LOST)));
     ck_waits("its data is on 'n1', which is unavailable (lost)");
     ck_waits("'brood move db --rebind'");
@@ -143,7 +150,7 @@ END_TEST
 START_TEST(a_reinstalled_node_counts_only_once_an_operator_accepts_it)
 {
     start_on_n1(STATE_DIRECTORY);
-    must(node_change("n1", NODE(LOST)));
+    n1_dies();
     if (_i == 1) {
         must(node_change("n1", NODE(REMOVE_NODE)));
         ck_waits("unavailable (removed)");
@@ -217,7 +224,8 @@ END_TEST
 START_TEST(a_rebind_can_be_cancelled_while_the_node_of_the_data_is_unavailable)
 {
     start_on_n1(STATE_DIRECTORY);
-    must(node_change("n1", _i == 0 ? NODE(LOST) : NODE(DRAIN)));
+    if (_i == 0) n1_dies();
+    else must(node_change("n1", NODE(DRAIN)));
     must(move("n2", true));
     must(move("n1", false));
     if (_i == 1) ends();
@@ -249,11 +257,11 @@ START_TEST(a_rebind_needs_the_right_to_deploy)
 }
 END_TEST
 
-START_TEST(binding_a_running_child_needs_no_restart)
+START_TEST(unbinding_restarts_a_child_but_binding_does_not)
 {
     start_on_n1(BOUND(true));
     put(BOUND(false));
-    ck_assert(!db()->want_down && child_binding(db()) == NULL);
+    ck_assert(db()->want_down && child_binding(db()) == NULL);
     must(move("n2", false));
     ends();
     ck_assert_str_eq(place(), "n2");
@@ -362,7 +370,7 @@ START_TEST(a_node_that_is_lost_before_its_first_report_may_have_data)
     add_node("n1", "a"), add_node("n2", "b");
     put(STATE_DIRECTORY);
     ck_assert_str_eq(place(), "n1");
-    must(node_change("n1", NODE(LOST)));
+    n1_dies();
     ck_waits("its data is on 'n1'");
 }
 END_TEST
@@ -407,7 +415,7 @@ START_TEST(a_replica_of_a_per_node_service_waits_on_a_reinstalled_node)
         "}]}"));
     round_at(0);
     must(report(state, "log-n1", CHILD(RUNNING), false));
-    must(node_change("n1", NODE(LOST)));
+    n1_dies();
     ck_assert_ptr_null(state_child(state, "log-n1"));
     must(register_node("n1", "another id", "another boot"));
     round_at(0);
@@ -532,6 +540,20 @@ static void ck_refused(Brood__Command *command, const char *words)
     apply_result_clear(&result);
 }
 
+START_TEST(a_bound_child_is_held_on_a_lost_node_until_its_death_is_confirmed)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(node_change("n1", NODE(LOST)));
+    ck_assert_str_eq(place(), "n1");
+    ck_refused(move("n2", true), "'brood nodes confirm-dead n1'");
+    ck_refused(node_change("n1", NODE(REMOVE_NODE)), "'brood nodes confirm-dead n1'");
+    ck_assert_int_eq(apply_code(state, register_node("n1", "another id", "boot")), FAULT_EXISTS);
+    must(node_change("n1", NODE(CONFIRM_DEAD)));
+    must(move("n2", true));
+    ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
 static const char *const counts[] = {"", "'count':1,", "'count':'per_node',"};
 
 START_TEST(a_count_that_would_rename_a_bound_child_is_rejected)
@@ -595,6 +617,7 @@ TCase *data_tests(void)
                         G_N_ELEMENTS(specs));
     tcase_add_loop_test(tests, a_bound_child_waits_for_its_lost_node, 0, 2);
     tcase_add_loop_test(tests, a_reinstalled_node_counts_only_once_an_operator_accepts_it, 0, 2);
+    tcase_add_test(tests, a_bound_child_is_held_on_a_lost_node_until_its_death_is_confirmed);
     tcase_add_test(tests, a_drain_stops_a_bound_child_until_the_undrain);
     tcase_add_test(tests, a_bound_child_ignores_a_set_aside_and_a_rebalance);
     tcase_add_test(tests, moving_a_bound_child_needs_rebind_and_uses_only_the_target);
@@ -604,7 +627,7 @@ TCase *data_tests(void)
                         0, 2);
     tcase_add_test(tests, a_rebind_can_be_cancelled_during_its_hand_off);
     tcase_add_test(tests, a_rebind_needs_the_right_to_deploy);
-    tcase_add_test(tests, binding_a_running_child_needs_no_restart);
+    tcase_add_test(tests, unbinding_restarts_a_child_but_binding_does_not);
     tcase_add_test(tests, a_child_does_not_return_to_deliberately_abandoned_data);
     tcase_add_test(tests, a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last);
     tcase_add_test(tests, a_new_constraint_does_not_move_a_bound_child);

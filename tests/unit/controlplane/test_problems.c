@@ -255,6 +255,8 @@ START_TEST(a_missing_node_names_the_children_that_are_down)
     run_child(state, "c", "n2");
     submit(NODE_CHANGE("n1", SILENT));
     ck_problems("node/n1=node_silent[a,b]");
+    message_autofree Brood__ClusterProblems *silent = find();
+    ck_assert(g_str_has_suffix(silent->items[0]->detail, "that may be down: a, b"));
     submit(NODE_CHANGE("n1", LOST));
     submit(assign(state, "a", "n2"));
     ck_problems("node/n1=node_lost[b] child/b=child_down");

@@ -272,9 +272,10 @@ START_TEST(a_held_child_waits_for_a_node_that_had_left)
     settle();
     ck_assert(placed("web", "n1"));
     ck_assert(!placed("db", "n1"));
-    Brood__NodeChange__Kind kind =
-        _i == 0 ? BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD : BROOD__NODE_CHANGE__KIND__REMOVE_NODE;
-    ck_assert_int_eq(apply_code(state, node_change("n2", kind)), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__REMOVE_NODE)),
+                     FAULT_CONFLICT);
+    ck_assert_int_eq(apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD)),
+                     FAULT_NONE);
     ck_assert(placed("db", "n1"));
 }
 END_TEST
@@ -478,7 +479,7 @@ Suite *suite_era(void)
     tcase_add_test(tests, a_stray_process_must_die_before_its_name_is_placed);
     tcase_add_test(tests, a_stray_process_counts_as_dead_when_its_node_is_lost);
     tcase_add_test(tests, a_held_child_that_is_made_again_waits_for_all_nodes);
-    tcase_add_loop_test(tests, a_held_child_waits_for_a_node_that_had_left, 0, 2);
+    tcase_add_test(tests, a_held_child_waits_for_a_node_that_had_left);
     tcase_add_test(tests, a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery);
     tcase_add_test(tests, an_unreported_exit_is_accepted_after_a_recovery);
     tcase_add_test(tests, an_agent_with_a_newer_index_raises_the_revision);

@@ -52,7 +52,9 @@ def test_a_held_child_restarts_without_a_lease_until_its_warden_is_replaced(clus
     pids = pathlib.Path(cluster.directory, "pids")
     command = ["/bin/sh", "-c", f"echo $$ $BROOD_FENCE >>{pids}; exec sleep 1000"]
     cluster.put({"name": "held", "partition": "hold", "command": command})
-    fenced = cluster.put({"name": "fenced", "command": ["/bin/sleep", "1000"]})
+    fenced = cluster.put(
+        {"name": "fenced", "partition": "fence", "command": ["/bin/sleep", "1000"]}
+    )
 
     def starts():
         text = pids.read_text() if pids.exists() else ""

@@ -87,7 +87,7 @@ def test_a_killed_runner_is_cleaned_up_once_and_before_the_next_start(cluster):
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_node_cleans_up_without_servers_after_the_fence_and_after_a_crash(cluster):
     cluster.disable_witnesses()
-    fenced = start(cluster, "fenced", shutdown_ms=0)
+    fenced = start(cluster, "fenced", partition="fence", shutdown_ms=0)
     held = start(cluster, "held", partition="hold", secrets={"KEY": "open-sesame"})
     cluster.wait_all_running(2)
     server = cluster.kill("server-1", signal.SIGSTOP)

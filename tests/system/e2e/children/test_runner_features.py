@@ -500,11 +500,13 @@ def test_the_fence_kills_hooks_of_every_kind(cluster):
     cluster.disable_witnesses()  # or the only node would not be declared lost
     kinds = ("before_start", "after_start", "stop", "after_stop")
     children = {
-        kind: Child(cluster, kind).put(shutdown_ms=-1, hooks={kind: witness(kind)})
+        kind: Child(cluster, kind).put(
+            partition="fence", shutdown_ms=-1, hooks={kind: witness(kind)}
+        )
         for kind in kinds
     }
     children["reload"] = Child(cluster, "reload").put(
-        shutdown_ms=-1, reload={"commands": witness("reload")}
+        partition="fence", shutdown_ms=-1, reload={"commands": witness("reload")}
     )
     for name, action in (("stop", "stop"), ("after_stop", "stop"), ("reload", "reload")):
         children[name].becomes("running")

@@ -173,7 +173,7 @@ def test_a_witness_hands_over_before_it_goes_down_with_the_only_server(cluster, 
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_the_only_node_vouches_for_itself_until_the_longest_outage_is_over(cluster):
     bound_s = 2 * lease_s(cluster)
-    pid = start_on(cluster, "n1", "db")
+    pid = start_on(cluster, "n1", "db", partition="fence")
     cluster.api("PATCH", "/v1/cluster", {"max_outage_ms": int(bound_s * 1000)})
     cluster.wait_settled()
     cluster.server(1).end()
