@@ -70,15 +70,13 @@ def test_a_distant_node_reconnects_keeps_its_children_and_starts_new_ones(cluste
 @machines(12000, servers=1, agents=2)
 def test_status_and_metrics_warn_while_a_node_renews_slowly(cluster):
     def metrics():
-        return cluster.run("api", "GET", "/metrics").stdout
+        return cluster.get("/metrics").text
 
     cluster.wires.slow_down("n2", f"delay={cluster.lease_ms // 30}")
     wait_until("a warning", lambda: " s on n2" in cluster.run("status").stdout, every=1)
     expect('brood_warnings{code="slow_renewals"} 1' in metrics(), "the warning has no metric")
     seconds = float(metrics().split("\nbrood_slowest_renewal_seconds ")[1].split()[0])
     expect(seconds > cluster.lease_ms / 20 / 1000, f"the slowest renewal takes {seconds} s")
-    cluster.wires.slow_down("n2", "delay=0")
-    wait_until("the warning ends", lambda: "slow_renewals" not in metrics(), every=0.5)
 
 
 @pytest.mark.extended

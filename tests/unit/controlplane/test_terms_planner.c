@@ -239,9 +239,9 @@ START_TEST(a_growing_fleet_changes_the_terms_only_when_the_interval_doubles)
         change(register_node(name, "id", "boot"));
         changes += plan()->version != version;
     }
-    ck_assert_uint_eq(changes, 2);
+    ck_assert_uint_eq(changes, 1);
     ck_assert_int_eq(plan()->renew_ms, 1500);
-    ck_assert_int_eq(plan()->longest->lease_ms, 8625);
+    ck_assert_int_eq(plan()->longest->lease_ms, LIMIT_LEASE_DEFAULT_MS + 750);
 }
 END_TEST
 

@@ -301,7 +301,7 @@ START_TEST(nothing_is_started_without_a_lease_and_all_that_waits_once_it_is_back
     want_up(s, "web"), expect(s, "report web starting");
     expect_reason(s, "web", "waiting for the node's lease to be renewed");
     want_up(s, "db"), expect(s, "report db starting");
-    lease_until(s, 3000), expect_nothing(s); /* too short for what dies with it */
+    lease_until(s, 2000), expect_nothing(s); /* too short for what dies with it */
     lease_until(s, 9000);
     expect(s, "start db 1.1; report db starting; start web 1.1; report web starting");
 }
