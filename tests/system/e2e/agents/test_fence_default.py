@@ -29,7 +29,7 @@ def test_a_child_outlives_the_lease_of_the_only_node_and_fails_over_once_there_a
         os.kill(agent, signal.SIGCONT)
     cluster.wait_all_running(3)
 
-    cluster.api("PATCH", "/v1/cluster", {"rebalance": ""})
+    cluster.api("PATCH", "/v1/cluster", {"rebalance": "on_request"})
     second = Agent(cluster, "n2", os.path.join(cluster.directory, "n2"), cluster.url()).start()
     try:
         wait_until("the second node joins", lambda: len(cluster.nodes()) == 2)
