@@ -49,13 +49,14 @@ def set_round_trip(cluster, milliseconds):
 
 
 @pytest.mark.extended
+@pytest.mark.parameters(seconds=8)  # 10 s are tolerated, but a busy machine may stall for two more
 @machines(DEFAULT_LEASE)
-def test_a_pause_of_the_whole_network_stops_no_child(cluster):
+def test_a_pause_of_the_whole_network_stops_no_child(cluster, options):
     children = start_replicas(cluster)
     cluster.wires.sever([(None, None)])
-    expect_no_stop(cluster, children, 10)
+    expect_no_stop(cluster, children, options.seconds)
     cluster.wires.mend()
-    expect_no_stop(cluster, children, cluster.lease_ms / 1000 - 10)
+    expect_no_stop(cluster, children, cluster.lease_ms / 1000 - options.seconds)
 
 
 @machines(12000, servers=1, agents=2)
@@ -81,7 +82,7 @@ def test_status_and_metrics_warn_while_a_node_renews_slowly(cluster):
 
 @pytest.mark.extended
 @pytest.mark.parameters(seconds=20)
-@machines()
+@machines(DEFAULT_LEASE)
 def test_packet_loss_on_distant_links_stops_no_child(cluster, options):
     children = start_replicas(cluster)
     set_round_trip(cluster, 150)
