@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from tests.lib.cluster import SHORT_LEASE_MS
-from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, wait_until
 from tests.lib.programs import Agent
 
 
@@ -17,19 +17,19 @@ def test_a_child_outlives_the_lease_of_the_only_node_and_fails_over_once_there_a
 
     web, db = put("web"), put("db", placement={"bind_to_data": True})
     strict = put("strict", partition="fence")
-    cluster.disable_witnesses()  # or the only node would not be declared lost
+    cluster.wait_settled()
 
     agent = cluster.kill("agent-n1", signal.SIGSTOP)
     try:
-        wait_until("web is held", lambda: "confirm-dead n1" in cluster.child("web")["reason"])
+        cluster.wait_state("web", "unknown")
         wait_until("the explicit fence applies", lambda: not process_alive(strict))
+        assert_stays("web outlives the lease", lambda: process_alive(web), cluster.lease_ms / 3000)
         refusal = cluster.api("PUT", "/v1/agents/n1", {"id": "new", "boot_id": "new"}, (409,))
         expect("confirm-dead" in refusal["detail"], f"the refusal of another machine: {refusal}")
     finally:
         os.kill(agent, signal.SIGCONT)
     cluster.wait_all_running(3)
 
-    cluster.api("PATCH", "/v1/cluster", {"rebalance": "on_request"})
     second = Agent(cluster, "n2", os.path.join(cluster.directory, "n2"), cluster.url()).start()
     try:
         wait_until("the second node joins", lambda: len(cluster.nodes()) == 2)
@@ -46,7 +46,7 @@ def test_a_child_outlives_the_lease_of_the_only_node_and_fails_over_once_there_a
             expect(done.returncode != 0 and "brood nodes confirm-dead n1" in said, said)
         wait_until("db has died with its node", lambda: not process_alive(db))
         cluster.api("POST", "/v1/nodes/n1/confirm-dead")
-        cluster.api("POST", "/v1/children/db/move", {"rebind": True}, (202,))
+        cluster.api("POST", "/v1/children/db/move", {"rebind": True})
         expect_equal(cluster.wait_state("db", "running")["node"], "n2", "the node of db")
     finally:
         second.stop()
