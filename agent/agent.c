@@ -37,11 +37,6 @@
 
 /* ---------------------------------------------------------------- the registration */
 
-struct described {
-    GPtrArray *children, *idle; /* Brood__LiveChild * */
-    uint64_t newest_index;
-};
-
 static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view)
 {
     Brood__LiveChild *child = message_new(&brood__live_child__descriptor);
@@ -52,27 +47,22 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
     return child;
 }
 
-static void describe_child(const struct supervisor_child_view *view, void *data)
-{
-    struct described *described = data;
-    if (view->live) g_ptr_array_add(described->children, live_child_new(view));
-    if (view->idle) g_ptr_array_add(described->idle, live_child_new(view));
-    described->newest_index = MAX(described->newest_index, view->epoch);
-}
-
 static void describe_children(const struct agent *agent, Brood__AgentRegistration *registration)
 {
-    struct described described = {.children = g_ptr_array_new(),
-                                  .idle = g_ptr_array_new(),
-                                  .newest_index = session_newest_index(agent->session)};
+    GPtrArray *children = g_ptr_array_new(), *idle = g_ptr_array_new();
+    uint64_t newest_index = session_newest_index(agent->session);
     Brood__AgentPast *past = registration->past = message_new(&brood__agent_past__descriptor);
-    supervisor_each(agent->supervisor, describe_child, &described);
-    registration->n_children = described.children->len;
-    registration->children = (Brood__LiveChild **)g_ptr_array_free(described.children, FALSE);
-    past->n_idle = described.idle->len;
-    past->idle = (Brood__LiveChild **)g_ptr_array_free(described.idle, FALSE);
+    EACH_LOCAL_CHILD (view, agent->supervisor) {
+        if (view->live) g_ptr_array_add(children, live_child_new(view));
+        if (view->idle) g_ptr_array_add(idle, live_child_new(view));
+        newest_index = MAX(newest_index, view->epoch);
+    }
+    registration->n_children = children->len;
+    registration->children = (Brood__LiveChild **)g_ptr_array_free(children, FALSE);
+    past->n_idle = idle->len;
+    past->idle = (Brood__LiveChild **)g_ptr_array_free(idle, FALSE);
     past->has_newest_index = TRUE;
-    past->newest_index = described.newest_index;
+    past->newest_index = newest_index;
 }
 
 static void describe_labels(Brood__AgentRegistration *registration, const char *const *labels)
@@ -245,22 +235,18 @@ static bool has_ended(const char *name, uint64_t epoch, void *data)
     return status == NULL || status->epoch > epoch || status->ended;
 }
 
-static void add_name(const struct supervisor_child_view *view, void *data)
-{
-    g_hash_table_add(data, g_strdup(view->name));
-}
-
 /* Removes old logs of children that are no longer here. */
 static void on_prune(void *data)
 {
     struct agent *agent = data;
     GHashTable *known = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    supervisor_each(agent->supervisor, add_name, known);
+    EACH_LOCAL_CHILD (view, agent->supervisor)
+        g_hash_table_add(known, g_strdup(view->name));
     logs_prune(agent->logs, known, OUTPUT_KEPT_S);
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS);
 }
 
-static void on_data_found(const char *name, void *data)
+static void report_child(const char *name, void *data)
 {
     agent_report(data, name);
 }
@@ -399,15 +385,10 @@ static char **blob_urls(void *data)
     return session_urls(agent->session, path);
 }
 
-static void on_prefetched(const char *name, void *data)
-{
-    agent_report(data, name);
-}
-
 static void open_artifacts(struct agent *agent)
 {
     struct artifact_needs_hooks hooks = {
-        .data = agent, .blob_urls = blob_urls, .prefetched = on_prefetched};
+        .data = agent, .blob_urls = blob_urls, .prefetched = report_child};
     agent->artifacts = artifact_needs_open(&agent->loop, agent->options, agent->supervisor, &hooks);
 }
 
@@ -470,7 +451,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     supervisor_set_calls_query(agent->supervisor, has_calls, agent);
     agent->reports = reports_new();
     agent->data_watch =
-        data_watch_open(&agent->loop, options->data_dir, agent->supervisor, on_data_found, agent);
+        data_watch_open(&agent->loop, options->data_dir, agent->supervisor, report_child, agent);
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     agent->launch = launch_new(options->name, options->data_dir);
     if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);

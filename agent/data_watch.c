@@ -1,7 +1,6 @@
 #include "agent/data_watch.h"
 #include "lib/base/files/directory_files.h"
 #include <fcntl.h>
-#include <string.h>
 
 #define SWEEP_MS 2000
 #define SWEEP_CHILDREN 64 /* so that an idle agent stays idle, however many children it has */
@@ -55,21 +54,17 @@ static void on_swept(uv_work_t *work, int status)
     free_if_unused(watch);
 }
 
-static void add_to_batch(const struct supervisor_child_view *view, void *data)
-{
-    struct data_watch *watch = data;
-    if (watch->batch->len < SWEEP_CHILDREN && view->status != NULL && view->status->has_pid &&
-        g_strcmp0(view->name, watch->after) > 0 &&
-        !g_hash_table_contains(watch->with_files, view->name))
-        g_ptr_array_add(watch->batch, g_strdup(view->name));
-}
-
 static void on_timer(uv_timer_t *timer)
 {
     struct data_watch *watch = timer->data;
     if (watch->batch != NULL) return; /* the disk is slow */
     watch->batch = g_ptr_array_new_with_free_func(g_free);
-    supervisor_each(watch->supervisor, add_to_batch, watch);
+    EACH_LOCAL_CHILD (view, watch->supervisor) {
+        if (watch->batch->len < SWEEP_CHILDREN && view->status != NULL && view->status->has_pid &&
+            g_strcmp0(view->name, watch->after) > 0 &&
+            !g_hash_table_contains(watch->with_files, view->name))
+            g_ptr_array_add(watch->batch, g_strdup(view->name));
+    }
     g_clear_pointer(&watch->after, g_free);
     if (watch->batch->len == SWEEP_CHILDREN)
         watch->after = g_strdup(watch->batch->pdata[SWEEP_CHILDREN - 1]);

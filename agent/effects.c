@@ -712,12 +712,6 @@ static void finish_turn(struct agent *agent)
 
 /* ---------------------------------------------------------------- all children */
 
-static void report_one(const struct supervisor_child_view *view, void *data)
-{
-    struct agent *agent = data;
-    if (view->status != NULL) put_recorded_report(agent, view->status);
-}
-
 void agent_save_again(void *data)
 {
     struct agent *agent = data;
@@ -738,7 +732,8 @@ void agent_save_again(void *data)
 
 static void report_all(struct agent *agent)
 {
-    supervisor_each(agent->supervisor, report_one, agent);
+    EACH_LOCAL_CHILD (view, agent->supervisor)
+        if (view->status != NULL) put_recorded_report(agent, view->status);
     session_report(agent->session, 0);
 }
 

@@ -5,26 +5,23 @@
 
 #define SWEEP_MS 250
 
-static void check_worker(const struct supervisor_child_view *view, void *data)
+void agent_sweep_idle(void *data)
 {
     static const Brood__OnDemand defaults = BROOD__ON_DEMAND__INIT;
     struct agent *agent = data;
-    if (view->spec == NULL || !view->spec->channel || view->status == NULL ||
-        supervisor_assignment(agent->supervisor, view->name)->key == NULL)
-        return;
-    agent_watch_idle(agent);
-    int64_t idle_ms = (view->spec->on_demand != NULL ? view->spec->on_demand : &defaults)->idle_ms;
-    if (idle_ms == 0 || !channel_take_idle(agent->channels, view->name, (uint64_t)idle_ms) ||
-        view->status->state != BROOD__CHILD_STATE__RUNNING)
-        return;
-    agent_report_idle(agent, view->status);
-}
-
-void agent_sweep_idle(void *data)
-{
-    struct agent *agent = data;
     agent->sweeps_idle = false;
-    supervisor_each(agent->supervisor, check_worker, agent);
+    EACH_LOCAL_CHILD (view, agent->supervisor) {
+        if (view->spec == NULL || !view->spec->channel || view->status == NULL ||
+            supervisor_assignment(agent->supervisor, view->name)->key == NULL)
+            continue;
+        agent_watch_idle(agent);
+        int64_t idle_ms =
+            (view->spec->on_demand != NULL ? view->spec->on_demand : &defaults)->idle_ms;
+        if (idle_ms == 0 || !channel_take_idle(agent->channels, view->name, (uint64_t)idle_ms) ||
+            view->status->state != BROOD__CHILD_STATE__RUNNING)
+            continue;
+        agent_report_idle(agent, view->status);
+    }
 }
 
 void agent_watch_idle(struct agent *agent)

@@ -27,13 +27,6 @@ void agent_on_left(bool reported, void *data)
     finish(agent);
 }
 
-static void find_state(const struct supervisor_child_view *view, void *found)
-{
-    if (view->status != NULL && view->status->handoff != NULL &&
-        view->status->handoff->state != NULL)
-        *(bool *)found = true;
-}
-
 void agent_leave_check(struct agent *agent)
 {
     if (!agent->stops_all || agent->finished || agent->reporting_leave ||
@@ -49,7 +42,11 @@ void agent_on_handed_over(void *data)
     struct agent *agent = data;
     g_message("all children have stopped; releasing the lease");
     bool has_states = false;
-    supervisor_each(agent->supervisor, find_state, &has_states);
+    EACH_LOCAL_CHILD (view, agent->supervisor) {
+        if (view->status != NULL && view->status->handoff != NULL &&
+            view->status->handoff->state != NULL)
+            has_states = true;
+    }
     bool waits = has_states && warden_link_delay_leave(agent->link, REPORT_STATES_MS, NULL);
     session_leave(agent->session, waits ? REPORT_STATES_MS : REPORT_MS);
 }

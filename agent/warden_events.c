@@ -382,11 +382,13 @@ static unsigned empty_cgroups(const char *base, unsigned depth)
 }
 
 /* Without cgroups: each child led a process group of its own, whose number is its pid. */
-static void kill_group(const struct supervisor_child_view *view, void *data)
+static unsigned kill_groups(const struct supervisor *supervisor)
 {
-    unsigned *left = data;
-    if (view->status == NULL || !view->status->has_pid || view->status->pid <= 1) return;
-    if (kill(-view->status->pid, SIGKILL) == 0) *left += 1;
+    unsigned left = 0;
+    EACH_LOCAL_CHILD (view, supervisor)
+        if (view->status != NULL && view->status->has_pid && view->status->pid > 1)
+            left += kill(-view->status->pid, SIGKILL) == 0;
+    return left;
 }
 
 bool agent_empty_leftovers(struct agent *agent)
@@ -396,7 +398,7 @@ bool agent_empty_leftovers(struct agent *agent)
         unsigned left = 0;
         if (!agent->weak && agent->cgroup[0] != '\0')
             left = empty_cgroups(agent->cgroup, CGROUP_DEPTH);
-        else supervisor_each(agent->supervisor, kill_group, &left);
+        else left = kill_groups(agent->supervisor);
         if (left == 0) return true;
         if (clock_boot_ms() >= end_ms) return false;
         g_usleep(EMPTY_STEP_MS * 1000);

@@ -232,20 +232,15 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
     result->grant->n_servers = g_strv_length(result->grant->servers);
 }
 
-static bool assume_if_unknown(const struct node_record *node, void *data)
-{
-    struct leader_loop *loop = data;
-    if (lacks_lease(loop, node))
-        leases_assume(loop->leases, node->name, node->session, clock_boot_ms());
-    return true;
-}
-
 /* A new leader cannot know what the former one granted last, so it treats every lease as granted
  * now. */
 static void hold_off(struct leader_loop *loop)
 {
     lock_leases(loop);
-    state_each_node(shared_state_peek(loop->state), NULL, assume_if_unknown, loop);
+    EACH_NODE (node, shared_state_peek(loop->state), NULL) {
+        if (lacks_lease(loop, node))
+            leases_assume(loop->leases, node->name, node->session, clock_boot_ms());
+    }
     shared_state_unlock(loop->state);
 }
 

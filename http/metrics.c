@@ -87,22 +87,6 @@ static void append_audit(GString *out, struct audit *audit)
                  "Audit log lines dropped because the journal was too slow.", counts.dropped);
 }
 
-struct tally {
-    const struct state *state;
-    GHashTable *nodes; /* static name → count */
-    uint64_t aside;
-};
-
-static bool tally_node(const struct node_record *node, void *data)
-{
-    struct tally *tally = data;
-    gpointer name = (gpointer)state_node_state_name(tally->state, node);
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(tally->nodes, name));
-    g_hash_table_insert(tally->nodes, name, GSIZE_TO_POINTER(count + 1));
-    tally->aside += node->aside_reason != NULL;
-    return true;
-}
-
 struct alarm_counts {
     GHashTable *by_code; /* static code → count */
     uint64_t server;     /* only the alarms about this server; 0: all */
@@ -186,15 +170,19 @@ static void append_counts(GString *out, struct request *request)
 {
     static const char *const node_states[] = {"ready",   "silent",  "lost", "draining",
                                               "drained", "leaving", "left"};
-    g_autoptr(GHashTable) nodes = g_hash_table_new(g_str_hash, g_str_equal);
-    struct tally tally = {.nodes = nodes};
+    size_t nodes[G_N_ELEMENTS(node_states)] = {0}, aside = 0;
     size_t children[CHILD_STATES];
 
-    tally.state = request_read_lock(request);
-    state_child_counts(tally.state, children, G_N_ELEMENTS(children));
-    state_each_node(tally.state, NULL, tally_node, &tally);
+    const struct state *locked = request_read_lock(request);
+    state_child_counts(locked, children, G_N_ELEMENTS(children));
+    EACH_NODE (node, locked, NULL) {
+        const char *name = state_node_state_name(locked, node);
+        for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++)
+            nodes[i] += strcmp(name, node_states[i]) == 0;
+        aside += node->aside_reason != NULL;
+    }
     struct tls_identity agent =
-        agent_certificates_first(request->thread->server->agent_certificates, tally.state);
+        agent_certificates_first(request->thread->server->agent_certificates, locked);
     request_read_unlock(request);
     if (agent.role != TLS_NOBODY) {
         append_value(out, "brood_agent_certificate_expiry_timestamp_seconds", "gauge",
@@ -207,15 +195,12 @@ static void append_counts(GString *out, struct request *request)
                                render_child_state((Brood__ChildState)state), children[state]);
     }
     append_head(out, "brood_nodes", "gauge", "Nodes by state.");
-    for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++) {
-        g_string_append_printf(
-            out, "brood_nodes{state=\"%s\"} %zu\n", node_states[i],
-            GPOINTER_TO_SIZE(g_hash_table_lookup(nodes, (gpointer)node_states[i])));
-    }
+    for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++)
+        g_string_append_printf(out, "brood_nodes{state=\"%s\"} %zu\n", node_states[i], nodes[i]);
     append_value(out, "brood_nodes_set_aside", "gauge",
                  "Nodes set aside because they were lost repeatedly, their agent hangs, or "
                  "children fail only there.",
-                 tally.aside);
+                 aside);
 }
 
 /* Without labels, because a token that may read the metrics need not be allowed to list tokens. */
@@ -447,39 +432,30 @@ static void append_services(GString *out, struct request *request)
 
 /* ------------------------------------------------------------------ deployments */
 
-struct deployment_metrics {
-    GString *steps, *done; /* a metric's lines must be contiguous */
-    unsigned running, paused, awaiting_promotion;
-};
-
-static bool write_deployment(const struct deployment *deployment, void *data)
-{
-    struct deployment_metrics *metrics = data;
-    const Brood__Deployment *head = deployment->head;
-    if (head->state == DEPLOYMENT(RUNNING)) metrics->running++;
-    else if (head->awaits_promotion) metrics->awaiting_promotion++;
-    else metrics->paused++;
-    g_autofree char *labels = g_strdup_printf("{id=\"%s\",supervisor=\"%s\"}", head->id,
-                                              head->supervisor != NULL ? head->supervisor : "");
-    g_string_append_printf(metrics->steps, "brood_deployment_steps%s %zu\n", labels,
-                           deployment->step_count);
-    g_string_append_printf(metrics->done, "brood_deployment_steps_done%s %zu\n", labels,
-                           deployment->by_state[STEP(DONE)]);
-    return true;
-}
-
 static void append_deployments(GString *out, struct request *request)
 {
+    /* A metric's lines must be contiguous. */
     g_autoptr(GString) steps = g_string_new(NULL), done = g_string_new(NULL);
-    struct deployment_metrics metrics = {.steps = steps, .done = done};
-    state_each_active_deployment(request_read_lock(request), write_deployment, &metrics);
+    unsigned running = 0, paused = 0, awaiting_promotion = 0;
+    EACH_ACTIVE_DEPLOYMENT (deployment, request_read_lock(request)) {
+        const Brood__Deployment *head = deployment->head;
+        if (head->state == DEPLOYMENT(RUNNING)) running++;
+        else if (head->awaits_promotion) awaiting_promotion++;
+        else paused++;
+        g_autofree char *labels = g_strdup_printf("{id=\"%s\",supervisor=\"%s\"}", head->id,
+                                                  head->supervisor != NULL ? head->supervisor : "");
+        g_string_append_printf(steps, "brood_deployment_steps%s %zu\n", labels,
+                               deployment->step_count);
+        g_string_append_printf(done, "brood_deployment_steps_done%s %zu\n", labels,
+                               deployment->by_state[STEP(DONE)]);
+    }
     request_read_unlock(request);
     append_head(out, "brood_deployments", "gauge", "Deployments that have not ended, by state.");
     g_string_append_printf(out,
                            "brood_deployments{state=\"running\"} %u\n"
                            "brood_deployments{state=\"paused\"} %u\n"
                            "brood_deployments{state=\"awaiting_promotion\"} %u\n",
-                           metrics.running, metrics.paused, metrics.awaiting_promotion);
+                           running, paused, awaiting_promotion);
     append_head(out, "brood_deployment_steps", "gauge",
                 "Steps of a deployment that has not ended.");
     g_string_append(out, steps->str);
@@ -503,12 +479,6 @@ static const struct {
     {"brood_job_missed_total", "counter", "Scheduled runs that were missed."},
 };
 
-static bool collect_child(const struct child_record *child, void *children)
-{
-    g_ptr_array_add(children, child_ref(child));
-    return true;
-}
-
 static void write_schedule(const struct child_record *child, GString *const *lines)
 {
     const Brood__ScheduleRecord *record = child->rare->schedule;
@@ -528,9 +498,8 @@ static void write_schedule(const struct child_record *child, GString *const *lin
 
 static void append_schedules(GString *out, struct request *request)
 {
-    g_autoptr(GPtrArray) jobs = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     GString *lines[G_N_ELEMENTS(schedule_metrics)];
-    state_each_scheduled(request_read_lock(request), collect_child, jobs);
+    g_autoptr(GPtrArray) jobs = children_collect(walk_scheduled(request_read_lock(request)));
     request_read_unlock(request);
     for (size_t i = 0; i < G_N_ELEMENTS(lines); i++)
         lines[i] = g_string_new(NULL);
@@ -549,12 +518,6 @@ static void append_schedules(GString *out, struct request *request)
 /* Children per hold of the read lock. */
 #define WRITTEN_AT_ONCE 1000
 
-struct child_metrics {
-    GString *up, *restarts, *failed; /* a metric's lines must be contiguous */
-    char *after;
-    size_t written;
-};
-
 /* Jobs, stopped children and completed children are neither up nor down. */
 static bool is_wanted(const struct child_record *child)
 {
@@ -562,40 +525,36 @@ static bool is_wanted(const struct child_record *child)
            child->state != BROOD__CHILD_STATE__COMPLETED && !spec_is_job(child->spec);
 }
 
-static bool write_child(const struct child_record *child, void *data)
-{
-    struct child_metrics *metrics = data;
-    const char *supervisor = child->spec->supervisor;
-
-    if (is_wanted(child)) {
-        g_string_append_printf(metrics->up, "brood_child_up{name=\"%s\",supervisor=\"%s\"} %d\n",
-                               child->name, supervisor,
-                               child->state == BROOD__CHILD_STATE__RUNNING);
-    }
-    if (spec_is_job(child->spec)) {
-        g_string_append_printf(metrics->failed,
-                               "brood_job_failed{name=\"%s\",supervisor=\"%s\"} %d\n", child->name,
-                               supervisor, child->rare->failed_run != 0);
-    }
-    g_string_append_printf(metrics->restarts,
-                           "brood_child_restarts_total{name=\"%s\",supervisor=\"%s\"} %u\n",
-                           child->name, supervisor, child_restarts(child));
-    if (++metrics->written < WRITTEN_AT_ONCE) return true;
-    g_free(metrics->after);
-    metrics->after = g_strdup(child->name);
-    return false;
-}
-
 static void append_children(GString *out, struct request *request)
 {
-    struct child_metrics metrics = {
-        .up = g_string_new(NULL), .restarts = g_string_new(NULL), .failed = g_string_new(NULL)};
-
+    /* A metric's lines must be contiguous. */
+    g_autoptr(GString) up = g_string_new(NULL), restarts = g_string_new(NULL),
+                       failed = g_string_new(NULL);
+    char *resume = NULL;
     do {
-        metrics.written = 0;
-        state_each_child(request_read_lock(request), metrics.after, write_child, &metrics);
+        g_autofree char *after = g_steal_pointer(&resume);
+        size_t written = 0;
+        EACH_CHILD (child, walk_children(request_read_lock(request), after)) {
+            const char *supervisor = child->spec->supervisor;
+            if (is_wanted(child)) {
+                g_string_append_printf(up, "brood_child_up{name=\"%s\",supervisor=\"%s\"} %d\n",
+                                       child->name, supervisor,
+                                       child->state == BROOD__CHILD_STATE__RUNNING);
+            }
+            if (spec_is_job(child->spec)) {
+                g_string_append_printf(failed,
+                                       "brood_job_failed{name=\"%s\",supervisor=\"%s\"} %d\n",
+                                       child->name, supervisor, child->rare->failed_run != 0);
+            }
+            g_string_append_printf(restarts,
+                                   "brood_child_restarts_total{name=\"%s\",supervisor=\"%s\"} %u\n",
+                                   child->name, supervisor, child_restarts(child));
+            if (++written < WRITTEN_AT_ONCE) continue;
+            resume = g_strdup(child->name);
+            break;
+        }
         request_read_unlock(request);
-    } while (metrics.written == WRITTEN_AT_ONCE);
+    } while (resume != NULL);
     g_string_append_printf(
         out,
         "# HELP brood_child_up 1 while a child that should run is running, 0 while it is not.\n"
@@ -607,11 +566,7 @@ static void append_children(GString *out, struct request *request)
         "is dismissed.\n"
         "# TYPE brood_job_failed gauge\n"
         "%s",
-        metrics.up->str, metrics.restarts->str, metrics.failed->str);
-    g_string_free(metrics.failed, TRUE);
-    g_string_free(metrics.up, TRUE);
-    g_string_free(metrics.restarts, TRUE);
-    g_free(metrics.after);
+        up->str, restarts->str, failed->str);
 }
 
 void metrics_get(struct request *request)

@@ -96,5 +96,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/state_store.c \
 	raft_fsm/store/tokens.c raft_fsm/store/tokens.h \
 	raft_fsm/store/waiting_moves.c raft_fsm/store/waiting_moves.h \
+	raft_fsm/store/walk.h \
 	raft_fsm/store/workload.c raft_fsm/store/workload.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

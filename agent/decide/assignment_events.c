@@ -20,22 +20,6 @@ static void add_disown(struct assignment_events *batch, const char *name, uint64
     g_array_append_val(batch->events, event);
 }
 
-struct missing {
-    struct assignment_events *batch;
-    GHashTable *wanted; /* name → Brood__Assignment */
-};
-
-static void disown_missing(const struct supervisor_child_view *view, void *data)
-{
-    const struct missing *missing = data;
-    const Brood__Assignment *assignment = g_hash_table_lookup(missing->wanted, view->name);
-    /* For a child that is already being killed, only its queued next epoch matters. */
-    uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
-    if (epoch == 0 || (assignment != NULL && assignment->epoch == epoch)) return;
-    if (view->conflict && assignment == NULL) return;
-    add_disown(missing->batch, view->name, epoch);
-}
-
 static bool is_usable(const Brood__Assignment *assignment)
 {
     return assignment->spec != NULL && assignment->spec->name != NULL;
@@ -50,8 +34,14 @@ static void disown_what_is_missing(struct assignment_events *batch,
         Brood__Assignment *assignment = response->assignments[i];
         if (is_usable(assignment)) g_hash_table_insert(wanted, assignment->spec->name, assignment);
     }
-    struct missing missing = {.batch = batch, .wanted = wanted};
-    supervisor_each(supervisor, disown_missing, &missing);
+    EACH_LOCAL_CHILD (view, supervisor) {
+        const Brood__Assignment *assignment = g_hash_table_lookup(wanted, view->name);
+        /* For a child that is already being killed, only its queued next epoch matters. */
+        uint64_t epoch = view->disowned ? view->next_epoch : view->epoch;
+        if (epoch == 0 || (assignment != NULL && assignment->epoch == epoch)) continue;
+        if (view->conflict && assignment == NULL) continue;
+        add_disown(batch, view->name, epoch);
+    }
 }
 
 static void add_wanted(struct assignment_events *batch, const Brood__Assignments *response,

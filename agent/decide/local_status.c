@@ -66,7 +66,7 @@ static Brood__LocalWatchdog *describe_watchdog(const struct warden_watchdog *wat
     return local;
 }
 
-static void add_child(const struct supervisor_child_view *view, void *children)
+static void add_child(const struct supervisor_child_view *view, GPtrArray *children)
 {
     Brood__LocalChild child = BROOD__LOCAL_CHILD__INIT;
     if (view->disowned) {
@@ -91,7 +91,8 @@ Brood__LocalStatus *local_status_new(const struct local_status_input *input, uin
     status->lease = describe_lease(input, now_ms);
     status->watchdog = describe_watchdog(&input->watchdog);
     if (input->terms != NULL) describe_witnesses(status, input, now_ms);
-    supervisor_each(input->supervisor, add_child, children);
+    EACH_LOCAL_CHILD (view, input->supervisor)
+        add_child(view, children);
     status->children = (Brood__LocalChild **)g_ptr_array_steal(children, &status->n_children);
     return status;
 }

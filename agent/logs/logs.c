@@ -10,7 +10,6 @@
 #include "lib/base/fail_errno.h"
 #include "lib/model/limits.h"
 #include <errno.h>
-#include <inttypes.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>

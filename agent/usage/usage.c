@@ -50,9 +50,8 @@ static void free_job(struct job *job)
     g_free(job);
 }
 
-static void add_target(const struct supervisor_child_view *view, void *data)
+static void add_target(const struct supervisor_child_view *view, struct job *job)
 {
-    struct job *job = data;
     struct usage_child child;
     if (!describe_child(view, &child)) return;
     struct sampler_target target = {
@@ -94,31 +93,22 @@ static void on_timer(uv_timer_t *timer)
     struct job *job = g_steal_pointer(&usage->job);
     if (job == NULL) return; /* the previous round has not finished */
     job->targets = g_array_new(FALSE, FALSE, sizeof(struct sampler_target));
-    supervisor_each(usage->supervisor, add_target, job);
+    EACH_LOCAL_CHILD (view, usage->supervisor)
+        add_target(view, job);
     job_pool_submit(usage->pool, run_round, on_round_done, job);
 }
 
 /* ---------------------------------------------------------------- reports */
 
-struct listing {
-    const char *name; /* NULL: all */
-    GArray *children; /* struct usage_child */
-};
-
-static void add_child(const struct supervisor_child_view *view, void *data)
-{
-    struct listing *listing = data;
-    struct usage_child child;
-    if ((listing->name == NULL || strcmp(listing->name, view->name) == 0) &&
-        describe_child(view, &child))
-        g_array_append_val(listing->children, child);
-}
-
 static GArray *list_children(const struct usage *usage, const char *name)
 {
-    struct listing listing = {name, g_array_new(FALSE, FALSE, sizeof(struct usage_child))};
-    supervisor_each(usage->supervisor, add_child, &listing);
-    return listing.children;
+    GArray *children = g_array_new(FALSE, FALSE, sizeof(struct usage_child));
+    EACH_LOCAL_CHILD (view, usage->supervisor) {
+        struct usage_child child;
+        if ((name == NULL || strcmp(name, view->name) == 0) && describe_child(view, &child))
+            g_array_append_val(children, child);
+    }
+    return children;
 }
 
 Brood__Usage *usage_report(const struct usage *usage, const char *name, bool with_history)

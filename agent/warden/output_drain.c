@@ -2,7 +2,6 @@
 #include "agent/warden/link.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/warden_log.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>

@@ -13,7 +13,6 @@
 #include <glib/gstdio.h>
 #include <raft.h>
 #include <raft/uv.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

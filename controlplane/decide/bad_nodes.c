@@ -13,64 +13,53 @@ struct evaluation {
     GHashTable *failed;  /* children that failed recently → on how many nodes */
 };
 
-/* The evidence against one node. */
-struct evidence {
-    const struct evaluation *evaluation;
-    const char *node;
-    unsigned children;
-    const char *supervisor; /* of the first of them */
-    bool is_shared;         /* their supervisors differ */
-    GString *names;         /* of some of them; NULL: they are only counted */
-};
-
-static void count_failure(const char *name, uint32_t points, uint64_t since_ms, void *data)
+static void count_failures(struct evaluation *evaluation, const char *node)
 {
-    struct evaluation *evaluation = data;
-    (void)since_ms;
-    if (points < BAD_NODE_POINTS) return;
-    size_t nodes = GPOINTER_TO_SIZE(g_hash_table_lookup(evaluation->failed, name));
-    g_hash_table_insert(evaluation->failed, (void *)name, GSIZE_TO_POINTER(nodes + 1));
+    for (struct penalty_cursor at = {0};
+         state_next_penalty(evaluation->state, node, evaluation->at_ms, &at);) {
+        if (at.points < BAD_NODE_POINTS) continue;
+        size_t nodes = GPOINTER_TO_SIZE(g_hash_table_lookup(evaluation->failed, at.child));
+        g_hash_table_insert(evaluation->failed, (void *)at.child, GSIZE_TO_POINTER(nodes + 1));
+    }
 }
 
-/* Counts a child that failed only here, and has since run elsewhere without a crash. A failure on
+/* Whether the child failed only here, and has since run elsewhere without a crash. A failure on
  * several nodes points to the child or to a shared dependency instead. */
-static void weigh(const char *name, uint32_t points, uint64_t since_ms, void *data)
+static bool is_evidence(const struct evaluation *evaluation, const char *node,
+                        const struct child_record *child, const struct penalty_cursor *penalty)
 {
-    struct evidence *evidence = data;
-    const struct child_record *child = state_child(evidence->evaluation->state, name);
-    bool runs_elsewhere = child != NULL && child->node != NULL &&
-                          strcmp(child->node, evidence->node) != 0 &&
+    bool runs_elsewhere = child->node != NULL && strcmp(child->node, node) != 0 &&
                           child->state == BROOD__CHILD_STATE__RUNNING && child->incarnation == 1;
-    if (!runs_elsewhere || points < BAD_NODE_POINTS || since_ms < BAD_NODE_PROOF_MS ||
-        GPOINTER_TO_SIZE(g_hash_table_lookup(evidence->evaluation->failed, name)) > 1) {
-        return;
-    }
-    if (evidence->names != NULL && evidence->children < BAD_NODE_CHILDREN)
-        g_string_append_printf(evidence->names, "%s'%s'", evidence->children > 0 ? ", " : "", name);
-    evidence->children += 1;
-    if (evidence->supervisor == NULL) evidence->supervisor = child->spec->supervisor;
-    else if (strcmp(evidence->supervisor, child->spec->supervisor) != 0) evidence->is_shared = true;
+    return runs_elsewhere && penalty->points >= BAD_NODE_POINTS &&
+           penalty->since_ms >= BAD_NODE_PROOF_MS &&
+           GPOINTER_TO_SIZE(g_hash_table_lookup(evaluation->failed, child->name)) <= 1;
 }
 
 static bool has_all_children(const struct state *state, const char *supervisor)
 {
-    struct supervisor_counts counts = state_supervisor_counts(state, supervisor);
-    size_t children = 0;
-    for (size_t i = 0; i < G_N_ELEMENTS(counts.by_state); i++)
-        children += counts.by_state[i];
-    return children == state_child_count(state);
+    return state_supervisor_counts(state, supervisor).specs == state_child_count(state);
 }
 
 /* Evidence from a single supervisor does not count; otherwise one team could make a node
- * unavailable to all others. */
+ * unavailable to all others. Appends some of the children to `names`, unless that is NULL. */
 static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node,
                                GString *names)
 {
-    struct evidence evidence = {.evaluation = evaluation, .node = node->name, .names = names};
-    state_each_penalty(evaluation->state, node->name, evaluation->at_ms, weigh, &evidence);
-    if (evidence.children == 0) return 0;
-    bool counts = evidence.is_shared || has_all_children(evaluation->state, evidence.supervisor);
-    return counts ? evidence.children : 0;
+    const struct state *state = evaluation->state;
+    unsigned children = 0;
+    const char *supervisor = NULL; /* of the first of them */
+    bool is_shared = false;        /* their supervisors differ */
+    for (struct penalty_cursor at = {0};
+         state_next_penalty(state, node->name, evaluation->at_ms, &at);) {
+        const struct child_record *child = state_child(state, at.child);
+        if (child == NULL || !is_evidence(evaluation, node->name, child, &at)) continue;
+        if (names != NULL && children < BAD_NODE_CHILDREN)
+            g_string_append_printf(names, "%s'%s'", children > 0 ? ", " : "", child->name);
+        children += 1;
+        if (supervisor == NULL) supervisor = child->spec->supervisor;
+        else if (strcmp(supervisor, child->spec->supervisor) != 0) is_shared = true;
+    }
+    return children > 0 && (is_shared || has_all_children(state, supervisor)) ? children : 0;
 }
 
 static void evaluate(struct evaluation *evaluation, const struct node_record *node)
@@ -107,8 +96,7 @@ void bad_nodes_evaluate(const struct state *state, uint64_t at_ms, GPtrArray *co
     struct evaluation evaluation = {.state = state, .at_ms = at_ms, .commands = commands};
     evaluation.failed = g_hash_table_new(g_str_hash, g_str_equal);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (at.has_penalties)
-            state_each_penalty(state, at.node->name, at_ms, count_failure, &evaluation);
+        if (at.has_penalties) count_failures(&evaluation, at.node->name);
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         if (at.node->state != BROOD__NODE_STATE__NODE_READY) continue;
         evaluation.ready += 1;

@@ -11,8 +11,7 @@
 struct round {
     uint64_t at_ms;
     zone_loader load_zone;
-    GHashTable *zones; /* name → GTimeZone * */
-    GPtrArray *items;
+    GHashTable *zones;    /* name → GTimeZone * */
     unsigned evaluations; /* of cron expressions */
 };
 
@@ -115,26 +114,23 @@ static void evaluate(struct round *round, const struct child_record *child,
     else item->utc_offset_s = utc_offset_s(&calendar, item->next_due_at);
 }
 
-static bool visit(const struct child_record *child, void *data)
-{
-    struct round *round = data;
-    if (schedule_wake_at_ms(child) > round->at_ms) return false;
-    Brood__AdvanceSchedules__Item *item = message_new(&brood__advance_schedules__item__descriptor);
-    item->name = g_strdup(child->name);
-    item->version = child->rare->schedule->version;
-    evaluate(round, child, item);
-    g_ptr_array_add(round->items, item);
-    return round->items->len < ITEMS_MAX && round->evaluations < EVALUATIONS_MAX;
-}
-
 void due_times_step(const struct state *state, uint64_t at_ms, zone_loader load_zone,
                     GPtrArray *commands)
 {
     g_autoptr(GHashTable) zones =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_time_zone_unref);
     g_autoptr(GPtrArray) items = g_ptr_array_new();
-    struct round round = {.at_ms = at_ms, .load_zone = load_zone, .zones = zones, .items = items};
-    state_each_scheduled(state, visit, &round);
+    struct round round = {.at_ms = at_ms, .load_zone = load_zone, .zones = zones};
+    EACH_CHILD (child, walk_scheduled(state)) {
+        if (schedule_wake_at_ms(child) > at_ms) break;
+        Brood__AdvanceSchedules__Item *item =
+            message_new(&brood__advance_schedules__item__descriptor);
+        item->name = g_strdup(child->name);
+        item->version = child->rare->schedule->version;
+        evaluate(&round, child, item);
+        g_ptr_array_add(items, item);
+        if (items->len >= ITEMS_MAX || round.evaluations >= EVALUATIONS_MAX) break;
+    }
     if (items->len == 0) return;
     Brood__AdvanceSchedules *advance =
         commands_add(commands, BROOD__COMMAND__KIND_ADVANCE_SCHEDULES)->advance_schedules;

@@ -64,27 +64,6 @@ static void set_due(struct name_leases *leases, struct lease *lease, uint64_t du
     g_tree_insert(leases->due, lease, lease);
 }
 
-struct tick {
-    struct name_leases *leases;
-    uint64_t now_ms; /* excluding the gaps between ticks */
-};
-
-static bool note_refresh(const struct name_record *record, uint64_t refreshed_index, void *data)
-{
-    const struct tick *tick = data;
-    struct name_leases *leases = tick->leases;
-    struct lease *lease = g_hash_table_lookup(leases->by_name, record->name);
-    if (lease == NULL) {
-        lease = g_new0(struct lease, 1);
-        lease->name = g_strdup(record->name);
-        g_hash_table_insert(leases->by_name, lease->name, lease);
-    }
-    lease->refreshed_index = refreshed_index;
-    set_due(leases, lease, tick->now_ms + (uint64_t)record->spec->ttl_ms);
-    leases->seen_index = refreshed_index;
-    return true;
-}
-
 static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
 {
     Brood__ExpireNames__Item *item = message_new(&brood__expire_names__item__descriptor);
@@ -100,13 +79,24 @@ void name_leases_tick(struct name_leases *leases, const struct state *state, uin
     uint64_t gap_ms = leases->ticked_ms != 0 ? now_ms - leases->ticked_ms : 0;
     if (gap_ms > JUMP_MS) leases->late_ms += gap_ms;
     leases->ticked_ms = now_ms;
-    struct tick tick = {.leases = leases, .now_ms = now_ms - leases->late_ms};
-    state_each_refreshed(state, leases->seen_index, note_refresh, &tick);
+    uint64_t counted_ms = now_ms - leases->late_ms; /* excluding the gaps between ticks */
+    EACH_REFRESH (refresh, state, leases->seen_index) {
+        const struct name_record *record = refresh->record;
+        struct lease *lease = g_hash_table_lookup(leases->by_name, record->name);
+        if (lease == NULL) {
+            lease = g_new0(struct lease, 1);
+            lease->name = g_strdup(record->name);
+            g_hash_table_insert(leases->by_name, lease->name, lease);
+        }
+        lease->refreshed_index = refresh->index;
+        set_due(leases, lease, counted_ms + (uint64_t)record->spec->ttl_ms);
+        leases->seen_index = refresh->index;
+    }
     Brood__Command *command = NULL;
     for (;;) {
         GTreeNode *first = g_tree_node_first(leases->due);
         struct lease *lease = first != NULL ? g_tree_node_key(first) : NULL;
-        if (lease == NULL || lease->due_ms > tick.now_ms) break;
+        if (lease == NULL || lease->due_ms > counted_ms) break;
         if (state_name(state, lease->name) == NULL) { /* deleted, or already expired */
             g_tree_remove(leases->due, lease);
             g_hash_table_remove(leases->by_name, lease->name);
@@ -114,6 +104,6 @@ void name_leases_tick(struct name_leases *leases, const struct state *state, uin
         }
         if (command == NULL) command = commands_add(commands, BROOD__COMMAND__KIND_EXPIRE_NAMES);
         add_item(command->expire_names, lease);
-        set_due(leases, lease, tick.now_ms + TRY_AGAIN_MS);
+        set_due(leases, lease, counted_ms + TRY_AGAIN_MS);
     }
 }

@@ -112,9 +112,8 @@ void problem_search_add_alarm(struct problem_search *search, const Brood__Alarm 
     problem->advice = g_strdup(alarm->advice != NULL ? alarm->advice : "brood cluster");
 }
 
-static bool judge_node(const struct node_record *node, void *data)
+static bool judge_node(const struct node_record *node, struct problem_search *search)
 {
-    struct problem_search *search = data;
     bool lost = node->state == BROOD__NODE_STATE__NODE_LOST;
     if (!lost && node->state != BROOD__NODE_STATE__NODE_SILENT)
         return may_continue(search, node->name, 1);
@@ -145,23 +144,21 @@ static bool is_stuck(const struct problem_search *search, const struct deploymen
             deployment_token_has_ended(search->state, deployment, search->now_ms));
 }
 
-static bool judge_deployment(const struct deployment *deployment, void *data)
+static void judge_deployment(const struct deployment *deployment, struct problem_search *search)
 {
-    struct problem_search *search = data;
     const Brood__Deployment *head = deployment->head;
     if (!is_stuck(search, deployment) ||
         !access_deployment(search->state, search->token, READ, head->create_index, NULL))
-        return true;
+        return;
     Brood__ClusterProblem *problem = add(search, "deployment_paused", "deployment", head->id);
-    if (problem == NULL) return true;
+    if (problem == NULL) return;
     problem->detail = state_and_reason("paused", head->reason);
     problem->advice = advice_for_paused_deployment(head->id, head->awaits_promotion);
-    return true;
 }
 
-static bool judge_supervisor(const struct supervisor_record *supervisor, void *data)
+static bool judge_supervisor(const struct supervisor_record *supervisor,
+                             struct problem_search *search)
 {
-    struct problem_search *search = data;
     Brood__ClusterProblem *problem = NULL;
     if (supervisor->reason[0] != '\0' &&
         access_supervisor(search->token, READ, supervisor->name, NULL))
@@ -173,9 +170,8 @@ static bool judge_supervisor(const struct supervisor_record *supervisor, void *d
     return may_continue(search, supervisor->name, 1);
 }
 
-static bool judge_service(const struct service_record *record, void *data)
+static bool judge_service(const struct service_record *record, struct problem_search *search)
 {
-    struct problem_search *search = data;
     if (!access_service(search->token, READ, record, NULL))
         return may_continue(search, record->name, 1);
     message_autofree Brood__Service *service = service_describe(search->state, record);
@@ -366,9 +362,8 @@ static const char *missing_node_of(const struct child_record *child)
     return child->failure == FAILURE(LOST) ? child->previous_node : NULL;
 }
 
-static bool judge_child(const struct child_record *child, void *data)
+static bool judge_child(const struct child_record *child, struct problem_search *search)
 {
-    struct problem_search *search = data;
     if (!access_child(search->token, READ, child, NULL))
         return may_continue(search, child->name, 1);
     const char *node = missing_node_of(child), *code = code_of(search, child);
@@ -411,11 +406,26 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
     while (search->phase != DONE) {
         g_autofree char *after = g_steal_pointer(&search->after);
         switch (search->phase) {
-        case NODES: state_each_node(state, after, judge_node, search); break;
-        case DEPLOYMENTS: state_each_active_deployment(state, judge_deployment, search); break;
-        case SUPERVISORS: state_each_supervisor(state, after, judge_supervisor, search); break;
-        case SERVICES: state_each_service(state, after, judge_service, search); break;
-        case CHILDREN: state_each_child(state, after, judge_child, search); break;
+        case NODES:
+            EACH_NODE (node, state, after)
+                if (!judge_node(node, search)) break;
+            break;
+        case DEPLOYMENTS:
+            EACH_ACTIVE_DEPLOYMENT (deployment, state)
+                judge_deployment(deployment, search);
+            break;
+        case SUPERVISORS:
+            EACH_SUPERVISOR (supervisor, state, after)
+                if (!judge_supervisor(supervisor, search)) break;
+            break;
+        case SERVICES:
+            EACH_SERVICE (service, state, after)
+                if (!judge_service(service, search)) break;
+            break;
+        case CHILDREN:
+            EACH_CHILD (child, walk_children(state, after))
+                if (!judge_child(child, search)) break;
+            break;
         case DONE: g_assert_not_reached();
         }
         if (search->after != NULL) return true;

@@ -2,7 +2,6 @@
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
-#include "lib/model/limits.h"
 #include <string.h>
 
 #define MOVE_MAX_MS 60000 /* a slower move no longer blocks the others */

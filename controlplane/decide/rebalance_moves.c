@@ -42,39 +42,21 @@ static void place_free(void *data)
     g_free(place);
 }
 
-static bool add_place(const struct node_record *node, void *data)
-{
-    struct search *search = data;
-    struct place *place = g_new0(struct place, 1);
-    place->load = state_node_load(search->state, node);
-    g_ptr_array_add(search->places, place);
-    g_hash_table_insert(search->by_name, node->name, place);
-    return true;
-}
-
 bool rebalance_is_leaving(const struct child_record *child)
 {
     return child->want_down || child->rare->handoff_index != 0 || child->rare->move_waits;
 }
 
 /* A child that is being moved counts on its target node. */
-static bool count_moving(const struct child_record *child, void *data)
+static void count_moving(const struct child_record *child, struct search *search)
 {
-    struct search *search = data;
     struct place *goal = rebalance_is_leaving(child) && child->rare->move_to != NULL
                              ? g_hash_table_lookup(search->by_name, child->rare->move_to)
                              : NULL;
-    if (goal == NULL) return true;
+    if (goal == NULL) return;
     struct place *place = g_hash_table_lookup(search->by_name, child->node);
     place->load.children -= 1;
     goal->load.children += 1;
-    return true;
-}
-
-/* The assignment of a child whose move waits may be of any age, so these are found separately. */
-static bool count_begun(const struct child_record *child, void *data)
-{
-    return child->rare->move_waits || count_moving(child, data);
 }
 
 bool rebalance_may_move(const struct child_record *child)
@@ -91,18 +73,6 @@ static bool is_movable(const struct search *search, const struct child_record *c
 {
     return rebalance_may_move(child) && !state_node(search->state, child->node)->draining &&
            (search->but == NULL || !g_hash_table_contains(search->but, child->name));
-}
-
-struct movable {
-    const struct search *search;
-    GPtrArray *children;
-};
-
-static bool add_movable(const struct child_record *child, void *data)
-{
-    const struct movable *movable = data;
-    if (is_movable(movable->search, child)) g_ptr_array_add(movable->children, (void *)child);
-    return true;
 }
 
 /* ------------------------------------------------------------------ one child */
@@ -279,9 +249,8 @@ static bool may_be_crowded(struct search *search, const struct child_record *rep
 
 /* Moves replicas away from their peers, and children with placement rules to the nodes that suit
  * them better. */
-static bool visit_particular(const struct child_record *child, void *data)
+static bool visit_particular(const struct child_record *child, struct search *search)
 {
-    struct search *search = data;
     if (!is_particular(child) || !is_movable(search, child)) return true;
     if (child->spec->constrained || may_be_crowded(search, child)) {
         try_child(search, child, g_hash_table_lookup(search->by_name, child->node), true);
@@ -332,8 +301,8 @@ static bool give_one(struct search *search, struct place *place)
     if (!has_emptier(search, place)) return false;
     if (place->movable == NULL) {
         place->movable = g_ptr_array_new();
-        struct movable movable = {.search = search, .children = place->movable};
-        state_each_assigned(search->state, place->load.node->name, 0, add_movable, &movable);
+        EACH_CHILD (child, walk_assigned(search->state, place->load.node->name, 0))
+            if (is_movable(search, child)) g_ptr_array_add(place->movable, (void *)child);
     }
     while (place->next < place->movable->len) {
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
@@ -377,14 +346,21 @@ struct rebalance_moves *rebalance_moves_new(const struct state *state, const cha
     search.by_name = g_hash_table_new(g_str_hash, g_str_equal);
     search.moved = g_hash_table_new(g_str_hash, g_str_equal);
     search.spreads = spreads_new();
-    state_each_node(state, NULL, add_place, &search);
-    for (guint i = 0; i < search.places->len; i++) {
-        const struct place *place = g_ptr_array_index(search.places, i);
-        state_each_assigned(state, place->load.node->name, state_rebalance_index(state),
-                            count_begun, &search);
+    EACH_NODE (node, state, NULL) {
+        struct place *place = g_new0(struct place, 1);
+        place->load = state_node_load(state, node);
+        g_ptr_array_add(search.places, place);
+        g_hash_table_insert(search.by_name, node->name, place);
     }
-    state_each_waiting_move(state, count_moving, &search);
-    state_each_child(state, after, visit_particular, &search);
+    /* The assignment of a child whose move waits may be of any age, so these are found separately.
+     */
+    EACH_NODE (node, state, NULL)
+        EACH_CHILD (child, walk_assigned(state, node->name, state_rebalance_index(state)))
+            if (!child->rare->move_waits) count_moving(child, &search);
+    EACH_CHILD (child, walk_waiting_moves(state))
+        count_moving(child, &search);
+    EACH_CHILD (child, walk_children(state, after))
+        if (!visit_particular(child, &search)) break;
     if (search.result->after == NULL) even_out(&search);
     g_ptr_array_unref(search.places);
     g_hash_table_unref(search.by_name);

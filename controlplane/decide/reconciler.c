@@ -136,12 +136,6 @@ static uint64_t forget_at_ms(const struct child_record *child)
     return child->rare->ended_at_ms + (uint64_t)child->spec->retain_ms;
 }
 
-static bool rebuild_child(const struct child_record *child, void *data)
-{
-    if (wants_placement(child) || forget_at_ms(child) != 0) list_child(data, child->name);
-    return true;
-}
-
 void reconciler_rebuild(struct reconciler *reconciler, const struct state *state)
 {
     g_queue_clear(&reconciler->list);
@@ -152,7 +146,8 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
     g_hash_table_remove_all(reconciler->due_of);
     g_tree_remove_all(reconciler->due);
     reconciler->all_ready = false;
-    state_each_child(state, NULL, rebuild_child, reconciler);
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (wants_placement(child) || forget_at_ms(child) != 0) list_child(reconciler, child->name);
 }
 
 static void list_unplaced(struct reconciler *reconciler)
@@ -162,12 +157,6 @@ static void list_unplaced(struct reconciler *reconciler)
     g_hash_table_iter_init(&iterator, reconciler->unplaced);
     while (g_hash_table_iter_next(&iterator, &child, NULL))
         list_child(reconciler, ((const struct child_record *)child)->name);
-}
-
-static bool list_follower(const struct child_record *child, void *reconciler)
-{
-    list_child(reconciler, child->name);
-    return true;
 }
 
 /* A child has given up memory, has left a node, or may have left a group that others keep apart
@@ -187,7 +176,8 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
          * ended. */
         if (event->node == NULL || g_hash_table_contains(reconciler->due_of, event->name))
             list_child(reconciler, event->name);
-        followers_each(reconciler->followers, event->name, list_follower, reconciler);
+        EACH_CHILD (child, walk_followers(reconciler->followers, event->name))
+            list_child(reconciler, child->name);
         guint waiting = g_hash_table_size(reconciler->unplaced);
         if (waiting == 0 || !may_free_a_place(event)) return;
         if (waiting <= RETRIED_AT_ONCE) list_unplaced(reconciler);

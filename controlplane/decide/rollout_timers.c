@@ -98,18 +98,12 @@ static void find_next_due(struct timer *timer, const struct deployment *deployme
     }
 }
 
-struct tick {
-    struct rollout_timers *timers;
-    const struct state *state;
-    GPtrArray *commands;
-};
-
-static bool tick_deployment(const struct deployment *deployment, void *data)
+static void tick_deployment(struct rollout_timers *timers, const struct state *state,
+                            const struct deployment *deployment, GPtrArray *commands)
 {
-    const struct tick *tick = data;
     const Brood__Deployment *head = deployment->head;
-    struct timer *timer = timer_of(tick->timers, head->create_index);
-    uint64_t now_ms = tick->timers->counted_ms, stable_index = 0;
+    struct timer *timer = timer_of(timers, head->create_index);
+    uint64_t now_ms = timers->counted_ms, stable_index = 0;
     if (timer->modify_index != head->modify_index) {
         note_watched(timer, deployment, now_ms);
         find_next_due(timer, deployment);
@@ -124,15 +118,14 @@ static bool tick_deployment(const struct deployment *deployment, void *data)
     uint64_t idle_ms = now_ms - timer->progress.seen_ms;
     uint64_t deadline_ms = timer->deadline_ms;
     bool late = head->state == DEPLOYMENT(RUNNING) && idle_ms >= deadline_ms &&
-                idle_ms - deadline_ms >= deployment_grace_ms(tick->state, deployment);
-    if (stable_index == 0 && !late) return true;
+                idle_ms - deadline_ms >= deployment_grace_ms(state, deployment);
+    if (stable_index == 0 && !late) return;
     Brood__DeploymentTimeout *timeout =
-        commands_add(tick->commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
+        commands_add(commands, BROOD__COMMAND__KIND_DEPLOYMENT_TIMEOUT)->deployment_timeout;
     timeout->deployment = timer->number;
     MESSAGE_SET(timeout, stable_index, stable_index);
     MESSAGE_SET(timeout, stable_ms, (int64_t)timer->stable_ms);
     if (late) MESSAGE_SET(timeout, deadline_index, timer->progress.index);
-    return true;
 }
 
 static gboolean has_ended(void *number, void *timer, void *state)
@@ -148,5 +141,6 @@ void rollout_timers_tick(struct rollout_timers *timers, const struct state *stat
     timers->counted_ms += MIN(now_ms - timers->ticked_ms, GAP_MAX_MS);
     timers->ticked_ms = now_ms;
     g_hash_table_foreach_remove(timers->timers, has_ended, (void *)state);
-    state_each_active_deployment(state, tick_deployment, &(struct tick){timers, state, commands});
+    EACH_ACTIVE_DEPLOYMENT (deployment, state)
+        tick_deployment(timers, state, deployment, commands);
 }

@@ -51,19 +51,6 @@ GHashTable *spreads_new(void)
     return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, spread_free);
 }
 
-struct census {
-    const struct state *state;
-    struct spread *spread;
-};
-
-static bool count_replica(const struct child_record *replica, void *data)
-{
-    const struct census *census = data;
-    const struct node_record *node = spread_node_of(census->state, replica);
-    if (node != NULL) spread_add(census->spread, node, 1);
-    return true;
-}
-
 struct spread *spreads_get(GHashTable *spreads, const struct state *state, const char *service)
 {
     struct spread *spread = g_hash_table_lookup(spreads, service);
@@ -71,7 +58,10 @@ struct spread *spreads_get(GHashTable *spreads, const struct state *state, const
     spread = g_new(struct spread, 1);
     spread->by_node = g_hash_table_new(NULL, NULL);
     spread->by_zone = g_hash_table_new(g_str_hash, g_str_equal);
-    state_each_replica(state, service, NULL, count_replica, &(struct census){state, spread});
+    EACH_CHILD (replica, walk_replicas(state, service, NULL)) {
+        const struct node_record *node = spread_node_of(state, replica);
+        if (node != NULL) spread_add(spread, node, 1);
+    }
     g_hash_table_insert(spreads, g_strdup(service), spread);
     return spread;
 }

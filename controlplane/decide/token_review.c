@@ -11,11 +11,9 @@ static uint64_t expiry_of(const Brood__Token *token)
 GPtrArray *tokens_valid(const struct state *state, uint64_t now_ms)
 {
     GPtrArray *tokens = g_ptr_array_new();
-    for (const struct token_record *record = state_token_after(state, NULL); record != NULL;
-         record = state_token_after(state, record->token->id)) {
+    EACH_TOKEN (record, state)
         if (record->hash[0] != '\0' && expiry_of(record->token) > now_ms)
             g_ptr_array_add(tokens, record->token);
-    }
     return tokens;
 }
 

@@ -56,8 +56,7 @@ static Brood__Rejoin *resume_or_begin(const char *data_dir, uint64_t id, GError 
     char *token = random_id_new(error);
     if (token == NULL) return NULL;
     kept = message_new(&brood__rejoin__descriptor);
-    kept->has_old_id = true;
-    kept->old_id = id;
+    MESSAGE_SET(kept, old_id, id);
     kept->token = token;
     return kept;
 }
@@ -110,8 +109,7 @@ static void on_added(const struct call_response *response, void *data)
     }
     g_autoptr(GDateTime) now = g_date_time_new_now_utc();
     g_autofree char *time = g_date_time_format(now, "%Y%m%dT%H%M%SZ");
-    readmission->kept->has_new_id = true;
-    readmission->kept->new_id = readmission->kept->asked_id;
+    MESSAGE_SET(readmission->kept, new_id, readmission->kept->asked_id);
     readmission->kept->aside =
         g_strdup_printf("damaged-%s-server-%" G_GUINT64_FORMAT, time, readmission->self->id);
     if (!store(readmission)) return;
@@ -153,8 +151,7 @@ static bool should_request(struct readmission *readmission, const Brood__Cluster
     }
     if (readmission->kept->asked_id < cluster->next_server_id) {
         /* Stored before the request, because the response may be lost. */
-        readmission->kept->has_asked_id = true;
-        readmission->kept->asked_id = cluster->next_server_id;
+        MESSAGE_SET(readmission->kept, asked_id, cluster->next_server_id);
         if (!store(readmission)) return false;
     }
     return has_certificate(readmission);

@@ -197,21 +197,17 @@ static void respond_assignments(struct request *request, enum wake_reason reason
     agent_assignments_clear(&collected);
 }
 
-static bool note_is_new(const struct child_record *child, void *data)
-{
-    bool *is_new = data;
-    *is_new = child->generation == 1 && child->previous_node == NULL &&
-              child->wanted_index == child->epoch;
-    return *is_new;
-}
-
 /* Whether the response has assignments, and each is the first of a new child. Nothing else may be
  * held back: a move, a restart or a stop is somebody's downtime. */
 static bool has_only_new_children(struct request *request)
 {
     bool only_new = false;
-    state_each_assigned(request_read_lock(request), request->arguments[0], request->index,
-                        note_is_new, &only_new);
+    const struct state *state = request_read_lock(request);
+    EACH_CHILD (child, walk_assigned(state, request->arguments[0], request->index)) {
+        only_new = child->generation == 1 && child->previous_node == NULL &&
+                   child->wanted_index == child->epoch;
+        if (!only_new) break;
+    }
     request_read_unlock(request);
     return only_new;
 }

@@ -211,35 +211,15 @@ void alarms_each_of_followers(struct http_thread *thread, alarm_function *each, 
 
 /* ------------------------------------------------------------------ nodes */
 
-struct bad_nodes {
-    unsigned lost, aside;
-    const struct node_record *first_aside;
-};
-
-static bool count_bad_node(const struct node_record *node, void *data)
-{
-    struct bad_nodes *bad = data;
-    if (node->state == BROOD__NODE_STATE__NODE_SILENT ||
-        node->state == BROOD__NODE_STATE__NODE_LOST) {
-        bad->lost += 1;
-    }
-    bad->aside += node->aside_reason != NULL;
-    if (bad->first_aside == NULL && node->aside_reason != NULL) bad->first_aside = node;
-    return true;
-}
-
 /* The agent hangs, or its loop runs but a start or a disk write is blocked. */
-static bool of_waiting_agent(const struct node_record *node, void *data)
+static void of_waiting_agent(const struct node_record *node, const struct alarms *alarms)
 {
-    const struct alarms *alarms = data;
     const struct agent_stall *stall = leader_loop_agent_stall(alarms->thread->plane->leader, node);
-    if (stall == NULL || (!agent_stall_hangs(stall) && stall->waited_ms < WAITED_MIN_MS))
-        return true;
+    if (stall == NULL || (!agent_stall_hangs(stall) && stall->waited_ms < WAITED_MIN_MS)) return;
     g_autofree char *what = agent_stall_describe(stall);
     struct alarms of_node = *alarms;
     of_node.node = node->name;
     raise_alarm(&of_node, "agent_waits", "node %s: %s", node->name, what);
-    return true;
 }
 
 static void of_agent_certificates(const struct alarms *alarms, const struct state *state)
@@ -254,18 +234,17 @@ static void of_agent_certificates(const struct alarms *alarms, const struct stat
                 first.name, MAX(days, 0));
 }
 
-static bool of_agent_credentials(const struct node_record *node, void *data)
+static void of_agent_credentials(const struct node_record *node, const struct alarms *alarms)
 {
-    struct alarms of_node = *(const struct alarms *)data;
+    struct alarms of_node = *alarms;
     g_autofree char *error =
         agent_certificates_error(of_node.thread->server->agent_certificates, node->name);
-    if (error == NULL || node_is_gone(node)) return true;
+    if (error == NULL || node_is_gone(node)) return;
     of_node.node = node->name;
     raise_alarm(&of_node, "agent_credentials_refused",
                 "the agent of node %s still uses its previous certificates, and would fail to "
                 "restart, because the new files are invalid: %s",
                 node->name, error);
-    return true;
 }
 
 static void of_foreign_agents(const struct alarms *alarms, bool authenticated)
@@ -348,38 +327,26 @@ static void of_unsettled_era(const struct alarms *alarms, const struct state *st
                 nodes, count == 1 ? names[0] : "NODE");
 }
 
-struct schedules_ahead {
-    uint64_t now_ms;
-    size_t count;
-    const char *first_name;
-};
-
-static bool count_schedule_ahead(const struct child_record *child, void *data)
-{
-    struct schedules_ahead *ahead = data;
-    if (schedule_is_ahead(child, ahead->now_ms) && ahead->count++ == 0)
-        ahead->first_name = child->name;
-    return true;
-}
-
 static void of_schedules(const struct alarms *alarms, const struct state *state)
 {
-    struct schedules_ahead ahead = {.now_ms = clock_wall_ms()};
+    uint64_t now_ms = clock_wall_ms();
     if (state_schedule_errors(state) > 0)
         raise_alarm(alarms, "schedule_error", "the leader cannot compute the due times of %zu %s",
                     state_schedule_errors(state),
                     state_schedule_errors(state) == 1 ? "schedule" : "schedules");
     /* No schedule is ahead unless some command was, so the scan is rarely needed. */
-    if (state_at_ms(state) > ahead.now_ms + SCHEDULE_AHEAD_MS)
-        state_each_scheduled(state, count_schedule_ahead, &ahead);
-    if (ahead.count > 0)
+    if (state_at_ms(state) <= now_ms + SCHEDULE_AHEAD_MS) return;
+    size_t count = 0;
+    const char *first_name = NULL;
+    EACH_CHILD (child, walk_scheduled(state))
+        if (schedule_is_ahead(child, now_ms) && count++ == 0) first_name = child->name;
+    if (count > 0)
         raise_alarm(
             alarms, "schedules_ahead",
             "%zu %s not run, because the leader's clock is behind a time that the schedule has "
             "already reached. If the leader's clock is right, resume each job, for example with "
             "'brood resume %s'",
-            ahead.count, ahead.count == 1 ? "scheduled job does" : "scheduled jobs do",
-            ahead.first_name);
+            count, count == 1 ? "scheduled job does" : "scheduled jobs do", first_name);
 }
 
 void alarms_each(struct http_thread *thread, const struct state *state, alarm_function *each,
@@ -387,7 +354,6 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
 {
     const struct server_status *status = &thread->status;
     struct alarms alarms = {.thread = thread, .each = each, .data = data};
-    struct bad_nodes bad = {0};
     struct alarms own = alarms;
 
     own.server = thread->server->options.server_id;
@@ -401,25 +367,33 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
                     "another %" G_GUINT64_FORMAT " s",
                     (status->moves_held_ms + 999) / 1000);
     }
-    state_each_node(state, NULL, count_bad_node, &bad);
-    if (bad.lost > 0)
-        raise_alarm(&alarms, "nodes_lost", "nodes that are silent or lost: %u", bad.lost);
-    if (bad.aside > 0) {
+    unsigned lost = 0, aside = 0;
+    const struct node_record *first_aside = NULL;
+    EACH_NODE (node, state, NULL) {
+        lost += node->state == BROOD__NODE_STATE__NODE_SILENT ||
+                node->state == BROOD__NODE_STATE__NODE_LOST;
+        if (node->aside_reason != NULL && aside++ == 0) first_aside = node;
+    }
+    if (lost > 0) raise_alarm(&alarms, "nodes_lost", "nodes that are silent or lost: %u", lost);
+    if (first_aside != NULL) {
         raise_alarm(&alarms, "nodes_set_aside",
-                    "nodes that are set aside: %u. The reason for node %s: %s", bad.aside,
-                    bad.first_aside->name, bad.first_aside->aside_reason);
+                    "nodes that are set aside: %u. The reason for node %s: %s", aside,
+                    first_aside->name, first_aside->aside_reason);
     }
     if (state_awaiting_data(state) > 0) {
         raise_alarm(&alarms, "data_unavailable",
                     "children waiting for their data: %zu; run 'brood status' to list them",
                     state_awaiting_data(state));
     }
-    if (status->leads) of_schedules(&alarms, state);
-    if (status->leads) of_agent_certificates(&alarms, state);
-    if (status->leads) state_each_node(state, NULL, of_agent_credentials, &alarms);
-    if (status->leads) state_each_node(state, NULL, of_waiting_agent, &alarms);
-    if (status->leads && state_era(state).settling) of_unsettled_era(&alarms, state);
-    else if (status->leads) of_unconfirmed_leases(&alarms, state);
+    if (!status->leads) return;
+    of_schedules(&alarms, state);
+    of_agent_certificates(&alarms, state);
+    EACH_NODE (node, state, NULL)
+        of_agent_credentials(node, &alarms);
+    EACH_NODE (node, state, NULL)
+        of_waiting_agent(node, &alarms);
+    if (state_era(state).settling) of_unsettled_era(&alarms, state);
+    else of_unconfirmed_leases(&alarms, state);
 }
 
 /* ------------------------------------------------------------------ warnings */

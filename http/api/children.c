@@ -65,43 +65,15 @@ void children_get(struct request *request)
 /* Records per hold of the read lock. */
 #define SCAN_BATCH 1000
 
-struct scan {
-    const struct state *state;
-    const struct waiter_interest *filter;
-    const Brood__Token *token;
-    bool failed_run; /* only jobs with an open failure */
-    GArray *found;   /* struct child_view */
-    size_t scanned;
-    const char *last; /* borrowed from the state; copied before the lock is given up */
-    bool end;
-};
-
-static bool scan_child(const struct child_record *child, void *data)
+static bool passes_filter(const struct waiter_interest *filter, const struct child_record *child)
 {
-    struct scan *scan = data;
-    const struct waiter_interest *filter = scan->filter;
-
-    if (scan->scanned++ == SCAN_BATCH) {
-        scan->end = false;
-        return false;
-    }
-    scan->last = child->name;
-    if (filter->prefix != NULL && !g_str_has_prefix(child->name, filter->prefix)) {
-        /* Names come in order, so no later name can have the prefix. */
-        return strncmp(child->name, filter->prefix, strlen(filter->prefix)) < 0;
-    }
-    if ((filter->state >= 0 && (int)child->state != filter->state) ||
-        (filter->node != NULL && g_strcmp0(child->node, filter->node) != 0) ||
-        (filter->supervisor != NULL && strcmp(child->spec->supervisor, filter->supervisor) != 0) ||
-        (filter->group != NULL && !child_in_group(child, filter->group))) {
-        return true;
-    }
-    if (filter->service == NULL && child_is_asleep(child)) return true;
-    if (scan->failed_run && child->rare->failed_run == 0) return true;
-    if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    struct child_view view = child_view_acquire(scan->state, child);
-    g_array_append_val(scan->found, view);
-    return true;
+    return (filter->prefix == NULL || g_str_has_prefix(child->name, filter->prefix)) &&
+           (filter->state < 0 || (int)child->state == filter->state) &&
+           (filter->node == NULL || g_strcmp0(child->node, filter->node) == 0) &&
+           (filter->supervisor == NULL ||
+            strcmp(child->spec->supervisor, filter->supervisor) == 0) &&
+           (filter->group == NULL || child_in_group(child, filter->group)) &&
+           (filter->service != NULL || !child_is_asleep(child));
 }
 
 /* False: the list is full. */
@@ -154,27 +126,37 @@ void children_list(struct request *request)
 {
     struct waiter_interest filter;
     struct list list;
-    bool first = true, room = true, failed_run = false;
+    bool room = true, failed_run = false;
     uint64_t index = 0;
 
     if (!children_interest(request, &filter) || !children_check_supervisor(request) ||
         !request_flag(request, "failed_run", &failed_run) || !list_open(&list, request))
         return;
-    g_autofree char *after = g_strdup(list.after);
-    for (struct scan scan = {.end = false}; !scan.end && room; first = false) {
-        GArray *found = child_views_new();
-        scan = (struct scan){.filter = &filter, .found = found, .end = true};
-        scan.failed_run = failed_run;
-        scan.token = request->caller.rules;
-        scan.state = request_read_lock(request);
+    g_autofree char *resume = g_strdup(list.after);
+    for (bool first = true; room && (first || resume != NULL); first = false) {
+        g_autofree char *after = g_steal_pointer(&resume);
+        g_autoptr(GArray) found = child_views_new();
+        const struct state *state = request_read_lock(request);
+        size_t scanned = 0;
         if (first) index = request->shown_index;
-        if (filter.service == NULL) state_each_child(scan.state, after, scan_child, &scan);
-        else state_each_service_child(scan.state, filter.service, after, scan_child, &scan);
-        g_free(after);
-        after = g_strdup(scan.last);
+        EACH_CHILD (child, filter.service == NULL
+                               ? walk_children(state, after)
+                               : walk_service_children(state, filter.service, after)) {
+            /* Names come in order, so no later name can have the prefix. */
+            if (filter.prefix != NULL &&
+                strncmp(child->name, filter.prefix, strlen(filter.prefix)) > 0)
+                break;
+            if (passes_filter(&filter, child) && (!failed_run || child->rare->failed_run != 0) &&
+                access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
+                struct child_view view = child_view_acquire(state, child);
+                g_array_append_val(found, view);
+            }
+            if (++scanned < SCAN_BATCH) continue;
+            resume = g_strdup(child->name);
+            break;
+        }
         request_read_unlock(request);
         room = add_views(&list, found);
-        g_array_unref(found);
     }
     request->shown_index = index; /* later changes may be missing from the first batch */
     list_respond(&list);

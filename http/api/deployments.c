@@ -169,30 +169,6 @@ static int state_from_name(const char *name)
     return json_enum_value(&brood__deployment__state__descriptor, name);
 }
 
-struct listing {
-    struct list *list;
-    const struct state *state;
-};
-
-static bool list_one(const struct deployment *deployment, void *data)
-{
-    const struct listing *listing = data;
-    struct list *list = listing->list;
-    const Brood__Deployment *head = deployment->head;
-    const char *wanted = request_parameter(list->request, "state");
-    if (!deployment_concerns(deployment, request_parameter(list->request, "owner"),
-                             request_parameter(list->request, "supervisor")) ||
-        (wanted != NULL && state_from_name(wanted) != (int)head->state))
-        return true;
-    if (!access_deployment(listing->state, list->request->caller.rules, BROOD__RULE__RIGHT__READ,
-                           head->create_index, NULL))
-        return true;
-    if (!list_has_room(list)) return false;
-    message_autofree Brood__Deployment *message = summary_of(listing->state, deployment);
-    list_add_message(list, head->id, &message->base);
-    return true;
-}
-
 static bool check_state_filter(struct request *request)
 {
     const char *wanted = request_parameter(request, "state");
@@ -206,10 +182,22 @@ void deployments_list(struct request *request)
 {
     struct list list;
     if (!check_state_filter(request) || !list_open(&list, request)) return;
-    struct listing listing = {&list, request_read_lock(request)};
-    state_each_deployment(listing.state,
-                          list.after != NULL ? deployment_number(list.after) : UINT64_MAX, list_one,
-                          &listing);
+    uint64_t below = list.after != NULL ? deployment_number(list.after) : UINT64_MAX;
+    const struct state *state = request_read_lock(request);
+    EACH_DEPLOYMENT (deployment, state, below) {
+        const Brood__Deployment *head = deployment->head;
+        const char *wanted = request_parameter(request, "state");
+        if (!deployment_concerns(deployment, request_parameter(request, "owner"),
+                                 request_parameter(request, "supervisor")) ||
+            (wanted != NULL && state_from_name(wanted) != (int)head->state))
+            continue;
+        if (!access_deployment(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
+                               head->create_index, NULL))
+            continue;
+        if (!list_has_room(&list)) break;
+        message_autofree Brood__Deployment *message = summary_of(state, deployment);
+        list_add_message(&list, head->id, &message->base);
+    }
     request_read_unlock(request);
     list_respond(&list);
 }

@@ -81,17 +81,15 @@ static void add_entry(const struct export *export, GArray *entries, const struct
     g_array_append_val(entries, entry);
 }
 
-static bool visit_supervisor(const struct supervisor_record *supervisor, void *data)
+static void visit_supervisor(const struct supervisor_record *supervisor, struct export *export)
 {
-    struct export *export = data;
     if (supervisor->removing ||
         (export->supervisor != NULL && strcmp(export->supervisor, supervisor->name) != 0))
-        return true;
+        return;
     bool is_shown =
         access_supervisor(export->token, BROOD__RULE__RIGHT__READ, supervisor->name, NULL);
     g_hash_table_insert(export->entries, supervisor->name,
                         add_section(export, is_shown ? supervisor : NULL));
-    return true;
 }
 
 /* A job that was started directly and deletes itself is not part of the configuration. */
@@ -103,36 +101,27 @@ static bool is_one_off(const struct workload *workload)
     return message->has_retain_ms;
 }
 
-static bool visit_name(const struct export *export, const char *name)
+static void visit_name(const struct export *export, const char *name)
 {
     struct workload workload;
-    if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return true;
+    if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return;
     struct spec *spec = trial_accepted_spec(export->state, &workload, NULL);
     GArray *entries = g_hash_table_lookup(export->entries, spec->supervisor);
     if (entries != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, NULL))
         add_entry(export, entries, &workload, spec);
     spec_unref(spec);
-    return true;
-}
-
-static bool visit_service(const struct service_record *service, void *export)
-{
-    return visit_name(export, service->name);
-}
-
-static bool visit_child(const struct child_record *child, void *data)
-{
-    const struct export *export = data;
-    return state_service(export->state, child->name) != NULL || visit_name(export, child->name);
 }
 
 static void collect_all(struct export *export)
 {
     export->entries = g_hash_table_new(g_str_hash, g_str_equal);
-    state_each_supervisor(export->state, NULL, visit_supervisor, export);
-    state_each_service(export->state, NULL, visit_service, export);
-    state_each_child(export->state, NULL, visit_child, export);
+    EACH_SUPERVISOR (supervisor, export->state, NULL)
+        visit_supervisor(supervisor, export);
+    EACH_SERVICE (service, export->state, NULL)
+        visit_name(export, service->name);
+    EACH_CHILD (child, walk_children(export->state, NULL))
+        if (state_service(export->state, child->name) == NULL) visit_name(export, child->name);
     g_hash_table_unref(export->entries);
 }
 

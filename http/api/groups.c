@@ -11,48 +11,24 @@
 
 /* ------------------------------------------------------------------ the list */
 
-/* The members that the token may see. */
-struct tally {
-    const Brood__Token *token;
-    size_t members, running;
-};
-
-static bool count_member(const struct child_record *child, void *data)
-{
-    struct tally *tally = data;
-    if (!access_child(tally->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
-    tally->members += 1;
-    tally->running += child->state == BROOD__CHILD_STATE__RUNNING;
-    return true;
-}
-
-struct listing {
-    struct list *list;
-    const struct state *state;
-};
-
-/* What is shown of a group is short, so groups are rendered under the lock. */
-static bool list_one(const char *group, size_t members, void *data)
-{
-    struct listing *listing = data;
-    struct tally tally = {.token = listing->list->request->caller.rules};
-    (void)members;
-
-    state_each_member(listing->state, group, NULL, count_member, &tally);
-    if (tally.members == 0) return true;
-    if (!list_has_room(listing->list)) return false;
-    list_add(listing->list, group, render_group(group, tally.members, tally.running));
-    return true;
-}
-
 void groups_list(struct request *request)
 {
     struct list list;
-    struct listing listing = {.list = &list};
-
     if (!list_open(&list, request)) return;
-    listing.state = request_read_lock(request);
-    state_each_group(listing.state, list.after, list_one, &listing);
+    /* What is shown of a group is short, so groups are rendered under the lock. */
+    const struct state *state = request_read_lock(request);
+    for (const char *group = list.after; (group = state_group_after(state, group)) != NULL;) {
+        size_t members = 0, running = 0;
+        EACH_CHILD (child, walk_members(state, group, NULL)) {
+            if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL))
+                continue;
+            members += 1;
+            running += child->state == BROOD__CHILD_STATE__RUNNING;
+        }
+        if (members == 0) continue;
+        if (!list_has_room(&list)) break;
+        list_add(&list, group, render_group(group, members, running));
+    }
     request_read_unlock(request);
     list_respond(&list);
 }
@@ -73,10 +49,8 @@ struct scan {
     size_t room;   /* one more than the page holds, to detect a next page */
 };
 
-static bool scan_member(const struct child_record *child, void *data)
+static bool scan_member(const struct child_record *child, struct scan *scan)
 {
-    struct scan *scan = data;
-
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view member = child_view_acquire(scan->state, child);
@@ -84,19 +58,18 @@ static bool scan_member(const struct child_record *child, void *data)
     return scan->found->len < scan->room;
 }
 
-static bool note_found(const struct child_record *child, void *found)
+static void scan_group(struct scan *scan, const char *group, const char *after)
 {
-    (void)child;
-    *(bool *)found = true;
-    return false;
+    EACH_CHILD (child, walk_members_and_replicas(scan->state, group, after))
+        if (!scan_member(child, scan)) break;
 }
 
 /* Also true while the replicas of a removed service are stopping. */
 static bool is_service(const struct state *state, const char *name)
 {
-    bool found = state_service(state, name) != NULL;
-    if (!found) state_each_replica(state, name, NULL, note_found, &found);
-    return found;
+    if (state_service(state, name) != NULL) return true;
+    struct record_walk replicas = walk_replicas(state, name, NULL);
+    return replicas.next(&replicas) != NULL;
 }
 
 /* Adds the members, and responds. */
@@ -109,21 +82,14 @@ static void respond_members(struct list *list, const GArray *members)
     list_respond(list);
 }
 
-static bool find_readable(const struct child_record *child, void *data)
-{
-    const struct tally *tally = data;
-    count_member(child, data);
-    return tally->members == 0;
-}
-
 /* A group whose members are all hidden from the token must not look empty: a load balancer would
  * be left without backends. */
 static bool may_read_group(const struct state *state, const Brood__Token *token, const char *group,
                            struct fault *fault)
 {
-    struct tally tally = {.token = token};
-    state_each_member_or_replica(state, group, NULL, find_readable, &tally);
-    return tally.members > 0 || access_group(state, token, BROOD__RULE__RIGHT__READ, group, fault);
+    EACH_CHILD (child, walk_members_and_replicas(state, group, NULL))
+        if (access_child(token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
+    return access_group(state, token, BROOD__RULE__RIGHT__READ, group, fault);
 }
 
 void groups_get(struct request *request)
@@ -137,7 +103,7 @@ void groups_get(struct request *request)
     scan.room = list.limit + 1;
     scan.state = request_read_lock(request);
     bool exists = state_member_count(scan.state, group) > 0 || is_service(scan.state, group);
-    state_each_member_or_replica(scan.state, group, list.after, scan_member, &scan);
+    scan_group(&scan, group, list.after);
     struct fault fault;
     bool allowed = found->len > 0 || may_read_group(scan.state, scan.token, group, &fault);
     request_read_unlock(request);
@@ -196,7 +162,7 @@ void names_members(struct request *request)
     scan.state = request_read_lock(request);
     struct resolution to = resolve(scan.state, name);
     bool exists = to.is_group || to.child != NULL || to.registered != NULL;
-    if (to.is_group) state_each_member_or_replica(scan.state, name, list.after, scan_member, &scan);
+    if (to.is_group) scan_group(&scan, name, list.after);
     else if (to.child != NULL && list.after == NULL) scan_member(to.child, &scan);
     else if (to.registered != NULL && list.after == NULL)
         list_add(&list, name, render_external_name(to.registered));

@@ -179,12 +179,6 @@ static bool may_read(const struct log_stream *log, const struct child_record *ch
     return access_child(log->query.request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
 }
 
-static bool collect_child(const struct child_record *child, void *children)
-{
-    g_ptr_array_add(children, (void *)child);
-    return true;
-}
-
 /* Drops the inputs that are exhausted or out of scope, and adds the workload's new children. Too
  * many of them break the stream. */
 static void update_inputs(struct log_stream *log, const struct state *state, const char *name)
@@ -201,8 +195,10 @@ static void update_inputs(struct log_stream *log, const struct state *state, con
             g_array_remove_index(log->inputs, i);
     }
     g_autoptr(GPtrArray) children = g_ptr_array_new();
-    if (state_child(state, name) != NULL) collect_child(state_child(state, name), children);
-    state_each_replica(state, name, NULL, collect_child, children);
+    if (state_child(state, name) != NULL)
+        g_ptr_array_add(children, (void *)state_child(state, name));
+    EACH_CHILD (child, walk_replicas(state, name, NULL))
+        g_ptr_array_add(children, (void *)child);
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = children->pdata[i];
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;

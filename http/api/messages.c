@@ -360,20 +360,15 @@ static void set_recipients(struct delivery *delivery, const char *const *names, 
     }
 }
 
-static bool add_name(const struct child_record *child, void *names)
-{
-    if (!lacks_state(child)) g_ptr_array_add(names, child->name);
-    return true;
-}
-
 /* False after responding with a problem. */
 static bool find_members(struct delivery *delivery)
 {
     struct request *request = delivery->request;
     g_autoptr(GPtrArray) names = g_ptr_array_new();
     request_stop_waiting(request);
-    state_each_member_or_replica(request_read_lock(request), delivery->target.name, NULL, add_name,
-                                 names);
+    const struct state *state = request_read_lock(request);
+    EACH_CHILD (child, walk_members_and_replicas(state, delivery->target.name, NULL))
+        if (!lacks_state(child)) g_ptr_array_add(names, child->name);
     if (names->len <= LIMIT_CALL_MEMBERS)
         set_recipients(delivery, (const char *const *)names->pdata, names->len);
     request_read_unlock(request);

@@ -14,12 +14,6 @@
 
 #include <string.h>
 
-struct listing {
-    struct list *list;
-    const struct state *state;
-    struct controlplane *plane;
-};
-
 /* With the read lock held. */
 static char *render(struct controlplane *plane, const struct state *state,
                     const struct node_record *node)
@@ -30,24 +24,17 @@ static char *render(struct controlplane *plane, const struct state *state,
                        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session));
 }
 
-/* There are few nodes, so they are rendered under the lock. */
-static bool list_one(const struct node_record *node, void *data)
-{
-    struct listing *listing = data;
-
-    if (!list_has_room(listing->list)) return false;
-    list_add(listing->list, node->name, render(listing->plane, listing->state, node));
-    return true;
-}
-
 void nodes_list(struct request *request)
 {
     struct list list;
-    struct listing listing = {.list = &list, .plane = request->thread->plane};
 
     if (!list_open(&list, request)) return;
-    listing.state = request_read_lock(request);
-    state_each_node(listing.state, list.after, list_one, &listing);
+    /* There are few nodes, so they are rendered under the lock. */
+    const struct state *state = request_read_lock(request);
+    EACH_NODE (node, state, list.after) {
+        if (!list_has_room(&list)) break;
+        list_add(&list, node->name, render(request->thread->plane, state, node));
+    }
     request_read_unlock(request);
     list_respond(&list);
 }

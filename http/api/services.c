@@ -64,34 +64,23 @@ bool services_interest(struct request *request, struct waiter_interest *interest
     return true;
 }
 
-struct search {
-    const Brood__Token *token;
-    const char *supervisor, *owner; /* NULL: any */
-    const struct service_record *found;
-};
-
-static bool find_match(const struct service_record *service, void *data)
-{
-    struct search *search = data;
-    if ((search->supervisor == NULL ||
-         strcmp(search->supervisor, service->spec->supervisor) == 0) &&
-        (search->owner == NULL || g_strcmp0(search->owner, service->spec->owner) == 0) &&
-        access_service(search->token, BROOD__RULE__RIGHT__READ, service, NULL))
-        search->found = service;
-    return search->found == NULL;
-}
-
 /* For message_free; NULL if there is no more. */
 static Brood__Service *describe_next(struct request *request, const char *after)
 {
-    struct search search = {.token = request->caller.rules,
-                            .supervisor = request_parameter(request, "supervisor"),
-                            .owner = request_parameter(request, "owner")};
+    const char *supervisor = request_parameter(request, "supervisor");
+    const char *owner = request_parameter(request, "owner");
+    Brood__Service *found = NULL;
     const struct state *state = request_read_lock(request);
-    state_each_service(state, after, find_match, &search);
-    Brood__Service *service = search.found != NULL ? service_describe(state, search.found) : NULL;
+    EACH_SERVICE (service, state, after) {
+        if ((supervisor == NULL || strcmp(supervisor, service->spec->supervisor) == 0) &&
+            (owner == NULL || g_strcmp0(owner, service->spec->owner) == 0) &&
+            access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL)) {
+            found = service_describe(state, service);
+            break;
+        }
+    }
     request_read_unlock(request);
-    return service;
+    return found;
 }
 
 void services_each(struct request *request, const char *after, service_message_visitor visit,

@@ -12,33 +12,21 @@
 
 #include <string.h>
 
-struct listing {
-    struct list *list;
-    const struct state *state;
-};
-
-/* There are few supervisors, so they are rendered under the lock. */
-static bool list_one(const struct supervisor_record *supervisor, void *data)
-{
-    struct listing *listing = data;
-
-    if (!access_supervisor(listing->list->request->caller.rules, BROOD__RULE__RIGHT__READ,
-                           supervisor->name, NULL))
-        return true;
-    if (!list_has_room(listing->list)) return false;
-    struct supervisor_counts counts = state_supervisor_counts(listing->state, supervisor->name);
-    list_add(listing->list, supervisor->name, render_supervisor(supervisor, &counts, NULL));
-    return true;
-}
-
 void supervisors_list(struct request *request)
 {
     struct list list;
-    struct listing listing = {.list = &list};
 
     if (!list_open(&list, request)) return;
-    listing.state = request_read_lock(request);
-    state_each_supervisor(listing.state, list.after, list_one, &listing);
+    /* There are few supervisors, so they are rendered under the lock. */
+    const struct state *state = request_read_lock(request);
+    EACH_SUPERVISOR (supervisor, state, list.after) {
+        if (!access_supervisor(request->caller.rules, BROOD__RULE__RIGHT__READ, supervisor->name,
+                               NULL))
+            continue;
+        if (!list_has_room(&list)) break;
+        struct supervisor_counts counts = state_supervisor_counts(state, supervisor->name);
+        list_add(&list, supervisor->name, render_supervisor(supervisor, &counts, NULL));
+    }
     request_read_unlock(request);
     list_respond(&list);
 }

@@ -86,9 +86,8 @@ static bool is_target(const struct scan *scan, const struct child_record *child)
            access_child(scan->token, BROOD__RULE__RIGHT__METRICS, child, NULL);
 }
 
-static bool scan_child(const struct child_record *child, void *data)
+static bool scan_child(const struct child_record *child, struct scan *scan)
 {
-    struct scan *scan = data;
     if (is_target(scan, child)) {
         struct child_view view = child_view_acquire(scan->state, child);
         g_array_append_val(scan->found, view);
@@ -145,7 +144,8 @@ void targets_children(struct request *request)
         g_autofree char *after = g_steal_pointer(&scan.after);
         g_autoptr(GArray) found = scan.found = child_views_new();
         scan.state = request_read_lock(request);
-        state_each_child(scan.state, after, scan_child, &scan);
+        EACH_CHILD (child, walk_children(scan.state, after))
+            if (!scan_child(child, &scan)) break;
         request_read_unlock(request);
         for (guint i = 0; i < found->len; i++)
             append_child(out, &g_array_index(found, struct child_view, i),
@@ -157,18 +157,14 @@ void targets_children(struct request *request)
 
 /* ------------------------------------------------------------------ agents */
 
-static bool collect_agent(const struct node_record *node, void *nodes)
-{
-    const char *http = node->registration->http;
-    if (!node_is_gone(node) && http != NULL && *http != '\0')
-        g_ptr_array_add(nodes, node_ref(node));
-    return true;
-}
-
 void targets_agents(struct request *request)
 {
     g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
-    state_each_node(request_read_lock(request), NULL, collect_agent, nodes);
+    EACH_NODE (node, request_read_lock(request), NULL) {
+        const char *http = node->registration->http;
+        if (!node_is_gone(node) && http != NULL && *http != '\0')
+            g_ptr_array_add(nodes, node_ref(node));
+    }
     request_read_unlock(request);
     GString *out = g_string_new("[");
     for (guint i = 0; i < nodes->len; i++) {

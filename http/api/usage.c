@@ -72,40 +72,27 @@ static bool is_wanted(const struct survey *survey, const struct child_record *ch
            access_child(survey->request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
 }
 
-struct selection {
-    struct survey *survey;
-    GHashTable *hosts; /* names of the nodes that have a wanted child; NULL: every node is wanted */
-};
-
-static bool add_host(const struct child_record *child, void *data)
+static void add_host(const struct survey *survey, const struct child_record *child,
+                     GHashTable *hosts)
 {
-    const struct selection *selection = data;
-    if (is_wanted(selection->survey, child))
-        g_hash_table_add(selection->hosts, (char *)child->node);
-    return true;
-}
-
-static bool add_node(const struct node_record *record, void *data)
-{
-    const struct selection *selection = data;
-    struct survey *survey = selection->survey;
-    if ((survey->node != NULL && strcmp(record->name, survey->node) != 0) ||
-        (selection->hosts != NULL && !g_hash_table_contains(selection->hosts, record->name)))
-        return true;
-    struct surveyed_node node = {.survey = survey, .record = node_ref(record)};
-    g_ptr_array_add(survey->nodes, g_memdup2(&node, sizeof node));
-    return true;
+    if (is_wanted(survey, child)) g_hash_table_add(hosts, (char *)child->node);
 }
 
 static void select_nodes(struct survey *survey, const struct state *state)
 {
     g_autoptr(GHashTable) hosts = g_hash_table_new(g_str_hash, g_str_equal);
     bool by_children = survey->name != NULL || survey->service != NULL;
-    struct selection selection = {survey, by_children ? hosts : NULL};
-    if (survey->name != NULL) add_host(state_child(state, survey->name), &selection);
+    if (survey->name != NULL) add_host(survey, state_child(state, survey->name), hosts);
     else if (survey->service != NULL)
-        state_each_member_or_replica(state, survey->service, NULL, add_host, &selection);
-    state_each_node(state, NULL, add_node, &selection);
+        EACH_CHILD (child, walk_members_and_replicas(state, survey->service, NULL))
+            add_host(survey, child, hosts);
+    EACH_NODE (record, state, NULL) {
+        if ((survey->node != NULL && strcmp(record->name, survey->node) != 0) ||
+            (by_children && !g_hash_table_contains(hosts, record->name)))
+            continue;
+        struct surveyed_node node = {.survey = survey, .record = node_ref(record)};
+        g_ptr_array_add(survey->nodes, g_memdup2(&node, sizeof node));
+    }
 }
 
 /* ------------------------------------------------------------------ the response */

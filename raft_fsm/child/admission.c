@@ -1,6 +1,5 @@
 #include "raft_fsm/child/admission.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>

@@ -370,17 +370,12 @@ void child_release(struct state *state, const struct child_record *child, enum r
     g_free(consequence.reason);
 }
 
-static bool collect_name(const struct child_record *child, void *data)
-{
-    g_ptr_array_add(data, g_strdup(child->name));
-    return true;
-}
-
 void node_release_children(struct state *state, const char *node, enum release_reason why,
                            bool held_too)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    state_each_assigned(state, node, 0, collect_name, names);
+    EACH_CHILD (child, walk_assigned(state, node, 0))
+        g_ptr_array_add(names, g_strdup(child->name));
     for (guint i = 0; i < names->len; i++) {
         /* Look it up again: releasing one child can begin a restart that changes its siblings. */
         const struct child_record *child = state_child(state, g_ptr_array_index(names, i));

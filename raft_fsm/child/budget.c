@@ -7,11 +7,6 @@ struct peers {
     char awaited[LIMIT_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
 };
 
-struct census {
-    const struct budget *budget;
-    struct peers *peers;
-};
-
 void budget_open(struct budget *budget, const struct state *state, absence_judge judge, void *data)
 {
     *budget = (struct budget){state, judge, data,
@@ -34,33 +29,27 @@ static void add_missed(struct peers *peers, const char *name)
     if (peers->missed++ == 0) g_strlcpy(peers->awaited, name, sizeof peers->awaited);
 }
 
-static bool count_peer(const struct child_record *peer, void *data)
-{
-    const struct census *census = data;
-    const struct budget *budget = census->budget;
-    struct peers *peers = census->peers;
-    if (peer->is_worker) return true; /* no worker can stand in for another */
-    peers->serving += child_serves(peer);
-    if (!child_is_missed(peer) || peer->rare->surge || is_surplus(budget->state, peer)) return true;
-    enum absence absence =
-        budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
-    if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
-    peers->stranded += absence == ABSENCE_UNPLACED;
-    if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
-        g_strlcpy(peers->awaited, peer->name, sizeof peers->awaited);
-    return true;
-}
-
 static struct peers *peers_of(struct budget *budget, const char *name, bool is_service)
 {
     g_autofree char *key = g_strconcat(is_service ? "service:" : "group:", name, NULL);
-    struct census census = {budget, g_hash_table_lookup(budget->sets, key)};
-    if (census.peers != NULL) return census.peers;
-    census.peers = g_new0(struct peers, 1);
-    if (is_service) state_each_replica(budget->state, name, NULL, count_peer, &census);
-    else state_each_member(budget->state, name, NULL, count_peer, &census);
-    g_hash_table_insert(budget->sets, g_steal_pointer(&key), census.peers);
-    return census.peers;
+    struct peers *peers = g_hash_table_lookup(budget->sets, key);
+    if (peers != NULL) return peers;
+    peers = g_new0(struct peers, 1);
+    EACH_CHILD (peer, is_service ? walk_replicas(budget->state, name, NULL)
+                                 : walk_members(budget->state, name, NULL)) {
+        if (peer->is_worker) continue; /* no worker can stand in for another */
+        peers->serving += child_serves(peer);
+        if (!child_is_missed(peer) || peer->rare->surge || is_surplus(budget->state, peer))
+            continue;
+        enum absence absence =
+            budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
+        if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
+        peers->stranded += absence == ABSENCE_UNPLACED;
+        if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
+            g_strlcpy(peers->awaited, peer->name, sizeof peers->awaited);
+    }
+    g_hash_table_insert(budget->sets, g_steal_pointer(&key), peers);
+    return peers;
 }
 
 /* A surplus replica is not needed afterwards, but it may be serving in place of a missing one. */

@@ -251,16 +251,9 @@ const char *schedule_resume(struct state *state, struct child_record *next)
 
 /* ----------------------------------------------------------------- recovery */
 
-static bool collect(const struct child_record *child, void *children)
-{
-    g_ptr_array_add(children, child_ref(child));
-    return true;
-}
-
 void schedules_begin_era(struct state *state)
 {
-    g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_scheduled(state, collect, children);
+    g_autoptr(GPtrArray) children = children_collect(walk_scheduled(state));
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = child_copy(children->pdata[i]);
         Brood__ScheduleRecord *record = next->rare->schedule;

@@ -19,37 +19,21 @@ char *place_refusal_text(const char *node, const char *unmet, const char *apart_
                            entry);
 }
 
-struct neighbours {
-    const struct child_record *child;
-    const char *entry;
-    bool found;
-};
-
-static bool visit_neighbour(const struct child_record *other, void *data)
-{
-    struct neighbours *search = data;
-    search->found = other != search->child && g_strcmp0(other->node, search->child->node) == 0 &&
-                    apart_names(search->entry, other);
-    return !search->found;
-}
-
 /* The entry of apart_from that a child on the same node matches, or NULL. Scans the smaller set:
  * the group or the node's children. */
 static const char *find_neighbour(const struct state *state, const struct child_record *child,
                                   const Brood__Placement *placement)
 {
     for (size_t i = 0; i < placement->n_apart_from; i++) {
-        struct neighbours search = {.child = child, .entry = placement->apart_from[i]};
-        const char *group = g_str_has_prefix(search.entry, "group:") ? search.entry + 6 : NULL;
-        const struct child_record *other = group == NULL ? state_child(state, search.entry) : NULL;
-        if (group == NULL) {
-            if (other != NULL) visit_neighbour(other, &search);
-        } else if (state_member_count(state, group) < state_node_child_count(state, child->node)) {
-            state_each_member(state, group, NULL, visit_neighbour, &search);
-        } else {
-            state_each_assigned(state, child->node, 0, visit_neighbour, &search);
-        }
-        if (search.found) return search.entry;
+        const char *entry = placement->apart_from[i];
+        bool by_node = g_str_has_prefix(entry, "group:") &&
+                       state_member_count(state, entry + strlen("group:")) >=
+                           state_node_child_count(state, child->node);
+        EACH_CHILD (other,
+                    by_node ? walk_assigned(state, child->node, 0) : walk_apart(state, entry))
+            if (other != child && g_strcmp0(other->node, child->node) == 0 &&
+                apart_names(entry, other))
+                return entry;
     }
     return NULL;
 }
@@ -92,29 +76,17 @@ static char *misplaced_reason(const struct state *state, const struct child_reco
     return reason;
 }
 
-struct concerned {
-    enum place_change change;
-    GPtrArray *children;
-};
-
-/* Selects only the children that the change can affect: unpacking specs is costly, and neighbours
- * change often. */
-static bool collect(const struct child_record *child, void *data)
-{
-    const struct concerned *concerned = data;
-    bool affected =
-        concerned->change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
-    if ((affected || child->rare->misplaced != NULL) && !child->want_down)
-        g_ptr_array_add(concerned->children, child_ref(child));
-    return true;
-}
-
 static void review_node(struct state *state, const char *node, enum place_change change)
 {
     if (state_node(state, node) == NULL) return;
     g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    struct concerned concerned = {change, children};
-    state_each_assigned(state, node, 0, collect, &concerned);
+    /* Selects only the children that the change can affect: unpacking specs is costly, and
+     * neighbours change often. */
+    EACH_CHILD (child, walk_assigned(state, node, 0)) {
+        bool affected = change == PLACE_NEIGHBOURS ? child->spec->apart : child->spec->constrained;
+        if ((affected || child->rare->misplaced != NULL) && !child->want_down)
+            g_ptr_array_add(children, child_ref(child));
+    }
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         uint64_t cause;

@@ -38,29 +38,16 @@ static void store_without(struct state *state, const struct child_record *child,
     child_store(state, next, "state");
 }
 
-struct ending {
-    const char *node;
-    GPtrArray *children;
-};
-
-static bool collect(const struct child_record *child, void *data)
-{
-    const struct ending *ending = data;
-    if (child_overlap_on(child, ending->node) != 0)
-        g_ptr_array_add(ending->children, child_ref(child));
-    return true;
-}
-
 void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const *live,
                   size_t count)
 {
     if (state->overlapping == 0) return;
     g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     g_autoptr(GHashTable) lives = g_hash_table_new(g_str_hash, g_str_equal);
-    struct ending ending = {.node = node, .children = children};
     for (size_t i = 0; i < count; i++)
         if (overlap_conflicts(state, node, live[i])) g_hash_table_add(lives, live[i]->name);
-    state_each_child(state, NULL, collect, &ending);
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (child_overlap_on(child, node) != 0) g_ptr_array_add(children, child_ref(child));
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         if (g_hash_table_contains(lives, child->name))

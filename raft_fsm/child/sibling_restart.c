@@ -80,11 +80,6 @@ void sibling_restart_end(struct state *state, const char *supervisor)
 
 /* ------------------------------------------------------------------- steps */
 
-struct scan {
-    const struct child_record *stop;  /* the last that waits and has a node */
-    const struct child_record *start; /* the first that has a turn */
-};
-
 /* Gives a turn to children that have become placeable, and takes it from those that will not
  * run. */
 static void gather(struct state *state, const struct supervisor_record *supervisor)
@@ -101,17 +96,6 @@ static void gather(struct state *state, const struct supervisor_record *supervis
         else if (child->rare->turn != TURN(NONE) && child->node == NULL && !placeable)
             end_turn(state, child, NULL);
     }
-}
-
-static bool scan_child(const struct child_record *child, void *data)
-{
-    struct scan *scan = data;
-    if (child->rare->turn == TURN(NONE)) return true;
-    bool stops = child->rare->turn == TURN(WAITS) && child->node != NULL;
-    if (stops && (scan->stop == NULL || child_compare_order(child, scan->stop) > 0))
-        scan->stop = child;
-    if (scan->start == NULL || child_compare_order(child, scan->start) < 0) scan->start = child;
-    return true;
 }
 
 /* Stops one child, unless that was done. */
@@ -158,32 +142,38 @@ static void set_step(struct state *state, const struct supervisor_record *superv
 static bool advance(struct state *state, const char *name)
 {
     const struct supervisor_record *supervisor = state_supervisor(state, name);
-    struct scan scan = {.stop = NULL};
     if (supervisor == NULL || supervisor->step == SIBLINGS_IDLE) return false;
     gather(state, supervisor);
     supervisor = state_supervisor(state, name);
-    state_each_supervised(state, name, scan_child, &scan);
+    const struct child_record *stop = NULL;  /* the last that waits and has a node */
+    const struct child_record *start = NULL; /* the first that has a turn */
+    EACH_CHILD (child, walk_supervised(state, name)) {
+        if (child->rare->turn == TURN(NONE)) continue;
+        bool stops = child->rare->turn == TURN(WAITS) && child->node != NULL;
+        if (stops && (stop == NULL || child_compare_order(child, stop) > 0)) stop = child;
+        if (start == NULL || child_compare_order(child, start) < 0) start = child;
+    }
     if (supervisor->step == SIBLINGS_STOPPING) {
-        if (scan.stop != NULL) {
-            step_stop(state, scan.stop, supervisor->restart_reason);
+        if (stop != NULL) {
+            step_stop(state, stop, supervisor->restart_reason);
             return false;
         }
         set_step(state, supervisor, SIBLINGS_STARTING);
         return true;
     }
-    if (scan.start == NULL) {
+    if (start == NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR,
                         supervisor->reason[0] != '\0' ? "stopped" : "started", name, -1, -1,
                         supervisor->restart_reason);
         sibling_restart_end(state, name);
         return false;
     }
-    if (scan.start->rare->turn == TURN(WAITS)) {
-        step_start(state, supervisor, scan.start);
+    if (start->rare->turn == TURN(WAITS)) {
+        step_start(state, supervisor, start);
         return false;
     }
-    if (scan.start->state != BROOD__CHILD_STATE__RUNNING) return false;
-    end_turn(state, scan.start, NULL);
+    if (start->state != BROOD__CHILD_STATE__RUNNING) return false;
+    end_turn(state, start, NULL);
     return true;
 }
 

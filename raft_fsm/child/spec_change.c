@@ -84,20 +84,6 @@ static bool is_put(struct puts *puts, const char *name)
     return g_hash_table_contains(puts->names, name);
 }
 
-struct apart {
-    struct puts *puts;
-    GHashTable *nodes; /* node → the entry of apart_from that forbids it */
-    const char *entry;
-};
-
-static bool visit_member(const struct child_record *child, void *data)
-{
-    const struct apart *apart = data;
-    if (child->node != NULL && !is_put(apart->puts, child->name))
-        g_hash_table_insert(apart->nodes, (void *)child->node, (void *)apart->entry);
-    return true;
-}
-
 /* Whether the entry matches the child under its new spec. */
 static bool will_be_named(const char *entry, const struct put *put)
 {
@@ -112,25 +98,21 @@ static bool will_be_named(const char *entry, const struct put *put)
 /* As state_apart_nodes, but once all of the specs are put. */
 static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
 {
-    struct apart apart = {.puts = puts, .nodes = g_hash_table_new(g_str_hash, g_str_equal)};
+    GHashTable *nodes = g_hash_table_new(g_str_hash, g_str_equal);
     const Brood__Placement *placement = put->spec->placement;
     for (size_t i = 0; placement != NULL && i < placement->n_apart_from; i++) {
-        apart.entry = placement->apart_from[i];
-        const struct child_record *child = state_child(puts->state, apart.entry);
-        if (g_str_has_prefix(apart.entry, "group:")) {
-            state_each_member(puts->state, apart.entry + strlen("group:"), NULL, visit_member,
-                              &apart);
-        } else if (child != NULL) {
-            visit_member(child, &apart);
-        }
+        const char *entry = placement->apart_from[i];
+        EACH_CHILD (child, walk_apart(puts->state, entry))
+            if (child->node != NULL && !is_put(puts, child->name))
+                g_hash_table_insert(nodes, (void *)child->node, (void *)entry);
         for (size_t j = 0; j < puts->count; j++) {
             const struct put *other = &puts->items[j];
-            if (other != put && other->node != NULL && will_be_named(apart.entry, other))
-                g_hash_table_insert(apart.nodes, (void *)other->node, (void *)apart.entry);
+            if (other != put && other->node != NULL && will_be_named(entry, other))
+                g_hash_table_insert(nodes, (void *)other->node, (void *)entry);
         }
         puts->comparisons += puts->count;
     }
-    return apart.nodes;
+    return nodes;
 }
 
 static uint64_t memory_needed(const struct put *put)

@@ -1,7 +1,6 @@
 #include "raft_fsm/child/start_elsewhere.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/fit.h"
-#include <string.h>
 
 static void add_tried(struct child_record *next, const char *node)
 {

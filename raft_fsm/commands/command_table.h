@@ -6,6 +6,74 @@
 #include "raft_fsm/commands/result.h"
 #include "raft_fsm/store/state.h"
 
+/* One row for each member of Command.kind. After the member's name come five columns:
+ *
+ * apply    Validates the command, and changes the state.
+ * dry run  Validates it without changing anything.
+ * disk     NEEDS_SPACE commands are refused when the disk is nearly full. USES_RESERVE is for those
+ *          that keep children and registered names alive, stop a rollout, free space or are
+ *          needed to replace a server.
+ * access   Who may send it; see permissions.h. The leader's own commands have no caller.
+ * secrets  Finds the specs in it, whose secrets are sealed before it enters the log. */
+#define COMMANDS(ROW)                                                                              \
+    ROW(PUT_SUPERVISOR, put_supervisor, apply_put_supervisor, check_put_supervisor, NEEDS_SPACE,   \
+        permit_put_supervisor, no_specs)                                                           \
+    ROW(DELETE_SUPERVISOR, delete_supervisor, apply_delete_supervisor, check_delete_supervisor,    \
+        NEEDS_SPACE, permit_delete_supervisor, no_specs)                                           \
+    ROW(PUT_CHILD, put_child, apply_put_child, check_put_child, NEEDS_SPACE, permit_put_child,     \
+        child_spec)                                                                                \
+    ROW(CHILD_REQUEST, child_request, apply_child_request, check_child_request, NEEDS_SPACE,       \
+        permit_child_request, no_specs)                                                            \
+    ROW(APPLY_MANIFEST, apply_manifest, apply_apply_manifest, check_apply_manifest, NEEDS_SPACE,   \
+        permit_apply_manifest, manifest_specs)                                                     \
+    ROW(DEPLOYMENT_REQUEST, deployment_request, apply_deployment_request,                          \
+        check_deployment_request, USES_RESERVE, permit_deployment_request, no_specs)               \
+    ROW(DEPLOYMENT_TIMEOUT, deployment_timeout, apply_deployment_timeout, no_dry_run,              \
+        USES_RESERVE, permit_admin, no_specs)                                                      \
+    ROW(SERVICE_REQUEST, service_request, apply_service_request, check_service_request,            \
+        NEEDS_SPACE, permit_service_request, service_spec)                                         \
+    ROW(WORKER_REQUEST, worker_request, apply_worker_request, check_worker_request, NEEDS_SPACE,   \
+        permit_worker_request, no_specs)                                                           \
+    ROW(REGISTER_NODE, register_node, apply_register_node, check_register_node, USES_RESERVE,      \
+        permit_register_node, no_specs)                                                            \
+    ROW(NODE_CHANGE, node_change, apply_node_change, check_node_change, USES_RESERVE,              \
+        permit_node_change, no_specs)                                                              \
+    ROW(ASSIGN, assign, apply_assign, no_dry_run, USES_RESERVE, permit_admin, no_specs)            \
+    ROW(REPORT, report, apply_report, check_report, USES_RESERVE, permit_report, no_specs)         \
+    ROW(FORGET, forget, apply_forget, no_dry_run, USES_RESERVE, permit_admin, no_specs)            \
+    ROW(ADVANCE_SCHEDULES, advance_schedules, apply_advance_schedules, no_dry_run, USES_RESERVE,   \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_CLUSTER, put_cluster, apply_put_cluster, check_put_cluster, USES_RESERVE,              \
+        permit_put_cluster, no_specs)                                                              \
+    ROW(CREATE_TOKEN, create_token, apply_create_token, check_create_token, USES_RESERVE,          \
+        permit_create_token, no_specs)                                                             \
+    ROW(REVOKE_TOKEN, revoke_token, apply_revoke_token, check_revoke_token, USES_RESERVE,          \
+        permit_revoke_token, no_specs)                                                             \
+    ROW(ADD_SERVER, add_server, apply_add_server, check_add_server, USES_RESERVE, permit_admin,    \
+        no_specs)                                                                                  \
+    ROW(REMOVE_SERVER, remove_server, apply_remove_server, check_remove_server, USES_RESERVE,      \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_SERVER_RELEASE, put_server_release, apply_put_server_release,                          \
+        check_put_server_release, USES_RESERVE, permit_admin, no_specs)                            \
+    ROW(PUT_MEMBER, put_member, apply_put_member, check_put_member, NEEDS_SPACE,                   \
+        permit_put_member, no_specs)                                                               \
+    ROW(PUT_BLOB, put_blob, apply_put_blob, check_put_blob, NEEDS_SPACE, permit_put_blob,          \
+        no_specs)                                                                                  \
+    ROW(DELETE_BLOB, delete_blob, apply_delete_blob, check_delete_blob, USES_RESERVE,              \
+        permit_admin, no_specs)                                                                    \
+    ROW(PUT_NAME, put_name, apply_put_name, check_put_name, USES_RESERVE, permit_put_name,         \
+        no_specs)                                                                                  \
+    ROW(DELETE_NAME, delete_name, apply_delete_name, check_delete_name, USES_RESERVE,              \
+        permit_delete_name, no_specs)                                                              \
+    ROW(EXPIRE_NAMES, expire_names, apply_expire_names, no_dry_run, USES_RESERVE, permit_admin,    \
+        no_specs)                                                                                  \
+    ROW(REBALANCE, rebalance, apply_rebalance, always_valid, NEEDS_SPACE, permit_operator,         \
+        no_specs)                                                                                  \
+    ROW(RESEAL_SECRETS, reseal_secrets, apply_reseal_secrets, check_reseal_secrets, NEEDS_SPACE,   \
+        permit_admin, no_specs)                                                                    \
+    ROW(BEGIN_ERA, begin_era, apply_begin_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)   \
+    ROW(SETTLE_ERA, settle_era, apply_settle_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)
+
 /* Runs the command's handler. Only for state_apply, which has checked the caller's permission and
  * merged the secrets. */
 void command_apply(struct state *state, const Brood__Command *command, struct apply_result *result);

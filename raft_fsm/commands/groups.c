@@ -4,7 +4,6 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/changes.h"
-#include <string.h>
 
 bool check_put_member(const struct state *state, const Brood__PutMember *command,
                       struct apply_result *result)

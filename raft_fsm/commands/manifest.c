@@ -325,19 +325,6 @@ static bool note_omitted(struct checking *checking, const char *name, const stru
     return true;
 }
 
-static bool visit_omitted_service(const struct service_record *service, void *checking)
-{
-    return note_omitted(checking, service->name, service->spec);
-}
-
-static bool visit_omitted_child(const struct child_record *child, void *data)
-{
-    struct checking *checking = data;
-    return child->spec->service != NULL || child->rare->surge || child->removing ||
-           state_service(checking->state, child->name) != NULL ||
-           note_omitted(checking, child->name, child->spec);
-}
-
 /* Searches for the manifests that prune, or for the others. One with neither an owner nor a
  * supervisor omits nothing. */
 static void find_omitted(struct checking *checking, bool prune)
@@ -350,10 +337,15 @@ static void find_omitted(struct checking *checking, bool prune)
             (part->owner != NULL ? !g_hash_table_add(owners, part->owner)
                                  : part->supervisor == NULL))
             continue;
-        state_each_service(state, NULL, visit_omitted_service, checking);
-        if (part->owner != NULL)
-            state_each_owned(state, part->owner, visit_omitted_child, checking);
-        else state_each_supervised(state, part->supervisor, visit_omitted_child, checking);
+        EACH_SERVICE (service, state, NULL)
+            if (!note_omitted(checking, service->name, service->spec)) break;
+        EACH_CHILD (child, part->owner != NULL ? walk_owned(state, part->owner)
+                                               : walk_supervised(state, part->supervisor)) {
+            if (child->spec->service != NULL || child->rare->surge || child->removing ||
+                state_service(state, child->name) != NULL)
+                continue;
+            if (!note_omitted(checking, child->name, child->spec)) break;
+        }
     }
 }
 
@@ -705,6 +697,7 @@ static bool check_form(const struct checking *checking)
     return true;
 }
 
+/* The caller of a preview cannot push files, so those of the manifest need not exist then. */
 bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {

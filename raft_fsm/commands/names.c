@@ -5,7 +5,6 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/admission.h"
 #include "raft_fsm/commands/handlers.h"
-#include <string.h>
 
 static uint64_t modify_index(const struct name_record *record)
 {

@@ -125,30 +125,17 @@ static bool may_enter(struct trial *trial, const char *group)
            (may_share_name(trial, group) && may_share_aliases(trial, group));
 }
 
-struct supervised {
-    struct trial *trial;
-    const char *supervisor;
-    bool allowed;
-};
-
-static bool may_change_supervised(const struct service_record *service, void *data)
-{
-    struct supervised *supervised = data;
-    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
-        supervised->allowed =
-            access_service(supervised->trial->token, DEPLOY, service, supervised->trial->fault);
-    return supervised->allowed;
-}
-
 /* A supervisor's strategy and its removal affect all of its children. */
 static bool may_change_supervisor(struct trial *trial, const char *name)
 {
     if (!access_supervisor(trial->token, DEPLOY, name, trial->fault)) return false;
     if (token_allows(trial->token, DEPLOY, &(struct subject){.supervisor = name})) return true;
     if (!access_supervised(trial->state, trial->token, DEPLOY, name, trial->fault)) return false;
-    struct supervised supervised = {trial, name, true};
-    state_each_service(trial->state, NULL, may_change_supervised, &supervised);
-    return supervised.allowed;
+    EACH_SERVICE (service, trial->state, NULL)
+        if (strcmp(service->spec->supervisor, name) == 0 &&
+            !access_service(trial->token, DEPLOY, service, trial->fault))
+            return false;
+    return true;
 }
 
 /* A new spec inherits the child's secrets and its data directory, and a rollback would hand that
@@ -367,22 +354,6 @@ static bool may_follow_plan(struct trial *trial, const Brood__Command *command)
     return allowed;
 }
 
-struct superseding {
-    struct trial *trial;
-    const Brood__ApplyManifest *manifest;
-    bool allowed;
-};
-
-static bool may_supersede(const struct deployment *older, void *data)
-{
-    struct superseding *superseding = data;
-    struct trial *trial = superseding->trial;
-    if (manifest_prunes_rollout(superseding->manifest, older))
-        superseding->allowed = access_deployment(trial->state, trial->token, DEPLOY,
-                                                 older->head->create_index, trial->fault);
-    return superseding->allowed;
-}
-
 static bool may_apply(struct trial *trial, const Brood__Command *command)
 {
     const Brood__ApplyManifest *manifest = command->apply_manifest;
@@ -390,9 +361,11 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
         if (!may_put(trial, manifest->children[i])) return false;
     for (size_t i = 0; i < manifest->n_rules; i++)
         if (!may_follow_rule(trial, manifest->rules[i])) return false;
-    struct superseding superseding = {trial, manifest, true};
-    state_each_active_deployment(trial->state, may_supersede, &superseding);
-    if (!superseding.allowed) return blame(trial, "/prune");
+    EACH_ACTIVE_DEPLOYMENT (older, trial->state)
+        if (manifest_prunes_rollout(manifest, older) &&
+            !access_deployment(trial->state, trial->token, DEPLOY, older->head->create_index,
+                               trial->fault))
+            return blame(trial, "/prune");
     for (size_t i = 0; i < manifest->n_parts; i++)
         if (!may_name_supervisor(trial, manifest, manifest->parts[i]->supervisor)) return false;
     return may_follow_plan(trial, command);
@@ -548,28 +521,17 @@ static bool may_register(struct trial *trial, const Brood__Command *command)
            (state_name(trial->state, name) != NULL || may_claim(trial, name));
 }
 
-static bool may_remove_service(const struct service_record *service, void *data)
-{
-    struct supervised *supervised = data;
-    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
-        supervised->allowed = may_replace(supervised->trial, service->name, service->spec, NULL);
-    return supervised->allowed;
-}
-
-static bool may_remove_child(const struct child_record *child, void *data)
-{
-    struct supervised *supervised = data;
-    return supervised->allowed = may_replace(supervised->trial, child->name, child->spec, child);
-}
-
 static bool may_remove_supervisor(struct trial *trial, const Brood__Command *command)
 {
     const char *name = command->delete_supervisor->name;
-    struct supervised supervised = {trial, name, may_change_supervisor(trial, name)};
-    if (supervised.allowed && state_supervisor(trial->state, name) != NULL)
-        state_each_supervised(trial->state, name, may_remove_child, &supervised);
-    if (supervised.allowed) state_each_service(trial->state, NULL, may_remove_service, &supervised);
-    return supervised.allowed;
+    if (!may_change_supervisor(trial, name)) return false;
+    EACH_CHILD (child, walk_supervised(trial->state, name))
+        if (!may_replace(trial, child->name, child->spec, child)) return false;
+    EACH_SERVICE (service, trial->state, NULL)
+        if (strcmp(service->spec->supervisor, name) == 0 &&
+            !may_replace(trial, service->name, service->spec, NULL))
+            return false;
+    return true;
 }
 
 static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_t count)
@@ -584,8 +546,7 @@ static bool may_administer(struct trial *trial, Brood__Rule *const *rules, size_
 static bool may_create(struct trial *trial, const Brood__Command *command)
 {
     const Brood__TokenRequest *requested = command->create_token->token;
-    for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
-         other = state_token_after(trial->state, other->token->id)) {
+    EACH_TOKEN (other, trial->state) {
         if (strcmp(other->token->name, requested->name) == 0 &&
             !token_administers(trial->token, other->token->rules, other->token->n_rules))
             return token_lacks(trial->token, ADMIN, "the existing token named", requested->name,
@@ -610,8 +571,7 @@ static bool may_revoke(struct trial *trial, const Brood__Command *command)
 /* A confirmation applies to all tokens, so the caller must be able to list them. */
 static bool may_confirm_tokens(struct trial *trial)
 {
-    for (const struct token_record *other = state_token_after(trial->state, NULL); other != NULL;
-         other = state_token_after(trial->state, other->token->id)) {
+    EACH_TOKEN (other, trial->state) {
         if (token_revision(other->token) < state_era(trial->state).index &&
             !token_outlasts(trial->token, other->token))
             return fault_set(trial->fault, FAULT_FORBIDDEN, "/confirm_tokens",

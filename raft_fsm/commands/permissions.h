@@ -5,7 +5,7 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Who may send a kind of command: the access column of command_table.c. permit_admin and
+/* Who may send a kind of command: the access column of command_table.h. permit_admin and
  * permit_operator require that right for the whole cluster. */
 struct permission;
 extern const struct permission permit_admin, permit_apply_manifest, permit_child_request,

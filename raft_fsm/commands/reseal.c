@@ -125,24 +125,6 @@ static void reseal_deployment(struct reseal *reseal, const struct deployment *st
     deployment_attach(reseal->state, deployment);
 }
 
-static bool collect_child(const struct child_record *child, void *all)
-{
-    g_ptr_array_add(all, (void *)child);
-    return true;
-}
-
-static bool collect_service(const struct service_record *service, void *all)
-{
-    g_ptr_array_add(all, (void *)service);
-    return true;
-}
-
-static bool collect_deployment(const struct deployment *deployment, void *all)
-{
-    g_ptr_array_add(all, (void *)deployment);
-    return true;
-}
-
 /* The records are collected first, because a walk does not survive a change. Each stays valid until
  * it is replaced itself. */
 static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
@@ -155,15 +137,18 @@ static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
         g_hash_table_insert(items, command->items[i]->digest, command->items[i]);
 
     g_autoptr(GPtrArray) services = g_ptr_array_new();
-    state_each_service(state, NULL, collect_service, services);
+    EACH_SERVICE (service, state, NULL)
+        g_ptr_array_add(services, (void *)service);
     for (guint i = 0; i < services->len; i++)
         reseal_service(&reseal, services->pdata[i]);
     g_autoptr(GPtrArray) children = g_ptr_array_new();
-    state_each_child(state, NULL, collect_child, children);
+    EACH_CHILD (child, walk_children(state, NULL))
+        g_ptr_array_add(children, (void *)child);
     for (guint i = 0; i < children->len; i++)
         reseal_child(&reseal, children->pdata[i]);
     g_autoptr(GPtrArray) deployments = g_ptr_array_new();
-    state_each_deployment(state, UINT64_MAX, collect_deployment, deployments);
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        g_ptr_array_add(deployments, (void *)deployment);
     for (guint i = 0; i < deployments->len; i++)
         reseal_deployment(&reseal, deployments->pdata[i]);
     deployments_trim(state); /* a sealed value is larger than a plain one */

@@ -39,17 +39,13 @@ static Brood__ChildRequest request_for(const Brood__ServiceRequest *command, cha
     return request;
 }
 
-static bool collect_name(const struct child_record *replica, void *names)
-{
-    if (!replica->removing) g_ptr_array_add(names, g_strdup(replica->name));
-    return true;
-}
-
 static GPtrArray *replica_names(const struct state *state, const char *service)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
     if (state_service(state, service) == NULL) g_ptr_array_add(names, g_strdup(service));
-    else state_each_replica(state, service, NULL, collect_name, names);
+    else
+        EACH_CHILD (replica, walk_replicas(state, service, NULL))
+            if (!replica->removing) g_ptr_array_add(names, g_strdup(replica->name));
     return names;
 }
 

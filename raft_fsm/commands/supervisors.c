@@ -36,23 +36,13 @@ void apply_put_supervisor(struct state *state, const Brood__PutSupervisor *comma
     result->supervisor = supervisor_ref(state_supervisor(state, command->spec->name));
 }
 
-struct deployed_search {
-    const char *supervisor;
-    bool found;
-};
-
-static bool find_service(const struct service_record *service, void *data)
+static bool has_deployed_workloads(const struct state *state, const char *supervisor)
 {
-    struct deployed_search *search = data;
-    search->found |= strcmp(service->spec->supervisor, search->supervisor) == 0;
-    return !search->found;
-}
-
-static bool find_deployed_child(const struct child_record *child, void *data)
-{
-    struct deployed_search *search = data;
-    search->found |= child->deployed && !child->removing;
-    return !search->found;
+    EACH_SERVICE (service, state, NULL)
+        if (strcmp(service->spec->supervisor, supervisor) == 0) return true;
+    EACH_CHILD (child, walk_supervised(state, supervisor))
+        if (child->deployed && !child->removing) return true;
+    return false;
 }
 
 bool check_delete_supervisor(const struct state *state, const Brood__DeleteSupervisor *command,
@@ -70,10 +60,7 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
         return fault_set(&result->fault, FAULT_CONFLICT, "",
                          "the supervisor 'default' cannot be removed");
     }
-    struct deployed_search search = {.supervisor = command->name};
-    state_each_service(state, NULL, find_service, &search);
-    state_each_supervised(state, command->name, find_deployed_child, &search);
-    if (search.found && !command->force)
+    if (!command->force && has_deployed_workloads(state, command->name))
         return fault_set(&result->fault, FAULT_CONFLICT, "",
                          "the supervisor '%s' has deployed workloads, and deleting it cannot be "
                          "undone: remove them first, or set force",
@@ -82,25 +69,14 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
     return true;
 }
 
-struct supervised {
-    const char *supervisor;
-    GPtrArray *names;
-};
-
-static bool collect_service(const struct service_record *service, void *data)
-{
-    const struct supervised *supervised = data;
-    if (strcmp(service->spec->supervisor, supervised->supervisor) == 0)
-        g_ptr_array_add(supervised->names, g_strdup(service->name));
-    return true;
-}
-
 void apply_delete_supervisor(struct state *state, const Brood__DeleteSupervisor *command,
                              struct apply_result *result)
 {
     if (!check_delete_supervisor(state, command, result) || !result->changed) return;
     g_autoptr(GPtrArray) services = g_ptr_array_new_with_free_func(g_free);
-    state_each_service(state, NULL, collect_service, &(struct supervised){command->name, services});
+    EACH_SERVICE (service, state, NULL)
+        if (strcmp(service->spec->supervisor, command->name) == 0)
+            g_ptr_array_add(services, g_strdup(service->name));
     for (guint i = 0; i < services->len; i++)
         service_remove(state, services->pdata[i]);
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);

@@ -29,8 +29,7 @@ static size_t token_count(const struct state *state)
 static const struct token_record *longest_expired(const struct state *state)
 {
     const struct token_record *found = NULL;
-    for (const struct token_record *record = state_token_after(state, NULL); record != NULL;
-         record = state_token_after(state, record->token->id)) {
+    EACH_TOKEN (record, state) {
         uint64_t before_ms = found != NULL ? found->token->expires_at : state->stamp_ms;
         if (record->token->has_expires_at && record->token->expires_at < before_ms) found = record;
     }

@@ -40,19 +40,14 @@ static bool is_rollout(const struct deployment *deployment)
            !deployment_only_watches(deployment);
 }
 
-static bool count_rollout(const struct deployment *deployment, void *count)
-{
-    *(size_t *)count += is_rollout(deployment);
-    return true;
-}
-
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault)
 {
     if (replaced != NULL && is_rollout(replaced->deployment)) return true;
     if (g_tree_nnodes(state->deployments->active) < LIMIT_ROLLOUTS) return true;
     size_t rollouts = 0;
-    state_each_active_deployment(state, count_rollout, &rollouts);
+    EACH_ACTIVE_DEPLOYMENT (deployment, state)
+        rollouts += is_rollout(deployment);
     return rollouts < LIMIT_ROLLOUTS ||
            fault_set(fault, FAULT_LIMIT, "",
                      "the cluster has reached the limit of %d running or paused rollouts",
@@ -432,16 +427,11 @@ static void add_changes(const struct state *state, struct deployment *draft,
     set_first_release_defaults(state, draft);
 }
 
-struct search {
-    uint64_t digest;
-    const struct deployment *found;
-};
-
-static bool find_digest(const struct deployment *deployment, void *data)
+static const struct deployment *newest_with_digest(const struct state *state, uint64_t digest)
 {
-    struct search *search = data;
-    if (deployment->digest == search->digest) search->found = deployment;
-    return search->found == NULL;
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        if (deployment->digest == digest) return deployment;
+    return NULL;
 }
 
 /* Whether `earlier`, a deployment of the same manifest, does or did all that `wanted` would do. */
@@ -475,41 +465,27 @@ static bool covers(const struct state *state, const struct deployment *earlier,
     return true;
 }
 
-struct rivals {
-    const Brood__ApplyManifest *command;
-    const struct deployment *draft;
-    GArray *numbers; /* uint64_t */
-};
-
-static bool find_rival(const struct deployment *older, void *data)
-{
-    const struct rivals *rivals = data;
-    if (manifest_prunes_rollout(rivals->command, older) && older->digest != rivals->draft->digest)
-        g_array_append_val(rivals->numbers, older->head->create_index);
-    return true;
-}
-
 uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest *command,
                                 const struct manifest_plan *plan)
 {
     struct deployment *draft = draft_of(state, command, plan);
     add_changes(state, draft, command, plan);
     g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    state_each_active_deployment(state, find_rival, &(struct rivals){command, draft, rivals});
-    struct search search = {.digest = draft->digest};
-    state_each_deployment(state, UINT64_MAX, find_digest, &search);
+    EACH_ACTIVE_DEPLOYMENT (older, state)
+        if (manifest_prunes_rollout(command, older) && older->digest != draft->digest)
+            g_array_append_val(rivals, older->head->create_index);
+    const struct deployment *same = newest_with_digest(state, draft->digest);
     /* Include the unchanged names too: another release may be about to change them. */
     for (size_t i = 0; i < command->n_children; i++) {
         const struct deployment *holder = holder_of(state, command->children[i]->name);
-        if (holder != NULL && holder != search.found &&
-            holder->head->kind != DEPLOYMENT_KIND(RESTART))
+        if (holder != NULL && holder != same && holder->head->kind != DEPLOYMENT_KIND(RESTART))
             g_array_append_val(rivals, holder->head->create_index);
     }
-    if (rivals->len == 0 && search.found != NULL && covers(state, search.found, draft, plan)) {
+    if (rivals->len == 0 && same != NULL && covers(state, same, draft, plan)) {
         deployment_unref(draft);
-        return search.found->head->create_index;
+        return same->head->create_index;
     }
-    if (search.found != NULL) g_array_prepend_val(rivals, search.found->head->create_index);
+    if (same != NULL) g_array_prepend_val(rivals, same->head->create_index);
     inherit_surge_replicas(state, draft);
     trial_inherit(state, draft);
     for (guint i = 0; i < rivals->len; i++) {

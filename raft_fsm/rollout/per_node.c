@@ -5,7 +5,6 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/services_internal.h"
-#include <string.h>
 
 /* `revision` is that of `spec`; 0 stands for the newest. */
 static void create_replica(struct state *state, const struct service_record *service,

@@ -317,33 +317,22 @@ static bool is_selected(const struct release_filter *filter, const struct deploy
            deployment_concerns(deployment, filter->owner, filter->supervisor);
 }
 
-struct selection {
-    const struct state *state;
-    const struct release_filter *filter;
-    uint64_t after;
-    GPtrArray *found;
-};
-
-/* Any team can name any owner, and must not be able to block another team's rollback that way. */
-static bool select_release(const struct deployment *deployment, void *data)
-{
-    const struct selection *selection = data;
-    const Brood__Deployment *head = deployment->head;
-    if (head->create_index <= selection->after) return false;
-    if ((head->kind == DEPLOYMENT_KIND(APPLY) || head->kind == DEPLOYMENT_KIND(ROLLBACK)) &&
-        is_selected(selection->filter, deployment) &&
-        access_deployment(selection->state, selection->filter->token, BROOD__RULE__RIGHT__READ,
-                          head->create_index, NULL))
-        g_ptr_array_add(selection->found, (void *)deployment);
-    return true;
-}
-
 GPtrArray *releases_after(const struct state *state, const struct release_filter *filter,
                           uint64_t after)
 {
-    struct selection selection = {state, filter, after, g_ptr_array_new()};
-    state_each_deployment(state, UINT64_MAX, select_release, &selection);
-    return selection.found;
+    GPtrArray *found = g_ptr_array_new();
+    /* Any team can name any owner, and must not be able to block another team's rollback that way.
+     */
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX) {
+        const Brood__Deployment *head = deployment->head;
+        if (head->create_index <= after) break;
+        if ((head->kind == DEPLOYMENT_KIND(APPLY) || head->kind == DEPLOYMENT_KIND(ROLLBACK)) &&
+            is_selected(filter, deployment) &&
+            access_deployment(state, filter->token, BROOD__RULE__RIGHT__READ, head->create_index,
+                              NULL))
+            g_ptr_array_add(found, (void *)deployment);
+    }
+    return found;
 }
 
 /* A release of several manifests may list the selected entries, but change only others. */

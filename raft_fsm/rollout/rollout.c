@@ -463,11 +463,10 @@ void rollout_withdraw_runs(struct state *state, const struct deployment *deploym
     }
 }
 
-static bool collect_with_state(const struct child_record *child, void *children)
+static void collect_with_state(const struct child_record *child, GPtrArray *children)
 {
     if (child != NULL && (child->handoff_state != NULL || child->rare->handoff_index != 0))
         g_ptr_array_add(children, child_copy(child));
-    return true;
 }
 
 void deployment_discard_states(struct state *state, uint64_t number)
@@ -479,7 +478,8 @@ void deployment_discard_states(struct state *state, uint64_t number)
         const struct change *change = &deployment->changes[i];
         if (change->unchanged) continue;
         collect_with_state(state_child(state, change->name), children);
-        state_each_service_child(state, change->name, NULL, collect_with_state, children);
+        EACH_CHILD (child, walk_service_children(state, change->name, NULL))
+            collect_with_state(child, children);
     }
     for (guint i = 0; i < children->len; i++) {
         struct child_record *next = children->pdata[i];

@@ -6,31 +6,20 @@
 #include "raft_fsm/store/workload.h"
 #include <string.h>
 
-static bool collect_replica(const struct child_record *replica, void *replicas)
-{
-    if (!replica->removing) g_ptr_array_add(replicas, child_ref(replica));
-    return true;
-}
-
 /* References to those that are not being removed, surge replicas included. */
 static GPtrArray *replicas_of(const struct state *state, const char *name)
 {
     GPtrArray *replicas = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_service_child(state, name, NULL, collect_replica, replicas);
+    EACH_CHILD (replica, walk_service_children(state, name, NULL))
+        if (!replica->removing) g_ptr_array_add(replicas, child_ref(replica));
     return replicas;
-}
-
-static bool find_replica(const struct child_record *replica, void *found)
-{
-    *(bool *)found = !replica->removing;
-    return replica->removing;
 }
 
 bool service_has_replicas(const struct state *state, const char *name)
 {
-    bool found = false;
-    state_each_replica(state, name, NULL, find_replica, &found);
-    return found;
+    EACH_CHILD (replica, walk_replicas(state, name, NULL))
+        if (!replica->removing) return true;
+    return false;
 }
 
 bool workload_has_policy(const struct workload *workload, const Brood__UpdatePolicy *update,

@@ -1,6 +1,5 @@
 #include "raft_fsm/snapshot/deployment_snapshot.h"
 #include "lib/base/message.h"
-#include "lib/model/limits.h"
 #include "lib/model/message_check.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/deployments_internal.h"

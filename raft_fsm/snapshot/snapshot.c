@@ -10,9 +10,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct kept_name {
-    struct name_record *record;
-    uint64_t refreshed_index;
+#define KIND(name) BROOD__SNAPSHOT_RECORD__KIND_##name
+
+/* One record to write: a reference to an immutable record of the state, or else a finished message.
+ * A single entry stands for all children. */
+struct entry {
+    Brood__SnapshotRecord__KindCase kind;
+    void *record;
+    GDestroyNotify release;
 };
 
 struct kept_node {
@@ -22,46 +27,48 @@ struct kept_node {
 };
 
 struct snapshot {
-    Brood__SnapshotHeader header;
-    Brood__SnapshotDescription description; /* only for a snapshot file */
-    Brood__SnapshotEra era;                 /* only after a recovery */
-    GPtrArray *strays;                      /* Brood__Stray *, of the era */
+    GArray *entries; /* struct entry, in the order in which they are written */
+    /* Borrowed from the entries: */
+    Brood__SnapshotHeader *header;
     struct name_set *children;
     GPtrArray *services; /* sorted by name */
-    GPtrArray *deployments;
-    GPtrArray *servers, *supervisors, *tokens, *events;
-    GPtrArray *blobs; /* Brood__Blob * */
-    GArray *nodes;    /* kept_node */
-    GArray *proposers;
-    GPtrArray *idempotency; /* Brood__SnapshotIdempotency * */
-    GArray *names;          /* struct kept_name */
-    GPtrArray *retained;    /* Brood__SnapshotDataLocation * */
 };
 
 /* ------------------------------------------------------------------ taking */
 
-static bool keep_supervisor(const struct supervisor_record *supervisor, void *data)
+static void entry_clear(void *data)
 {
-    g_ptr_array_add(((struct snapshot *)data)->supervisors, supervisor_ref(supervisor));
-    return true;
+    struct entry *entry = data;
+    entry->release(entry->record);
 }
 
-static bool keep_service(const struct service_record *service, void *data)
+/* Takes ownership of `record`, and returns it. */
+static void *keep(struct snapshot *snapshot, Brood__SnapshotRecord__KindCase kind, void *record,
+                  GDestroyNotify release)
 {
-    g_ptr_array_add(data, service_ref(service));
-    return true;
-}
-
-static bool keep_deployment(const struct deployment *deployment, void *data)
-{
-    g_ptr_array_add(data, deployment_ref(deployment));
-    return true;
+    struct entry entry = {kind, record, release};
+    g_array_append_val(snapshot->entries, entry);
+    return record;
 }
 
 static int compare_proposers(const void *a, const void *b)
 {
     const struct proposer *left = a, *right = b;
     return left->session < right->session ? -1 : left->session > right->session;
+}
+
+static void keep_proposers(struct snapshot *snapshot, const struct state *state)
+{
+    struct proposer sorted[PROPOSERS_MAX];
+    memcpy(sorted, state->proposers, sizeof sorted);
+    qsort(sorted, state->proposer_count, sizeof *sorted, compare_proposers);
+    for (size_t i = 0; i < state->proposer_count; i++) {
+        Brood__SnapshotProposer *copy = message_new(&brood__snapshot_proposer__descriptor);
+        MESSAGE_SET(copy, session, sorted[i].session);
+        MESSAGE_SET(copy, sequence, sorted[i].sequence);
+        MESSAGE_SET(copy, revision, sorted[i].revision);
+        keep(snapshot, KIND(PROPOSER), copy, message_free);
+    }
 }
 
 static void keep_idempotency(struct snapshot *snapshot, const struct state *state)
@@ -77,71 +84,59 @@ static void keep_idempotency(struct snapshot *snapshot, const struct state *stat
         MESSAGE_SET(copy, created, record->created);
         MESSAGE_SET(copy, revision, record->revision);
         MESSAGE_SET(copy, first_revision, record->first_revision);
-        g_ptr_array_add(snapshot->idempotency, copy);
+        keep(snapshot, KIND(IDEMPOTENCY), copy, message_free);
     }
 }
 
-static void keep_tokens(struct snapshot *snapshot, const struct state *state)
+static void kept_name_free(void *refresh)
 {
-    snapshot->tokens = g_ptr_array_new_with_free_func((GDestroyNotify)token_unref);
-    for (GTreeNode *at = g_tree_node_first(state->tokens->by_id); at != NULL;
-         at = g_tree_node_next(at))
-        g_ptr_array_add(snapshot->tokens, token_ref(g_tree_node_value(at)));
+    name_unref(((struct name_refresh *)refresh)->record);
+    g_free(refresh);
 }
 
-static gboolean keep_stray(gpointer key, gpointer value, gpointer data)
+static void kept_node_free(void *data)
 {
-    const struct stray *stray = value;
-    Brood__Stray *copy = message_new(&brood__stray__descriptor);
-    (void)key;
-    copy->name = g_strdup(stray->name);
-    copy->node = g_strdup(stray->node);
-    MESSAGE_SET(copy, epoch, stray->epoch);
-    g_ptr_array_add(data, copy);
-    return FALSE;
+    struct kept_node *kept = data;
+    node_unref(kept->record);
+    g_ptr_array_unref(kept->penalties);
+    g_free(kept);
 }
 
-static void clear_kept_name(void *data)
+static void keep_node(struct snapshot *snapshot, const struct node_slot *slot)
 {
-    name_unref(((struct kept_name *)data)->record);
-}
-
-static bool keep_name(const struct name_record *record, uint64_t refreshed_index, void *data)
-{
-    struct kept_name kept = {.record = name_ref(record), .refreshed_index = refreshed_index};
-    g_array_append_val((GArray *)data, kept);
-    return true;
-}
-
-static void keep_blobs(struct snapshot *snapshot, const struct state *state)
-{
-    snapshot->blobs = g_ptr_array_new_with_free_func(message_free);
-    for (const Brood__Blob *blob = state_next_blob(state, NULL); blob != NULL;
-         blob = state_next_blob(state, blob->sha256))
-        g_ptr_array_add(snapshot->blobs, message_copy(&blob->base));
+    struct kept_node kept = {.record = node_ref(slot->record),
+                             .wanted_index = slot->wanted_index,
+                             .report_sequence = slot->report_sequence,
+                             .penalties = g_ptr_array_new_with_free_func(message_free)};
+    for (guint i = 0; i < slot->penalties->len; i++)
+        penalties_append(kept.penalties, slot->penalties->pdata[i]);
+    keep(snapshot, KIND(NODE), g_memdup2(&kept, sizeof kept), kept_node_free);
 }
 
 /* The first era is implicit. */
-static void keep_era(struct snapshot *snapshot, const struct state *state)
+static Brood__SnapshotEra *era_new(const struct state *state)
 {
-    Brood__SnapshotEra *era = &snapshot->era;
-    if (state->era.number == 1) return;
-    brood__snapshot_era__init(era);
+    if (state->era.number == 1) return NULL;
+    Brood__SnapshotEra *era = message_new(&brood__snapshot_era__descriptor);
     MESSAGE_SET(era, number, state->era.number);
     MESSAGE_SET(era, index, state->era.index);
     MESSAGE_SET(era, copied_revision, state->era.copied_revision);
     MESSAGE_SET(era, settling, state->era.settling);
     MESSAGE_SET(era, tokens_confirmed, state->era.tokens_confirmed);
-    g_tree_foreach(state->strays, keep_stray, snapshot->strays);
-    era->strays = (Brood__Stray **)snapshot->strays->pdata;
-    era->n_strays = snapshot->strays->len;
-    snapshot->header.era = era;
+    era->strays = g_new(Brood__Stray *, (size_t)g_tree_nnodes(state->strays));
+    for (GTreeNode *at = g_tree_node_first(state->strays); at != NULL; at = g_tree_node_next(at)) {
+        const struct stray *stray = g_tree_node_value(at);
+        Brood__Stray *copy = era->strays[era->n_strays++] = message_new(&brood__stray__descriptor);
+        copy->name = g_strdup(stray->name);
+        copy->node = g_strdup(stray->node);
+        MESSAGE_SET(copy, epoch, stray->epoch);
+    }
+    return era;
 }
 
-static void keep_header(struct snapshot *snapshot, const struct state *state)
+static Brood__SnapshotHeader *header_new(const struct state *state)
 {
-    Brood__SnapshotHeader *header = &snapshot->header;
-    brood__snapshot_header__init(header);
+    Brood__SnapshotHeader *header = message_new(&brood__snapshot_header__descriptor);
     MESSAGE_SET(header, format, state->format);
     MESSAGE_SET(header, revision, state->revision);
     MESSAGE_SET(header, at_ms, state->at_ms);
@@ -165,58 +160,56 @@ static void keep_header(struct snapshot *snapshot, const struct state *state)
     if (state->blobs->removed_index != 0)
         MESSAGE_SET(header, blob_removed_index, state->blobs->removed_index);
     MESSAGE_SET(header, events_dropped, events_oldest_index(state->events));
-    header->servers = (Brood__ServerRecord **)snapshot->servers->pdata;
-    header->n_servers = snapshot->servers->len;
+    header->servers = g_new(Brood__ServerRecord *, state_server_count(state));
+    for (size_t i = 0; i < state_server_count(state); i++)
+        header->servers[header->n_servers++] = server_record_copy(state_server(state, i));
     header->n_removed_servers = state->removed_servers->len;
     header->removed_servers =
         g_memdup2(state->removed_servers->data, state->removed_servers->len * sizeof(uint64_t));
     header->secrets_keys = g_strdupv(state->secrets_keys);
     header->n_secrets_keys = g_strv_length(state->secrets_keys);
-    keep_era(snapshot, state);
+    header->era = era_new(state);
+    return header;
 }
 
 struct snapshot *snapshot_take(const struct state *state)
 {
     struct snapshot *snapshot = g_new0(struct snapshot, 1);
-    snapshot->servers = g_ptr_array_new_with_free_func(message_free);
-    snapshot->strays = g_ptr_array_new_with_free_func(message_free);
-    snapshot->supervisors = g_ptr_array_new_with_free_func((GDestroyNotify)supervisor_unref);
-    snapshot->nodes = g_array_new(FALSE, FALSE, sizeof(struct kept_node));
+    snapshot->entries = g_array_new(FALSE, FALSE, sizeof(struct entry));
+    g_array_set_clear_func(snapshot->entries, entry_clear);
+    snapshot->services = g_ptr_array_new();
+
+    /* A record follows those that it refers to. */
+    snapshot->header = keep(snapshot, KIND(HEADER), header_new(state), message_free);
+    for (const Brood__Blob *blob = state_next_blob(state, NULL); blob != NULL;
+         blob = state_next_blob(state, blob->sha256))
+        keep(snapshot, KIND(BLOB), message_copy(&blob->base), message_free);
+    EACH_SUPERVISOR (each, state, NULL)
+        keep(snapshot, KIND(SUPERVISOR), supervisor_ref(each), (GDestroyNotify)supervisor_unref);
+    EACH_TOKEN (token, state)
+        keep(snapshot, KIND(TOKEN), token_ref(token), (GDestroyNotify)token_unref);
+    EACH_NODE (node, state, NULL)
+        keep_node(snapshot, state_node_slot(state, node->name));
+    EACH_SERVICE (service, state, NULL) {
+        keep(snapshot, KIND(SERVICE), service_ref(service), (GDestroyNotify)service_unref);
+        g_ptr_array_add(snapshot->services, (void *)service);
+    }
     snapshot->children = name_set_copy(state->children);
-    snapshot->services = g_ptr_array_new_with_free_func((GDestroyNotify)service_unref);
-    state_each_service(state, NULL, keep_service, snapshot->services);
-    snapshot->deployments = g_ptr_array_new_with_free_func((GDestroyNotify)deployment_unref);
-    state_each_deployment(state, UINT64_MAX, keep_deployment, snapshot->deployments);
-    snapshot->events = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
-    snapshot->proposers = g_array_new(FALSE, FALSE, sizeof(struct proposer));
-    snapshot->idempotency = g_ptr_array_new_with_free_func(message_free);
-    for (size_t i = 0; i < state_server_count(state); i++)
-        g_ptr_array_add(snapshot->servers, server_record_copy(state_server(state, i)));
-    keep_header(snapshot, state);
-    keep_tokens(snapshot, state);
-    keep_blobs(snapshot, state);
+    keep(snapshot, KIND(CHILD), snapshot->children, (GDestroyNotify)name_set_free);
+    EACH_DEPLOYMENT (each, state, UINT64_MAX)
+        keep(snapshot, KIND(DEPLOYMENT), deployment_ref(each), (GDestroyNotify)deployment_unref);
+    EACH_REFRESH (refresh, state, 0) {
+        struct name_refresh kept = {name_ref(refresh->record), refresh->index};
+        keep(snapshot, KIND(NAME), g_memdup2(&kept, sizeof kept), kept_name_free);
+    }
+    g_autoptr(GPtrArray) retained = data_snapshot(state);
+    for (guint i = 0; i < retained->len; i++)
+        keep(snapshot, KIND(DATA_LOCATION), g_steal_pointer(&retained->pdata[i]), message_free);
+    const struct events *events = state->events;
+    for (uint64_t i = events_first_position(events); i < events_end_position(events); i++)
+        keep(snapshot, KIND(EVENT), event_ref(events_at(events, i)), (GDestroyNotify)event_unref);
+    keep_proposers(snapshot, state);
     keep_idempotency(snapshot, state);
-    snapshot->retained = data_snapshot(state);
-    snapshot->names = g_array_new(FALSE, FALSE, sizeof(struct kept_name));
-    g_array_set_clear_func(snapshot->names, clear_kept_name);
-    state_each_refreshed(state, 0, keep_name, snapshot->names);
-    state_each_supervisor(state, NULL, keep_supervisor, snapshot);
-    for (GTreeNode *at = g_tree_node_first(state->nodes); at != NULL; at = g_tree_node_next(at)) {
-        const struct node_slot *slot = g_tree_node_value(at);
-        struct kept_node kept = {.record = node_ref(slot->record),
-                                 .wanted_index = slot->wanted_index,
-                                 .report_sequence = slot->report_sequence,
-                                 .penalties = g_ptr_array_new_with_free_func(message_free)};
-        for (guint i = 0; i < slot->penalties->len; i++)
-            penalties_append(kept.penalties, slot->penalties->pdata[i]);
-        g_array_append_val(snapshot->nodes, kept);
-    }
-    for (uint64_t i = events_first_position(state->events); i < events_end_position(state->events);
-         i++) {
-        g_ptr_array_add(snapshot->events, event_ref(events_at(state->events, i)));
-    }
-    g_array_append_vals(snapshot->proposers, state->proposers, (guint)state->proposer_count);
-    g_array_sort(snapshot->proposers, compare_proposers);
     return snapshot;
 }
 
@@ -231,25 +224,23 @@ static bool has_had_plain_secrets(const struct generation *newest)
     return has_plain_secrets(newest->spec) || (history != NULL && history->has_plain_secrets);
 }
 
-static bool find_plain_secret(const struct child_record *child, void *data)
-{
-    bool *found = data;
-    struct generation newest = child_generation(child);
-    *found = has_had_plain_secrets(&newest) ||
-             (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing));
-    return !*found;
-}
-
 bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
 {
+    EACH_CHILD (child, child_map_walk(snapshot->children, NULL)) {
+        struct generation newest = child_generation(child);
+        if (has_had_plain_secrets(&newest) ||
+            (child->prefetch != NULL && has_plain_secrets(child->prefetch->outgoing)))
+            return true;
+    }
     bool found = false;
-    child_map_each(snapshot->children, NULL, find_plain_secret, &found);
     for (guint i = 0; !found && i < snapshot->services->len; i++) {
         struct generation newest = service_generation(snapshot->services->pdata[i]);
         found = has_had_plain_secrets(&newest);
     }
-    for (guint i = 0; i < snapshot->deployments->len; i++) {
-        const struct deployment *deployment = snapshot->deployments->pdata[i];
+    for (guint i = 0; i < snapshot->entries->len; i++) {
+        const struct entry *entry = &g_array_index(snapshot->entries, struct entry, i);
+        if (entry->kind != KIND(DEPLOYMENT)) continue;
+        const struct deployment *deployment = entry->record;
         for (size_t k = 0; !found && k < deployment->change_count; k++)
             found = has_plain_secrets(deployment->changes[k].target) ||
                     has_plain_secrets(deployment->changes[k].before);
@@ -260,28 +251,8 @@ bool snapshot_has_plain_secrets(const struct snapshot *snapshot)
 void snapshot_free(struct snapshot *snapshot)
 {
     if (snapshot == NULL) return;
-    for (guint i = 0; i < snapshot->nodes->len; i++) {
-        node_unref(g_array_index(snapshot->nodes, struct kept_node, i).record);
-        g_ptr_array_unref(g_array_index(snapshot->nodes, struct kept_node, i).penalties);
-    }
-    message_free(snapshot->header.terms);
-    g_array_unref(snapshot->nodes);
-    g_array_unref(snapshot->proposers);
-    g_array_unref(snapshot->names);
-    g_ptr_array_unref(snapshot->supervisors);
-    name_set_free(snapshot->children);
+    g_array_unref(snapshot->entries);
     g_ptr_array_unref(snapshot->services);
-    g_ptr_array_unref(snapshot->deployments);
-    g_ptr_array_unref(snapshot->events);
-    g_ptr_array_unref(snapshot->idempotency);
-    g_ptr_array_unref(snapshot->servers);
-    g_ptr_array_unref(snapshot->tokens);
-    g_ptr_array_unref(snapshot->blobs);
-    g_ptr_array_unref(snapshot->retained);
-    g_ptr_array_unref(snapshot->strays);
-    g_free(snapshot->header.cluster_id);
-    g_free(snapshot->header.removed_servers);
-    g_strfreev(snapshot->header.secrets_keys);
     g_free(snapshot);
 }
 
@@ -320,7 +291,7 @@ static void append_supervisor(GByteArray *bytes, const struct supervisor_record 
     MESSAGE_SET(&message, modify_index, record->modify_index);
     MESSAGE_SET(&message, removing, record->removing);
     MESSAGE_SET(&message, by_manifest, record->by_manifest);
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_SUPERVISOR, &message);
+    append_as(bytes, KIND(SUPERVISOR), &message);
 }
 
 static void append_node(GByteArray *bytes, const struct kept_node *kept)
@@ -350,7 +321,7 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     message.agent_labels = node->agent_labels;
     message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;
     message.n_penalties = kept->penalties->len;
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NODE, &message);
+    append_as(bytes, KIND(NODE), &message);
 }
 
 /* `status` and what it points at live as long as the caller's frame. */
@@ -448,7 +419,7 @@ static void append_service(GByteArray *bytes, const struct service_record *servi
     message.lineage = fill_lineage(&service->lineage, &lineage);
     message.create_index = service->create_index;
     message.modify_index = service->modify_index;
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_SERVICE, &message);
+    append_as(bytes, KIND(SERVICE), &message);
 }
 
 static int compare_to_service(const void *name, const void *service)
@@ -491,66 +462,25 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     message.prefetch = fill_prefetch(child->prefetch, &prefetch);
     message.lineage = fill_lineage(&child->lineage, &lineage);
     message.status = &status;
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_CHILD, &message);
+    append_as(bytes, KIND(CHILD), &message);
 }
 
-static void append_name(GByteArray *bytes, const GArray *names, guint i)
+static void append_name(GByteArray *bytes, const struct name_refresh *kept)
 {
-    const struct kept_name *kept = &g_array_index(names, struct kept_name, i);
     Brood__SnapshotName message = BROOD__SNAPSHOT_NAME__INIT;
     message.name = kept->record->name;
     message.spec = kept->record->spec;
     MESSAGE_SET(&message, create_index, kept->record->create_index);
     MESSAGE_SET(&message, modify_index, kept->record->modify_index);
-    MESSAGE_SET(&message, refreshed_index, kept->refreshed_index);
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_NAME, &message);
-}
-
-/* ---------------------------------------------------- the order of records */
-
-enum part {
-    PART_HEADER,
-    PART_BLOBS,
-    PART_SUPERVISORS,
-    PART_TOKENS,
-    PART_NODES,
-    PART_SERVICES,
-    PART_CHILDREN,
-    PART_DEPLOYMENTS,
-    PART_NAMES,
-    PART_RETAINED,
-    PART_EVENTS,
-    PART_PROPOSERS,
-    PART_IDEMPOTENCY,
-    PARTS
-};
-
-static size_t part_count(const struct snapshot *snapshot, unsigned part)
-{
-    switch ((enum part)part) {
-    case PART_HEADER: return 1;
-    case PART_BLOBS: return snapshot->blobs->len;
-    case PART_SUPERVISORS: return snapshot->supervisors->len;
-    case PART_TOKENS: return snapshot->tokens->len;
-    case PART_NODES: return snapshot->nodes->len;
-    case PART_SERVICES: return snapshot->services->len;
-    case PART_CHILDREN: return name_set_count(snapshot->children);
-    case PART_DEPLOYMENTS: return snapshot->deployments->len;
-    case PART_NAMES: return snapshot->names->len;
-    case PART_RETAINED: return snapshot->retained->len;
-    case PART_EVENTS: return snapshot->events->len;
-    case PART_PROPOSERS: return snapshot->proposers->len;
-    case PART_IDEMPOTENCY: return snapshot->idempotency->len;
-    case PARTS: break;
-    }
-    return 0;
+    MESSAGE_SET(&message, refreshed_index, kept->index);
+    append_as(bytes, KIND(NAME), &message);
 }
 
 static void append_event(GByteArray *bytes, const struct event *event)
 {
     Brood__Event message;
     event_to_message(event, &message);
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_EVENT, &message);
+    append_as(bytes, KIND(EVENT), &message);
 }
 
 static void append_token(GByteArray *bytes, struct token_record *record)
@@ -558,89 +488,38 @@ static void append_token(GByteArray *bytes, struct token_record *record)
     Brood__SnapshotToken message = BROOD__SNAPSHOT_TOKEN__INIT;
     message.token = record->token;
     message.sha256 = record->hash[0] != '\0' ? record->hash : NULL;
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_TOKEN, &message);
+    append_as(bytes, KIND(TOKEN), &message);
 }
 
-static void append_proposer(GByteArray *bytes, const struct proposer *proposer)
+static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
+                         const struct entry *entry)
 {
-    Brood__SnapshotProposer message = BROOD__SNAPSHOT_PROPOSER__INIT;
-    MESSAGE_SET(&message, session, proposer->session);
-    MESSAGE_SET(&message, sequence, proposer->sequence);
-    MESSAGE_SET(&message, revision, proposer->revision);
-    append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_PROPOSER, &message);
-}
-
-struct run {
-    struct snapshot_place *place;
-    GByteArray *bytes;
-    size_t enough;
-    const GPtrArray *services;
-};
-
-static bool visit_child(const struct child_record *child, void *data)
-{
-    struct run *run = data;
-    append_child(run->bytes, child, run->services);
-    run->place->child = child->name;
-    run->place->record += 1;
-    return run->bytes->len < run->enough;
-}
-
-/* One record, or as many children as are wanted. */
-static void append_next(const struct snapshot *snapshot, struct run *run)
-{
-    guint at = (guint)run->place->record;
-    switch ((enum part)run->place->part) {
-    case PART_HEADER:
-        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_HEADER, &snapshot->header);
-        break;
-    case PART_BLOBS:
-        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_BLOB, snapshot->blobs->pdata[at]);
-        break;
-    case PART_SUPERVISORS:
-        append_supervisor(run->bytes, g_ptr_array_index(snapshot->supervisors, at));
-        break;
-    case PART_TOKENS: append_token(run->bytes, g_ptr_array_index(snapshot->tokens, at)); break;
-    case PART_NODES:
-        append_node(run->bytes, &g_array_index(snapshot->nodes, struct kept_node, at));
-        break;
-    case PART_SERVICES: append_service(run->bytes, snapshot->services->pdata[at]); break;
-    case PART_CHILDREN:
-        child_map_each(snapshot->children, run->place->child, visit_child, run);
-        return; /* it has counted them */
-    case PART_DEPLOYMENTS:
-        deployment_append(run->bytes, snapshot->deployments->pdata[at], snapshot->children);
-        break;
-    case PART_NAMES: append_name(run->bytes, snapshot->names, at); break;
-    case PART_RETAINED:
-        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_DATA_LOCATION,
-                  snapshot->retained->pdata[at]);
-        break;
-    case PART_EVENTS: append_event(run->bytes, g_ptr_array_index(snapshot->events, at)); break;
-    case PART_PROPOSERS:
-        append_proposer(run->bytes, &g_array_index(snapshot->proposers, struct proposer, at));
-        break;
-    case PART_IDEMPOTENCY:
-        append_as(run->bytes, BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY,
-                  g_ptr_array_index(snapshot->idempotency, at));
-        break;
-    case PARTS: g_assert_not_reached();
+    switch (entry->kind) {
+    case KIND(SUPERVISOR): append_supervisor(bytes, entry->record); break;
+    case KIND(TOKEN): append_token(bytes, entry->record); break;
+    case KIND(NODE): append_node(bytes, entry->record); break;
+    case KIND(SERVICE): append_service(bytes, entry->record); break;
+    case KIND(DEPLOYMENT): deployment_append(bytes, entry->record, snapshot->children); break;
+    case KIND(NAME): append_name(bytes, entry->record); break;
+    case KIND(EVENT): append_event(bytes, entry->record); break;
+    default: append_as(bytes, entry->kind, entry->record);
     }
-    run->place->record += 1;
 }
 
 bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *place,
                     GByteArray *bytes, size_t enough)
 {
-    struct run run = {place, bytes, enough, snapshot->services};
-    while (place->part < PARTS) {
-        if (place->record == part_count(snapshot, place->part)) {
-            place->part += 1;
-            place->record = 0;
-        } else if (bytes->len >= enough) {
-            return true;
-        } else {
-            append_next(snapshot, &run);
+    for (; place->entry < snapshot->entries->len; place->entry++) {
+        const struct entry *entry = &g_array_index(snapshot->entries, struct entry, place->entry);
+        if (entry->kind != KIND(CHILD)) {
+            if (bytes->len >= enough) return true;
+            append_entry(bytes, snapshot, entry);
+            continue;
+        }
+        EACH_CHILD (child, child_map_walk(snapshot->children, place->child)) {
+            if (bytes->len >= enough) return true;
+            append_child(bytes, child, snapshot->services);
+            place->child = child->name;
         }
     }
     return false;
@@ -657,16 +536,19 @@ GByteArray *snapshot_serialise(const struct snapshot *snapshot)
 
 void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin)
 {
-    Brood__SnapshotDescription *saved = &snapshot->description;
-    brood__snapshot_description__init(saved);
-    saved->version = (char *)origin->version;
+    Brood__SnapshotDescription *saved = message_new(&brood__snapshot_description__descriptor);
+    saved->version = g_strdup(origin->version);
     MESSAGE_SET(saved, saved_at, origin->at_ms);
     MESSAGE_SET(saved, server_id, origin->server_id);
-    saved->cluster_id = snapshot->header.cluster_id;
-    MESSAGE_SET(saved, revision, snapshot->header.revision);
+    saved->cluster_id = g_strdup(snapshot->header->cluster_id);
+    MESSAGE_SET(saved, revision, snapshot->header->revision);
     MESSAGE_SET(saved, children, name_set_count(snapshot->children));
-    MESSAGE_SET(saved, supervisors, snapshot->supervisors->len);
-    MESSAGE_SET(saved, nodes, snapshot->nodes->len);
-    MESSAGE_SET(saved, names, snapshot->names->len);
-    snapshot->header.saved = saved;
+    saved->has_supervisors = saved->has_nodes = saved->has_names = true;
+    for (guint i = 0; i < snapshot->entries->len; i++) {
+        const struct entry *entry = &g_array_index(snapshot->entries, struct entry, i);
+        saved->supervisors += entry->kind == KIND(SUPERVISOR);
+        saved->nodes += entry->kind == KIND(NODE);
+        saved->names += entry->kind == KIND(NAME);
+    }
+    snapshot->header->saved = saved;
 }

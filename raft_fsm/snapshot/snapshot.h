@@ -18,8 +18,7 @@ bool snapshot_has_plain_secrets(const struct snapshot *snapshot);
 
 /* How far a snapshot has been written. Start with all zeros. */
 struct snapshot_place {
-    unsigned part;
-    size_t record;     /* of that part */
+    unsigned entry;
     const char *child; /* the last one; the snapshot's */
 };
 /* Appends whole records until `bytes` has at least `enough`; false once there are no more. */
@@ -28,12 +27,12 @@ bool snapshot_write(const struct snapshot *snapshot, struct snapshot_place *plac
 
 /* Which server saved a snapshot, and when. */
 struct snapshot_origin {
-    const char *version; /* of brood; must stay as long as the snapshot */
+    const char *version; /* of brood */
     uint64_t server_id;
     uint64_t at_ms; /* since 1970 */
 };
 /* Adds a summary to the header, for a snapshot file (snapshot_file.h). After this, equal states no
- * longer give equal bytes. */
+ * longer give equal bytes. Call it at most once. */
 void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin);
 
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that its format

@@ -2,6 +2,8 @@
 
 #include "lib/base/error.h"
 #include "lib/base/hex.h"
+#include "lib/base/little_endian.h"
+#include "lib/base/message.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 
@@ -68,60 +70,42 @@ void snapshot_file_free(struct snapshot_file *file)
 
 /* ------------------------------------------------------------------ reading */
 
-static bool refuse(GError **error, const char *format, ...) G_GNUC_PRINTF(2, 3);
-
-static bool refuse(GError **error, const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    g_autofree char *why = g_strdup_vprintf(format, arguments);
-    va_end(arguments);
-    return error_set(error, ERROR_INVALID, "%s", why);
-}
-
 /* Sets `*size` to the first line's. */
 static bool read_format(const uint8_t *bytes, size_t size_max, size_t *size, GError **error)
 {
-    if (size_max == 0) return refuse(error, "it is empty");
+    if (size_max == 0) return error_set(error, ERROR_INVALID, "it is empty");
     const uint8_t *end = memchr(bytes, '\n', MIN(size_max, LINE_MAX_BYTES));
     g_autofree char *line = g_strndup((const char *)bytes, end == NULL ? 0 : (gsize)(end - bytes));
     guint64 format = 0;
     if (!g_str_has_prefix(line, FILE_PREFIX) ||
         !g_ascii_string_to_unsigned(line + strlen(FILE_PREFIX), 10, 1, G_MAXUINT32, &format,
                                     NULL)) {
-        return refuse(error, "it is not a brood snapshot");
+        return error_set(error, ERROR_INVALID, "it is not a brood snapshot");
     }
     if (format < FORMAT) {
-        return refuse(
-            error,
+        return error_set(
+            error, ERROR_INVALID,
             "it has format %" G_GUINT64_FORMAT
             ", which was written only by development builds before 0.1 and is not supported",
             format);
     }
     if (format > FORMAT) {
-        return refuse(error,
-                      "it has format %" G_GUINT64_FORMAT
-                      ", but this release reads only formats up to %d: use the release that saved "
-                      "it, or a later one",
-                      format, FORMAT);
+        return error_set(
+            error, ERROR_INVALID,
+            "it has format %" G_GUINT64_FORMAT
+            ", but this release reads only formats up to %d: use the release that saved "
+            "it, or a later one",
+            format, FORMAT);
     }
     *size = strlen(line) + 1;
     return true;
-}
-
-static size_t read_length(const uint8_t *bytes)
-{
-    size_t length = 0;
-    for (int i = 0; i < LENGTH_BYTES; i++)
-        length |= (size_t)bytes[i] << (8 * i);
-    return length;
 }
 
 /* Where the empty record begins; false: there is none. */
 static bool find_end(const uint8_t *bytes, size_t size, size_t *at)
 {
     while (size - *at >= END_BYTES) {
-        size_t length = read_length(bytes + *at);
+        size_t length = (size_t)little_endian_get(bytes + *at, LENGTH_BYTES);
         if (length == 0) return true;
         if (length > size - *at - LENGTH_BYTES) return false;
         *at += LENGTH_BYTES + length;
@@ -142,14 +126,11 @@ static bool check_digest(const uint8_t *bytes, size_t size, char **digest)
 /* Of the first record; NULL: it has none. */
 static Brood__SnapshotDescription *read_description(const uint8_t *records, size_t size)
 {
-    Brood__SnapshotDescription *description = NULL;
     if (size <= LENGTH_BYTES) return NULL;
-    Brood__SnapshotRecord *first =
-        brood__snapshot_record__unpack(NULL, read_length(records), records + LENGTH_BYTES);
-    if (first != NULL && first->kind_case == BROOD__SNAPSHOT_RECORD__KIND_HEADER)
-        description = g_steal_pointer(&first->header->saved);
-    brood__snapshot_record__free_unpacked(first, NULL);
-    return description;
+    message_autofree Brood__SnapshotRecord *first = brood__snapshot_record__unpack(
+        NULL, (size_t)little_endian_get(records, LENGTH_BYTES), records + LENGTH_BYTES);
+    if (first == NULL || first->kind_case != BROOD__SNAPSHOT_RECORD__KIND_HEADER) return NULL;
+    return g_steal_pointer(&first->header->saved);
 }
 
 bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_contents *contents,
@@ -160,16 +141,20 @@ bool snapshot_file_read(const uint8_t *bytes, size_t size, struct snapshot_file_
     if (!read_format(bytes, size, &first, error)) return false;
     size_t end = first;
     if (!find_end(bytes, size, &end)) {
-        return refuse(
-            error, "it ends too early: it was truncated after %zu bytes, or is damaged at byte %zu",
-            size, end);
+        return error_set(
+            error, ERROR_INVALID,
+            "it ends too early: it was truncated after %zu bytes, or is damaged at byte %zu", size,
+            end);
     }
     if (size - end != END_BYTES)
-        return refuse(error, "it has %zu unexpected bytes after its end", size - end - END_BYTES);
+        return error_set(error, ERROR_INVALID, "it has %zu unexpected bytes after its end",
+                         size - end - END_BYTES);
     if (!check_digest(bytes, end + LENGTH_BYTES, &digest))
-        return refuse(error, "it is damaged: its content does not match its checksum");
+        return error_set(error, ERROR_INVALID,
+                         "it is damaged: its content does not match its checksum");
     Brood__SnapshotDescription *description = read_description(bytes + first, end - first);
-    if (description == NULL) return refuse(error, "its description record is missing or invalid");
+    if (description == NULL)
+        return error_set(error, ERROR_INVALID, "its description record is missing or invalid");
     description->has_format = description->has_size_bytes = true;
     description->format = FORMAT;
     description->size_bytes = size;

@@ -7,7 +7,6 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/history.h"
 #include "raft_fsm/store/services_internal.h"

@@ -88,37 +88,26 @@ bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, cons
            token_lacks(token, right, "the supervisor", supervisor, fault);
 }
 
-struct search {
-    const Brood__Token *token;
-    Brood__Rule__Right right;
-    const struct child_record *foreign; /* the first child for which it lacks the right */
-};
-
-static bool find_foreign(const struct child_record *child, void *data)
-{
-    struct search *search = data;
-    if (!access_child(search->token, search->right, child, NULL)) search->foreign = child;
-    return search->foreign == NULL;
-}
-
 bool access_supervised(const struct state *state, const Brood__Token *token,
                        Brood__Rule__Right right, const char *supervisor, struct fault *fault)
 {
-    struct search search = {token, right, NULL};
-    state_each_supervised(state, supervisor, find_foreign, &search);
-    return search.foreign == NULL || access_child(token, right, search.foreign, fault);
+    EACH_CHILD (child, walk_supervised(state, supervisor))
+        if (!access_child(token, right, child, fault)) return false;
+    return true;
 }
 
 bool access_group(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                   const char *group, struct fault *fault)
 {
     char *groups[] = {(char *)group};
-    struct search search = {token, right, NULL};
     if (token_allows_all(token, right)) return true;
-    if (token_allows(token, right, &(struct subject){.groups = groups, .group_count = 1}))
-        state_each_replica(state, group, NULL, find_foreign, &search);
-    else state_each_member_or_replica(state, group, NULL, find_foreign, &search);
-    return search.foreign == NULL || token_lacks(token, right, "the group", group, fault);
+    bool has_group =
+        token_allows(token, right, &(struct subject){.groups = groups, .group_count = 1});
+    EACH_CHILD (child, has_group ? walk_replicas(state, group, NULL)
+                                 : walk_members_and_replicas(state, group, NULL))
+        if (!access_child(token, right, child, NULL))
+            return token_lacks(token, right, "the group", group, fault);
+    return true;
 }
 
 /* If no spec determines the scope of a deployment, its supervisor and its creator do. */

@@ -101,24 +101,6 @@ void blobs_count_deployment(struct blobs *blobs, const struct deployment *deploy
     }
 }
 
-static bool recount_child(const struct child_record *child, void *blobs)
-{
-    count_child(blobs, child, 1);
-    return true;
-}
-
-static bool recount_service(const struct service_record *service, void *blobs)
-{
-    blobs_count_service(blobs, service, 1);
-    return true;
-}
-
-static bool recount_deployment(const struct deployment *deployment, void *blobs)
-{
-    if (deployment_keeps_blobs(deployment)) blobs_count_deployment(blobs, deployment, 1);
-    return true;
-}
-
 static gboolean differs(gpointer sum, gpointer count, gpointer uses)
 {
     return g_hash_table_lookup(uses, sum) != count;
@@ -128,9 +110,12 @@ const char *blobs_check_invariants(const struct state *state)
 {
     GHashTable *uses = state->blobs->uses;
     struct blobs *again = blobs_new();
-    state_each_child(state, NULL, recount_child, again);
-    state_each_service(state, NULL, recount_service, again);
-    state_each_deployment(state, UINT64_MAX, recount_deployment, again);
+    EACH_CHILD (child, walk_children(state, NULL))
+        count_child(again, child, 1);
+    EACH_SERVICE (service, state, NULL)
+        blobs_count_service(again, service, 1);
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        if (deployment_keeps_blobs(deployment)) blobs_count_deployment(again, deployment, 1);
     bool same = g_hash_table_size(again->uses) == g_hash_table_size(uses) &&
                 g_hash_table_find(again->uses, differs, uses) == NULL;
     blobs_free(again);

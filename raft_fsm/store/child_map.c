@@ -32,18 +32,13 @@ void child_map_put(struct name_set *map, struct child_record *child)
     name_set_put(map, child->name);
 }
 
-struct walk {
-    child_visitor visit;
-    void *data;
-};
-
-static bool visit_record(const char *name, void *data)
+const void *child_map_next(struct record_walk *walk)
 {
-    const struct walk *walk = data;
-    return walk->visit(record_of(name), walk->data);
+    const char *name = name_cursor_next(&walk->names);
+    return name != NULL ? record_of(name) : NULL;
 }
 
-void child_map_each(const struct name_set *map, const char *after, child_visitor visit, void *data)
+struct record_walk child_map_walk(const struct name_set *map, const char *after)
 {
-    name_set_each(map, after, visit_record, &(struct walk){visit, data});
+    return (struct record_walk){.next = child_map_next, .names = name_set_after(map, after)};
 }

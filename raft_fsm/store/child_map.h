@@ -10,7 +10,9 @@ struct name_set *child_map_new(void);
 const struct child_record *child_map_get(const struct name_set *map, const char *name);
 /* Takes ownership of the reference, and replaces a child of the same name. */
 void child_map_put(struct name_set *map, struct child_record *child);
-/* From the first name after `after` (NULL: from the beginning), until `visit` returns false. */
-void child_map_each(const struct name_set *map, const char *after, child_visitor visit, void *data);
+/* For EACH_CHILD, from the first name after `after` (NULL: from the beginning). */
+struct record_walk child_map_walk(const struct name_set *map, const char *after);
+/* The `next` of that walk, for walks that filter it. */
+const void *child_map_next(struct record_walk *walk);
 
 #endif

@@ -319,33 +319,21 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
 
 /* --------------------------------------------------------------- invariants */
 
-struct audit {
-    const struct state *state;
-    const char *broken;
-    size_t awaiting;
-};
-
-static bool audit_child(const struct child_record *child, void *data)
-{
-    struct audit *audit = data;
-    const struct state *state = audit->state;
-    /* After a recovery its node may not have registered yet: see data_follow_stray. */
-    bool stays = child->node != NULL && !child->want_down && child->prefetch == NULL &&
-                 state->era.number == 1;
-    if (child->spec->bound && stays &&
-        !data_is_on(child->rare->data, state_node(state, child->node)))
-        audit->broken = "a bound child is not on the node that has its data";
-    if (g_hash_table_contains(state->retained->by_name, child->name))
-        audit->broken = "an existing child is also listed as a removed child that left data";
-    audit->awaiting += child_awaits_data(child);
-    return audit->broken == NULL;
-}
-
 const char *data_check_invariants(const struct state *state)
 {
-    struct audit audit = {.state = state};
-    state_each_child(state, NULL, audit_child, &audit);
-    if (audit.broken == NULL && audit.awaiting != state->awaiting_data)
+    size_t awaiting = 0;
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        /* After a recovery its node may not have registered yet: see data_follow_stray. */
+        bool stays = child->node != NULL && !child->want_down && child->prefetch == NULL &&
+                     state->era.number == 1;
+        if (child->spec->bound && stays &&
+            !data_is_on(child->rare->data, state_node(state, child->node)))
+            return "a bound child is not on the node that has its data";
+        if (g_hash_table_contains(state->retained->by_name, child->name))
+            return "an existing child is also listed as a removed child that left data";
+        awaiting += child_awaits_data(child);
+    }
+    if (awaiting != state->awaiting_data)
         return "the count of children waiting for their data is wrong";
-    return audit.broken;
+    return NULL;
 }

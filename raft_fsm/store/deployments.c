@@ -362,28 +362,6 @@ static int compare_ends(const void *a, const void *b, void *data)
     return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
 }
 
-static guint hash_step(const void *step)
-{
-    return g_str_hash(((const struct step *)step)->name);
-}
-
-static gboolean is_same_step(const void *a, const void *b)
-{
-    const struct step *left = a, *right = b;
-    return strcmp(left->name, right->name) == 0;
-}
-
-static guint hash_change(const void *change)
-{
-    return g_str_hash(((const struct change *)change)->name);
-}
-
-static gboolean is_same_change(const void *a, const void *b)
-{
-    const struct change *left = a, *right = b;
-    return strcmp(left->name, right->name) == 0;
-}
-
 struct deployments *deployments_new(void)
 {
     struct deployments *store = g_new0(struct deployments, 1);
@@ -393,8 +371,8 @@ struct deployments *deployments_new(void)
     store->touched = g_tree_new_with_data(compare_numbers, NULL);
     store->ended = g_tree_new_with_data(compare_ends, NULL);
     store->removals = g_tree_new_with_data(compare_ends, NULL);
-    store->changes = g_hash_table_new(hash_change, is_same_change);
-    store->steps = g_hash_table_new(hash_step, is_same_step);
+    store->changes = g_hash_table_new(g_str_hash, g_str_equal);
+    store->steps = g_hash_table_new(g_str_hash, g_str_equal);
     return store;
 }
 
@@ -444,9 +422,10 @@ static void add_to_indexes(struct state *state, struct deployment *deployment)
     blobs_count_deployment(state->blobs, deployment, 1);
     for (size_t i = 0; i < deployment->change_count; i++)
         if (!deployment->changes[i].unchanged)
-            g_hash_table_add(store->changes, &deployment->changes[i]);
+            g_hash_table_replace(store->changes, deployment->changes[i].name,
+                                 &deployment->changes[i]);
     for (size_t i = 0; i < deployment->step_count; i++)
-        g_hash_table_add(store->steps, &deployment->steps[i]);
+        g_hash_table_replace(store->steps, deployment->steps[i].name, &deployment->steps[i]);
 }
 
 static void remove_from_indexes(struct state *state, const struct deployment *deployment)
@@ -464,9 +443,9 @@ static void remove_from_indexes(struct state *state, const struct deployment *de
     blobs_count_deployment(state->blobs, deployment, -1);
     for (size_t i = 0; i < deployment->change_count; i++)
         if (!deployment->changes[i].unchanged)
-            g_hash_table_remove(store->changes, &deployment->changes[i]);
+            g_hash_table_remove(store->changes, deployment->changes[i].name);
     for (size_t i = 0; i < deployment->step_count; i++)
-        g_hash_table_remove(store->steps, &deployment->steps[i]);
+        g_hash_table_remove(store->steps, deployment->steps[i].name);
 }
 
 void deployment_detach(struct state *state, struct deployment *deployment)
@@ -628,7 +607,6 @@ void deployments_erase_workload(struct state *state, const char *name, uint64_t 
             drop_failures(deployment, name);
             state_load_deployment(state, deployment);
             deployment_edit(state, deployment); /* an active one may have been marked */
-            deployment_edit(state, deployment);
         }
         at = g_tree_upper_bound(all, deployment);
     }
@@ -667,36 +645,39 @@ const struct deployment *state_deployment(const struct state *state, uint64_t nu
     return g_tree_lookup(state->deployments->all, &(struct deployment){.head = &head});
 }
 
-void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
-                           void *data)
+static const void *next_older(struct record_walk *walk)
+{
+    GTreeNode *at = walk->position;
+    if (at == NULL) return NULL;
+    walk->position = g_tree_node_previous(at);
+    return g_tree_node_key(at);
+}
+
+struct record_walk walk_deployments(const struct state *state, uint64_t below)
 {
     GTree *all = state->deployments->all;
     Brood__Deployment head = {.create_index = below};
     GTreeNode *at = g_tree_lower_bound(all, &(struct deployment){.head = &head});
     at = at != NULL ? g_tree_node_previous(at) : g_tree_node_last(all);
-    while (at != NULL && visit(g_tree_node_key(at), data))
-        at = g_tree_node_previous(at);
+    return (struct record_walk){.next = next_older, .position = at};
 }
 
-void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data)
+struct record_walk walk_active_deployments(const struct state *state)
 {
-    GTreeNode *at = g_tree_node_first(state->deployments->active);
-    while (at != NULL && visit(g_tree_node_key(at), data))
-        at = g_tree_node_next(at);
+    return walk_tree(state->deployments->active, NULL, walk_next_key);
 }
 
 const struct change *state_change(const struct state *state, const char *name)
 {
-    return g_hash_table_lookup(state->deployments->changes, &(struct change){.name = (char *)name});
+    return g_hash_table_lookup(state->deployments->changes, name);
 }
 
 const struct step *state_step(const struct state *state, const char *name)
 {
-    const struct step *step =
-        g_hash_table_lookup(state->deployments->steps, &(struct step){.name = (char *)name});
+    const struct step *step = g_hash_table_lookup(state->deployments->steps, name);
     if (step != NULL || !g_str_has_suffix(name, SURGE_SUFFIX)) return step;
     g_autofree char *covered = g_strndup(name, strlen(name) - strlen(SURGE_SUFFIX));
-    step = g_hash_table_lookup(state->deployments->steps, &(struct step){.name = covered});
+    step = g_hash_table_lookup(state->deployments->steps, covered);
     return step != NULL && step->surge != SURGE_NONE ? step : NULL;
 }
 

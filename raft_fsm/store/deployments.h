@@ -142,12 +142,14 @@ char *child_condition(const struct child_record *child);
 
 /* Borrowed until the state changes; NULL if it is not kept. */
 const struct deployment *state_deployment(const struct state *state, uint64_t number);
-/* These walk until `visit` returns false: those with a number below `below`, newest first; and the
- * active ones, oldest first. */
-typedef bool (*deployment_visitor)(const struct deployment *deployment, void *data);
-void state_each_deployment(const struct state *state, uint64_t below, deployment_visitor visit,
-                           void *data);
-void state_each_active_deployment(const struct state *state, deployment_visitor visit, void *data);
+/* Loops (walk.h) over those with a number below `below`, newest first; and over the active ones,
+ * oldest first. */
+#define EACH_DEPLOYMENT(each, state, below)                                                        \
+    EACH_RECORD(deployment, each, walk_deployments(state, below))
+#define EACH_ACTIVE_DEPLOYMENT(each, state)                                                        \
+    EACH_RECORD(deployment, each, walk_active_deployments(state))
+struct record_walk walk_deployments(const struct state *state, uint64_t below);
+struct record_walk walk_active_deployments(const struct state *state);
 /* The change of an active deployment for this service or child; NULL if there is none. */
 const struct change *state_change(const struct state *state, const char *name);
 /* The step of an active deployment for this child or surge replica; NULL if there is none. */

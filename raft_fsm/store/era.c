@@ -193,20 +193,13 @@ void state_end_strays(struct state *state, const char *node)
         g_tree_remove(state->strays, g_ptr_array_index(strays, i));
 }
 
-static bool find_held(const struct child_record *child, void *data)
-{
-    bool *found = data;
-    *found = is_held(child);
-    return !*found;
-}
-
 bool state_node_may_run_children(const struct state *state, const struct node_record *node)
 {
     if (state_node_child_count(state, node->name) > 0) return true;
     g_autoptr(GPtrArray) strays = strays_on(state, node->name);
     if (!state_node_is_awaited(state, node) && strays->len == 0) return false;
     if (lease_terms_is_unfenced(state->terms, node->name)) return true;
-    bool found = false;
-    state_each_child(state, NULL, find_held, &found);
-    return found;
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (is_held(child)) return true;
+    return false;
 }

@@ -4,28 +4,22 @@
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-struct slot {
-    struct name_record *record;
-    uint64_t refreshed_index;
-};
-
 struct external_names {
-    GTree *by_name;    /* name → slot */
-    GTree *by_refresh; /* the same slots, by (refreshed_index, name) */
+    GTree *by_name;    /* name → struct name_refresh */
+    GTree *by_refresh; /* the same, by (index, name) */
 };
 
 static int compare_refresh(const void *a, const void *b, void *data)
 {
-    const struct slot *left = a, *right = b;
+    const struct name_refresh *left = a, *right = b;
     (void)data;
-    if (left->refreshed_index != right->refreshed_index)
-        return left->refreshed_index < right->refreshed_index ? -1 : 1;
+    if (left->index != right->index) return left->index < right->index ? -1 : 1;
     return strcmp(left->record->name, right->record->name);
 }
 
 static void slot_free(void *data)
 {
-    struct slot *slot = data;
+    struct name_refresh *slot = data;
     name_unref(slot->record);
     g_free(slot);
 }
@@ -48,7 +42,7 @@ void external_names_free(struct external_names *names)
 
 void external_names_remove(struct external_names *names, const char *name)
 {
-    struct slot *slot = g_tree_lookup(names->by_name, name);
+    struct name_refresh *slot = g_tree_lookup(names->by_name, name);
     if (slot == NULL) return;
     g_tree_remove(names->by_refresh, slot);
     g_tree_remove(names->by_name, name);
@@ -57,9 +51,9 @@ void external_names_remove(struct external_names *names, const char *name)
 void external_names_put(struct external_names *names, struct name_record *record,
                         uint64_t refreshed_index)
 {
-    struct slot *slot = g_new(struct slot, 1);
+    struct name_refresh *slot = g_new(struct name_refresh, 1);
     slot->record = record;
-    slot->refreshed_index = refreshed_index;
+    slot->index = refreshed_index;
     external_names_remove(names, record->name);
     g_tree_insert(names->by_name, record->name, slot);
     g_tree_insert(names->by_refresh, slot, slot);
@@ -68,23 +62,23 @@ void external_names_put(struct external_names *names, struct name_record *record
 void external_names_refresh(struct external_names *names, const char *name,
                             uint64_t refreshed_index)
 {
-    struct slot *slot = g_tree_lookup(names->by_name, name);
+    struct name_refresh *slot = g_tree_lookup(names->by_name, name);
     g_tree_remove(names->by_refresh, slot);
-    slot->refreshed_index = refreshed_index;
+    slot->index = refreshed_index;
     g_tree_insert(names->by_refresh, slot, slot);
 }
 
 uint64_t external_names_refreshed_index(const struct external_names *names, const char *name)
 {
-    const struct slot *slot = g_tree_lookup(names->by_name, name);
-    return slot != NULL ? slot->refreshed_index : 0;
+    const struct name_refresh *slot = g_tree_lookup(names->by_name, name);
+    return slot != NULL ? slot->index : 0;
 }
 
 /* ------------------------------------------------------------------ reading */
 
 const struct name_record *state_name(const struct state *state, const char *name)
 {
-    const struct slot *slot = g_tree_lookup(state->external->by_name, name);
+    const struct name_refresh *slot = g_tree_lookup(state->external->by_name, name);
     return slot != NULL ? slot->record : NULL;
 }
 
@@ -93,14 +87,10 @@ size_t state_name_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->external->by_name);
 }
 
-void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit, void *data)
+struct record_walk walk_refreshes(const struct state *state, uint64_t after)
 {
     /* No name sorts after this one, so the bound follows all names of the revision `after`. */
     struct name_record last = {.name = (char *)"\xff"};
-    const struct slot bound = {.record = &last, .refreshed_index = after};
-    GTreeNode *at = g_tree_upper_bound(state->external->by_refresh, &bound);
-    for (; at != NULL; at = g_tree_node_next(at)) {
-        const struct slot *slot = g_tree_node_value(at);
-        if (!visit(slot->record, slot->refreshed_index, data)) return;
-    }
+    const struct name_refresh bound = {.record = &last, .index = after};
+    return walk_tree(state->external->by_refresh, &bound, walk_next_key);
 }

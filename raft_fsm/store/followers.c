@@ -17,15 +17,18 @@ GTree *followers_new(void)
     return g_tree_new(compare_followers);
 }
 
-void followers_each(GTree *followers, const char *target, child_visitor visit, void *data)
+static const void *next_follower(struct record_walk *walk)
+{
+    const struct child_record *child = walk_next_key(walk);
+    return child != NULL && strcmp(child->spec->follows, walk->key) == 0 ? child : NULL;
+}
+
+struct record_walk walk_followers(GTree *followers, const char *target)
 {
     struct spec spec = {.follows = (char *)target};
     const struct child_record before = {.name = (char *)"", .spec = &spec};
-    for (GTreeNode *at = g_tree_upper_bound(followers, &before); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct child_record *child = g_tree_node_key(at);
-        if (strcmp(child->spec->follows, target) != 0 || !visit(child, data)) return;
-    }
+    return (struct record_walk){next_follower, g_tree_upper_bound(followers, &before),
+                                .key = target};
 }
 
 /* ------------------------------------------------------------------ targets */
@@ -111,18 +114,13 @@ bool follower_is_with_target(const struct state *state, const struct child_recor
     return node != NULL && g_strcmp0(node, child->node) == 0;
 }
 
-static bool collect(const struct child_record *child, void *found)
-{
-    g_ptr_array_add(found, (void *)child);
-    return true;
-}
-
 struct following state_following(const struct state *state, const struct child_record *child)
 {
     struct following following = {0};
     if (g_tree_nnodes(state->followers) == 0) return following;
     g_autoptr(GPtrArray) found = g_ptr_array_new();
-    followers_each(state->followers, child->name, collect, found);
+    EACH_CHILD (follower, walk_followers(state->followers, child->name))
+        g_ptr_array_add(found, (void *)follower);
     for (guint i = 0; i < found->len; i++) {
         const struct child_record *follower = found->pdata[i];
         /* Each child has one target, so any reachable cycle includes the first child. */
@@ -133,17 +131,17 @@ struct following state_following(const struct state *state, const struct child_r
             following.memory_bytes += follower->spec->memory_bytes;
             following.has_bound = following.has_bound || (is_there && follower->spec->bound);
         }
-        followers_each(state->followers, follower->name, collect, found);
+        EACH_CHILD (indirect, walk_followers(state->followers, follower->name))
+            g_ptr_array_add(found, (void *)indirect);
     }
     return following;
 }
 
 /* ------------------------------------------------------------------ changes */
 
-static bool touch(const struct child_record *follower, void *touched)
+static void touch(const struct child_record *follower, GTree *touched)
 {
     if (follower->node != NULL) g_tree_insert(touched, g_strdup(follower->name), NULL);
-    return true;
 }
 
 void followers_note_child(struct state *state, const struct child_record *old,
@@ -153,5 +151,6 @@ void followers_note_child(struct state *state, const struct child_record *old,
     if (old == NULL || g_tree_nnodes(state->followers) == 0) return;
     if (next == NULL || old->spec != next->spec || g_strcmp0(old->node, next->node) != 0 ||
         stays_on_its_node(state, old) != stays_on_its_node(state, next))
-        followers_each(state->followers, old->name, touch, state->touched_followers);
+        EACH_CHILD (follower, walk_followers(state->followers, old->name))
+            touch(follower, state->touched_followers);
 }

@@ -40,6 +40,7 @@ struct following state_following(const struct state *state, const struct child_r
 /* A set of followers, ordered by target and name. The keys are borrowed records. For g_tree_unref.
  */
 GTree *followers_new(void);
-void followers_each(GTree *followers, const char *target, child_visitor visit, void *data);
+/* For EACH_CHILD: those of the set that follow `target`. */
+struct record_walk walk_followers(GTree *followers, const char *target);
 
 #endif

@@ -79,48 +79,9 @@ size_t groups_member_total(const struct groups *groups)
 
 /* ----------------------------------------------------------------- queries */
 
-static GTreeNode *first_after(GTree *tree, const char *after)
+struct record_walk walk_members(const struct state *state, const char *group, const char *after)
 {
-    return after == NULL ? g_tree_node_first(tree) : g_tree_upper_bound(tree, after);
-}
-
-void state_each_member(const struct state *state, const char *group, const char *after,
-                       child_visitor visit, void *data)
-{
-    GTree *members = g_tree_lookup(state->groups->by_name, group);
-    if (members == NULL) return;
-    for (GTreeNode *at = first_after(members, after); at != NULL; at = g_tree_node_next(at))
-        if (!visit(g_tree_node_value(at), data)) return;
-}
-
-struct merge {
-    GTreeNode *member; /* the next one to visit, or NULL */
-    child_visitor visit;
-    void *data;
-    bool goes_on;
-};
-
-/* Visits the members up to and including `replica`; with NULL, all that are left. */
-static bool merge_up_to(const struct child_record *replica, void *data)
-{
-    struct merge *merge = data;
-    for (; merge->goes_on && merge->member != NULL;
-         merge->member = g_tree_node_next(merge->member)) {
-        const struct child_record *member = g_tree_node_value(merge->member);
-        if (replica != NULL && strcmp(member->name, replica->name) > 0) break;
-        if (member != replica) merge->goes_on = merge->visit(member, merge->data);
-    }
-    if (merge->goes_on && replica != NULL) merge->goes_on = merge->visit(replica, merge->data);
-    return merge->goes_on;
-}
-
-void state_each_member_or_replica(const struct state *state, const char *group, const char *after,
-                                  child_visitor visit, void *data)
-{
-    GTree *members = g_tree_lookup(state->groups->by_name, group);
-    struct merge merge = {members != NULL ? first_after(members, after) : NULL, visit, data, true};
-    state_each_replica(state, group, after, merge_up_to, &merge);
-    merge_up_to(NULL, &merge);
+    return walk_tree(g_tree_lookup(state->groups->by_name, group), after, walk_next_value);
 }
 
 bool apart_names(const char *entry, const struct child_record *child)
@@ -129,43 +90,41 @@ bool apart_names(const char *entry, const struct child_record *child)
                                              : strcmp(entry, child->name) == 0;
 }
 
-struct apart {
-    GHashTable *nodes;
-    const char *name, *entry;
-};
-
-static bool keep_apart(const struct child_record *child, void *data)
+static const void *next_only(struct record_walk *walk)
 {
-    const struct apart *apart = data;
-    if (strcmp(child->name, apart->name) == 0) return true;
-    const char *nodes[] = {child->node, child->rare->booked_node};
-    for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
-        if (nodes[i] != NULL && !g_hash_table_contains(apart->nodes, nodes[i]))
-            g_hash_table_insert(apart->nodes, (char *)nodes[i], (void *)apart->entry);
-    return true;
+    const void *only = walk->ahead;
+    walk->ahead = NULL;
+    return only;
+}
+
+struct record_walk walk_apart(const struct state *state, const char *entry)
+{
+    if (g_str_has_prefix(entry, "group:"))
+        return walk_members(state, entry + strlen("group:"), NULL);
+    return (struct record_walk){.next = next_only, .ahead = state_child(state, entry)};
 }
 
 GHashTable *state_apart_nodes(const struct state *state, const char *name,
                               const Brood__ChildSpec *spec)
 {
-    struct apart apart = {.nodes = g_hash_table_new(g_str_hash, g_str_equal), .name = name};
+    GHashTable *apart = g_hash_table_new(g_str_hash, g_str_equal);
     for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_apart_from; i++) {
-        apart.entry = spec->placement->apart_from[i];
-        if (g_str_has_prefix(apart.entry, "group:"))
-            state_each_member(state, apart.entry + strlen("group:"), NULL, keep_apart, &apart);
-        else if (state_child(state, apart.entry) != NULL)
-            keep_apart(state_child(state, apart.entry), &apart);
+        char *entry = spec->placement->apart_from[i];
+        EACH_CHILD (child, walk_apart(state, entry)) {
+            if (strcmp(child->name, name) == 0) continue;
+            const char *nodes[] = {child->node, child->rare->booked_node};
+            for (size_t j = 0; j < G_N_ELEMENTS(nodes); j++)
+                if (nodes[j] != NULL && !g_hash_table_contains(apart, nodes[j]))
+                    g_hash_table_insert(apart, (char *)nodes[j], entry);
+        }
     }
-    return apart.nodes;
+    return apart;
 }
 
-void state_each_group(const struct state *state, const char *after, group_visitor visit, void *data)
+const char *state_group_after(const struct state *state, const char *after)
 {
-    for (GTreeNode *at = first_after(state->groups->by_name, after); at != NULL;
-         at = g_tree_node_next(at)) {
-        size_t members = (size_t)g_tree_nnodes(g_tree_node_value(at));
-        if (!visit(g_tree_node_key(at), members, data)) return;
-    }
+    GTreeNode *at = g_tree_upper_bound(state->groups->by_name, after != NULL ? after : "");
+    return at != NULL ? g_tree_node_key(at) : NULL;
 }
 
 size_t state_member_count(const struct state *state, const char *group)

@@ -84,8 +84,7 @@ const char *child_check_invariants(const struct child_record *child)
 struct audit {
     const struct state *state;
     const char *broken;
-    size_t assigned, supervised, members, overlapping, apart, names, followers, schedules,
-        schedule_errors;
+    size_t assigned, supervised, members, overlapping, apart, followers, schedules, schedule_errors;
     GHashTable *memory;
 };
 
@@ -108,9 +107,8 @@ static void audit_placement(struct audit *audit, const struct child_record *chil
         audit->broken = "the index of children with same_node_as does not match the state";
 }
 
-static bool audit_child(const struct child_record *child, void *data)
+static bool audit_child(const struct child_record *child, struct audit *audit)
 {
-    struct audit *audit = data;
     const struct state *state = audit->state;
     const struct child_slot *slot = state_child_slot(state, child->name);
     const struct supervisor_slot *supervisor =
@@ -164,9 +162,8 @@ static bool audit_child(const struct child_record *child, void *data)
     return audit->broken == NULL;
 }
 
-static bool audit_node(const struct node_record *node, void *data)
+static bool audit_node(const struct node_record *node, struct audit *audit)
 {
-    struct audit *audit = data;
     audit->assigned -= state_node_child_count(audit->state, node->name);
     if (node->session > audit->state->revision)
         audit->broken = "a node's session number is higher than the version of the cluster's state";
@@ -180,55 +177,46 @@ static bool audit_node(const struct node_record *node, void *data)
     return audit->broken == NULL;
 }
 
-struct tally {
-    uint32_t waiting;
-    size_t assigned;
-};
-
-static bool tally_child(const struct child_record *child, void *data)
+static bool audit_supervisor(const struct supervisor_record *record, struct audit *audit)
 {
-    struct tally *tally = data;
-    if (child->rare->turn != TURN(NONE)) tally->waiting += 1;
-    if (child->node != NULL) tally->assigned += 1;
-    return true;
-}
-
-static bool audit_supervisor(const struct supervisor_record *record, void *data)
-{
-    struct audit *audit = data;
     const struct supervisor_slot *slot = state_supervisor_slot(audit->state, record->name);
     size_t counted = 0;
     for (size_t i = 0; i < CHILD_STATES; i++)
         counted += slot->by_state[i];
     if (counted != name_set_count(slot->children))
         audit->broken = "a supervisor's counts are wrong";
-    struct tally tally = {0};
-    state_each_supervised(audit->state, record->name, tally_child, &tally);
+    size_t waiting = 0, assigned = 0;
+    EACH_CHILD (child, walk_supervised(audit->state, record->name)) {
+        waiting += child->rare->turn != TURN(NONE);
+        assigned += child->node != NULL;
+    }
     GHashTableIter each;
     g_hash_table_iter_init(&each, slot->by_node);
     for (gpointer count; g_hash_table_iter_next(&each, NULL, &count);)
-        tally.assigned -= GPOINTER_TO_SIZE(count);
-    if (tally.waiting != slot->waiting || tally.assigned != 0)
+        assigned -= GPOINTER_TO_SIZE(count);
+    if (waiting != slot->waiting || assigned != 0)
         audit->broken = "a supervisor's count of queued or assigned children is wrong";
-    if (record->step == SIBLINGS_STARTING && tally.waiting == 0)
+    if (record->step == SIBLINGS_STARTING && waiting == 0)
         audit->broken = "a supervisor is starting its children in order, but none is queued";
     audit->supervised -= counted;
     return audit->broken == NULL;
 }
 
-static bool audit_name(const struct name_record *record, uint64_t refreshed_index, void *data)
+static const char *names_check_invariants(const struct state *state)
 {
-    struct audit *audit = data;
-    const uint64_t revision = state_revision(audit->state);
-    audit->names += 1;
-    if (state_child(audit->state, record->name) != NULL) {
-        audit->broken = "a registered name is also the name of a child";
-    } else if (record->create_index > record->modify_index ||
-               record->modify_index > refreshed_index || refreshed_index > revision) {
-        audit->broken = "a registered name has a modification index that is before its creation or "
-                        "in the future";
+    size_t count = 0;
+    EACH_REFRESH (refresh, state, 0) {
+        const struct name_record *record = refresh->record;
+        count += 1;
+        if (state_child(state, record->name) != NULL)
+            return "a registered name is also the name of a child";
+        if (record->create_index > record->modify_index || record->modify_index > refresh->index ||
+            refresh->index > state->revision)
+            return "a registered name has a modification index that is before its creation or "
+                   "in the future";
     }
-    return audit->broken == NULL;
+    if (count == state_name_count(state)) return NULL;
+    return "the number of names in the refresh order does not match the state";
 }
 
 static const char *lease_check_invariants(const struct state *state)
@@ -250,14 +238,19 @@ const char *state_check_invariants(const struct state *state)
 {
     g_autoptr(GHashTable) memory = memory_sums_new();
     struct audit audit = {.state = state, .memory = memory};
-    state_each_child(state, NULL, audit_child, &audit);
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (!audit_child(child, &audit)) break;
     if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
     if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
     if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
     if (audit.broken == NULL) audit.broken = data_check_invariants(state);
-    if (audit.broken == NULL) state_each_node(state, NULL, audit_node, &audit);
-    if (audit.broken == NULL) state_each_supervisor(state, NULL, audit_supervisor, &audit);
-    if (audit.broken == NULL) state_each_refreshed(state, 0, audit_name, &audit);
+    if (audit.broken == NULL)
+        EACH_NODE (node, state, NULL)
+            if (!audit_node(node, &audit)) break;
+    if (audit.broken == NULL)
+        EACH_SUPERVISOR (supervisor, state, NULL)
+            if (!audit_supervisor(supervisor, &audit)) break;
+    if (audit.broken == NULL) audit.broken = names_check_invariants(state);
     if (audit.broken != NULL) return audit.broken;
     if (g_hash_table_size(state->names) != state_child_count(state))
         return "the name index has entries without a child";
@@ -275,8 +268,6 @@ const char *state_check_invariants(const struct state *state)
         return "a node's committed memory differs from the total memory of its children";
     if (audit.members != groups_member_total(state->groups))
         return "the number of group members does not match the state";
-    if (audit.names != state_name_count(state))
-        return "the number of names in the refresh order does not match the state";
     if (state->era.index > state->revision)
         return "the current era starts at an index that is higher than the cluster's index";
     if (state_supervisor(state, "default") == NULL) return "the supervisor 'default' is missing";

@@ -123,19 +123,20 @@ const char *name_set_get(const struct name_set *set, const char *name)
     return place.found ? chunk_at(set, place.chunk)->items[place.item] : NULL;
 }
 
-void name_set_each(const struct name_set *set, const char *after, name_set_visitor visit,
-                   void *data)
+struct name_cursor name_set_after(const struct name_set *set, const char *after)
 {
-    struct place place = {.chunk = 0};
-    if (after != NULL) {
-        place = find(set, after);
-        place.item += place.found;
+    struct place place = after != NULL ? find(set, after) : (struct place){0};
+    return (struct name_cursor){set, place.chunk, place.item + place.found};
+}
+
+const char *name_cursor_next(struct name_cursor *cursor)
+{
+    if (cursor->set == NULL) return NULL;
+    for (; cursor->chunk < cursor->set->chunks->len; cursor->chunk++, cursor->item = 0) {
+        const struct chunk *chunk = chunk_at(cursor->set, cursor->chunk);
+        if (cursor->item < chunk->count) return chunk->items[cursor->item++];
     }
-    for (; place.chunk < set->chunks->len; place.chunk++, place.item = 0) {
-        const struct chunk *chunk = chunk_at(set, place.chunk);
-        for (; place.item < chunk->count; place.item++)
-            if (!visit(chunk->items[place.item], data)) return;
-    }
+    return NULL;
 }
 
 /* ---- changing */

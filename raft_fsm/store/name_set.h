@@ -30,9 +30,15 @@ void name_set_put(struct name_set *set, char *name);
 void name_set_replace(struct name_set *set, char *old, char *name);
 /* Does nothing if there is no such name. */
 void name_set_remove(struct name_set *set, const char *name);
-/* From the first name after `after` (NULL: from the beginning), until `visit` returns false. */
-typedef bool (*name_set_visitor)(const char *name, void *data);
-void name_set_each(const struct name_set *set, const char *after, name_set_visitor visit,
-                   void *data);
+
+/* A position in a set, valid until the set changes. A cursor without a set is at its end. */
+struct name_cursor {
+    const struct name_set *set;
+    unsigned chunk, item;
+};
+/* The position of the first name after `after` (NULL: the beginning). */
+struct name_cursor name_set_after(const struct name_set *set, const char *after);
+/* Returns the name at the cursor and advances it; NULL at the end. */
+const char *name_cursor_next(struct name_cursor *cursor);
 
 #endif

@@ -116,13 +116,16 @@ uint32_t state_node_penalty(const struct state *state, const char *node, const c
     return points;
 }
 
-void state_each_penalty(const struct state *state, const char *node, uint64_t at_ms,
-                        penalty_visitor visit, void *data)
+bool state_next_penalty(const struct state *state, const char *node, uint64_t at_ms,
+                        struct penalty_cursor *cursor)
 {
     const struct node_slot *slot = state_node_slot(state, node);
-    for (guint i = 0; slot != NULL && i < slot->penalties->len; i++) {
-        const Brood__SnapshotPenalty *penalty = item(slot->penalties, i);
-        uint32_t points = points_at(penalty, at_ms);
-        if (points > 0) visit(penalty->child, points, elapsed_ms(penalty, at_ms), data);
+    while (slot != NULL && cursor->position < slot->penalties->len) {
+        const Brood__SnapshotPenalty *penalty = item(slot->penalties, cursor->position++);
+        cursor->child = penalty->child;
+        cursor->points = points_at(penalty, at_ms);
+        cursor->since_ms = elapsed_ms(penalty, at_ms);
+        if (cursor->points > 0) return true;
     }
+    return false;
 }

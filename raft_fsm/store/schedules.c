@@ -42,11 +42,9 @@ uint64_t state_schedules_wake_at_ms(const struct state *state)
     return first != NULL ? schedule_wake_at_ms(g_tree_node_key(first)) : UINT64_MAX;
 }
 
-void state_each_scheduled(const struct state *state, child_visitor visit, void *data)
+struct record_walk walk_scheduled(const struct state *state)
 {
-    GTreeNode *at = g_tree_node_first(state->schedules);
-    while (at != NULL && visit(g_tree_node_key(at), data))
-        at = g_tree_node_next(at);
+    return walk_tree(state->schedules, NULL, walk_next_key);
 }
 
 size_t state_schedule_errors(const struct state *state)

@@ -16,8 +16,8 @@
 uint64_t schedule_wake_at_ms(const struct child_record *child);
 /* The earliest such time of all children; UINT64_MAX if none has a schedule. O(log n). */
 uint64_t state_schedules_wake_at_ms(const struct state *state);
-/* Visits the children that have a schedule, by that time, until `visit` returns false. */
-void state_each_scheduled(const struct state *state, child_visitor visit, void *data);
+/* For EACH_CHILD: the children that have a schedule, by that time. */
+struct record_walk walk_scheduled(const struct state *state);
 /* The number of schedules whose due times the leader cannot compute. */
 size_t state_schedule_errors(const struct state *state);
 

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/sealed_secrets.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/deployments.h"
@@ -42,36 +43,23 @@ static void visit_generations(const struct walk *walk, const char *name, struct 
         visit_spec(walk, name, g_array_index(list, struct generation, i).spec);
 }
 
-static bool visit_child(const struct child_record *child, void *walk)
-{
-    const char *name = child->spec->service != NULL ? child->spec->service : child->name;
-    visit_generations(walk, name, child_generation(child));
-    if (child->prefetch != NULL) visit_spec(walk, name, child->prefetch->outgoing);
-    return true;
-}
-
-static bool visit_service(const struct service_record *service, void *walk)
-{
-    visit_generations(walk, service->name, service_generation(service));
-    return true;
-}
-
-static bool visit_deployment(const struct deployment *deployment, void *walk)
-{
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
-        visit_spec(walk, change->name, change->target);
-        visit_spec(walk, change->name, change->before);
-    }
-    return true;
-}
-
 void state_each_secret(const struct state *state, secret_visitor visit, void *data)
 {
-    struct walk walk = {visit, data};
-    state_each_service(state, NULL, visit_service, &walk);
-    state_each_child(state, NULL, visit_child, &walk);
-    state_each_deployment(state, UINT64_MAX, visit_deployment, &walk);
+    const struct walk *walk = &(struct walk){visit, data};
+    EACH_SERVICE (service, state, NULL)
+        visit_generations(walk, service->name, service_generation(service));
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        const char *name = child->spec->service != NULL ? child->spec->service : child->name;
+        visit_generations(walk, name, child_generation(child));
+        if (child->prefetch != NULL) visit_spec(walk, name, child->prefetch->outgoing);
+    }
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX) {
+        for (size_t i = 0; i < deployment->change_count; i++) {
+            const struct change *change = &deployment->changes[i];
+            visit_spec(walk, change->name, change->target);
+            visit_spec(walk, change->name, change->before);
+        }
+    }
 }
 
 /* ------------------------------------------------------------------ servers */
@@ -88,9 +76,7 @@ bool server_keys_are_known(const Brood__ServerRecord *server)
 
 bool server_has_key(const Brood__ServerRecord *server, const char *key)
 {
-    for (size_t i = 0; server != NULL && i < server->n_secrets_keys; i++)
-        if (strcmp(server->secrets_keys[i], key) == 0) return true;
-    return false;
+    return server != NULL && strings_contain(server->secrets_keys, server->n_secrets_keys, key);
 }
 
 bool server_has_same_keys(const Brood__ServerRecord *server, char *const *keys, size_t count)

@@ -1,7 +1,6 @@
 #include "raft_fsm/store/services.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
-#include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/deployments_internal.h"
@@ -125,12 +124,9 @@ const struct service_record *state_service_of(const struct state *state,
     return child->spec->service != NULL ? state_service(state, child->spec->service) : NULL;
 }
 
-void state_each_service(const struct state *state, const char *after, service_visitor visit,
-                        void *data)
+struct record_walk walk_services(const struct state *state, const char *after)
 {
-    GTreeNode *at = g_tree_upper_bound(state->services->all, after != NULL ? after : "");
-    while (at != NULL && visit(g_tree_node_value(at), data))
-        at = g_tree_node_next(at);
+    return walk_tree(state->services->all, after, walk_next_value);
 }
 
 size_t state_service_count(const struct state *state)
@@ -138,39 +134,58 @@ size_t state_service_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->services->all);
 }
 
-struct walk {
-    const char *service, *prefix;
-    child_visitor visit;
-    void *data;
-    bool sleeping_too;
-};
-
-static bool visit_if_replica(const struct child_record *child, void *data)
+/* The names of a service's children begin with "SERVICE-", as those of other children may. */
+static const void *next_of_service(struct record_walk *walk)
 {
-    const struct walk *walk = data;
-    if (g_strcmp0(child->spec->service, walk->service) == 0)
-        return (child_is_asleep(child) && !walk->sleeping_too) || walk->visit(child, walk->data);
-    return g_str_has_prefix(child->name, walk->prefix);
+    for (const struct child_record *child; (child = child_map_next(walk)) != NULL;) {
+        if (g_strcmp0(child->spec->service, walk->key) == 0) return child;
+        if (!g_str_has_prefix(child->name, walk->key) || child->name[strlen(walk->key)] != '-')
+            break;
+    }
+    return NULL;
 }
 
-static void walk_service(const struct state *state, const char *after, struct walk walk)
+struct record_walk walk_service_children(const struct state *state, const char *service,
+                                         const char *after)
 {
-    g_autofree char *prefix = g_strconcat(walk.service, "-", NULL);
-    walk.prefix = prefix;
-    state_each_child(state, after != NULL && strcmp(after, prefix) > 0 ? after : prefix,
-                     visit_if_replica, &walk);
+    g_autofree char *prefix = g_strconcat(service, "-", NULL);
+    if (after == NULL || strcmp(after, prefix) < 0) after = prefix;
+    return (struct record_walk){next_of_service, .names = name_set_after(state->children, after),
+                                .key = service};
 }
 
-void state_each_replica(const struct state *state, const char *service, const char *after,
-                        child_visitor visit, void *data)
+static const void *next_replica(struct record_walk *walk)
 {
-    walk_service(state, after, (struct walk){service, NULL, visit, data, .sleeping_too = false});
+    for (const struct child_record *child; (child = next_of_service(walk)) != NULL;)
+        if (!child_is_asleep(child)) return child;
+    return NULL;
 }
 
-void state_each_service_child(const struct state *state, const char *service, const char *after,
-                              child_visitor visit, void *data)
+struct record_walk walk_replicas(const struct state *state, const char *service, const char *after)
 {
-    walk_service(state, after, (struct walk){service, NULL, visit, data, .sleeping_too = true});
+    struct record_walk walk = walk_service_children(state, service, after);
+    walk.next = next_replica;
+    return walk;
+}
+
+/* Merges the members at `position` with the replicas, the next of which is `ahead`. */
+static const void *next_member_or_replica(struct record_walk *walk)
+{
+    const struct child_record *replica = walk->ahead;
+    if (replica == NULL) return walk_next_value(walk);
+    int order = walk->position != NULL ? strcmp(g_tree_node_key(walk->position), replica->name) : 1;
+    if (order >= 0) walk->ahead = next_replica(walk);
+    return order <= 0 ? walk_next_value(walk) : replica;
+}
+
+struct record_walk walk_members_and_replicas(const struct state *state, const char *group,
+                                             const char *after)
+{
+    struct record_walk walk = walk_replicas(state, group, after);
+    walk.ahead = next_replica(&walk);
+    walk.position = walk_members(state, group, after).position;
+    walk.next = next_member_or_replica;
+    return walk;
 }
 
 bool child_is_replica_of(const struct child_record *child, const char *service)
@@ -190,14 +205,6 @@ static bool each_wanted_on_node(const struct state *state, const struct spec *sp
     return true;
 }
 
-static bool put_at_index(const struct child_record *replica, void *data)
-{
-    GPtrArray *by_index = data;
-    int64_t index = replica_index(replica->spec->service, replica->name);
-    if (index >= 0 && index < by_index->len) by_index->pdata[index] = (void *)replica;
-    return true;
-}
-
 /* Most replicas exist. Walking them costs much less than making and looking up each name. */
 bool replicas_each_wanted(const struct state *state, const struct spec *spec, int32_t count,
                           wanted_visitor visit, void *data)
@@ -207,7 +214,10 @@ bool replicas_each_wanted(const struct state *state, const struct spec *spec, in
         count == COUNT_ON_DEMAND ? workload_children(state, spec->service) : g_ptr_array_new();
     if (count != COUNT_ON_DEMAND) {
         g_ptr_array_set_size(by_index, count);
-        state_each_replica(state, spec->service, NULL, put_at_index, by_index);
+        EACH_CHILD (replica, walk_replicas(state, spec->service, NULL)) {
+            int64_t index = replica_index(replica->spec->service, replica->name);
+            if (index >= 0 && index < by_index->len) by_index->pdata[index] = (void *)replica;
+        }
     }
     for (guint i = 0; i < by_index->len; i++) {
         const struct child_record *replica = by_index->pdata[i];
@@ -258,39 +268,27 @@ bool worker_is_in_transit(const struct child_record *child)
             child->state == BROOD__CHILD_STATE__STOPPING);
 }
 
-struct census {
-    const struct state *state;
-    const struct service_record *service;
-    const Brood__ChildSpec *unpacked;
-    struct service_counts counts;
-};
-
-static bool count_replica(const struct child_record *replica, void *data)
-{
-    struct census *census = data;
-    if (replica->rare->surge || replica->removing) return true;
-    if (replica->is_worker) {
-        census->counts.state_bytes += handoff_state_size(replica->handoff_state);
-        census->counts.sleeping += child_is_asleep(replica);
-        if (child_is_asleep(replica)) return true;
-        census->counts.count += !worker_is_in_transit(replica);
-    }
-    census->counts.replicas += 1;
-    census->counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
-    census->counts.outdated += replica_is_outdated(census->service, replica);
-    census->counts.surplus += is_surplus(census->state, census->service, census->unpacked, replica);
-    return true;
-}
-
 struct service_counts state_service_counts(const struct state *state,
                                            const struct service_record *service)
 {
     message_autofree Brood__ChildSpec *unpacked = unpack_if_per_node(service);
-    struct census census = {state, service, unpacked, {.count = (uint32_t)MAX(service->count, 0)}};
+    struct service_counts counts = {.count = (uint32_t)MAX(service->count, 0)};
     for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
-        census.counts.count += per_node_wants(state, unpacked, at.node);
-    state_each_service_child(state, service->name, NULL, count_replica, &census);
-    return census.counts;
+        counts.count += per_node_wants(state, unpacked, at.node);
+    EACH_CHILD (replica, walk_service_children(state, service->name, NULL)) {
+        if (replica->rare->surge || replica->removing) continue;
+        if (replica->is_worker) {
+            counts.state_bytes += handoff_state_size(replica->handoff_state);
+            counts.sleeping += child_is_asleep(replica);
+            if (child_is_asleep(replica)) continue;
+            counts.count += !worker_is_in_transit(replica);
+        }
+        counts.replicas += 1;
+        counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
+        counts.outdated += replica_is_outdated(service, replica);
+        counts.surplus += is_surplus(state, service, unpacked, replica);
+    }
+    return counts;
 }
 
 #define SERVICE_STATE(name) BROOD__SERVICE__STATE__##name
@@ -362,12 +360,6 @@ Brood__Service *service_describe(const struct state *state, const struct service
 
 /* -------------------------------------------------------- per-node services */
 
-static bool find_unpinned(const struct child_record *child, void *found)
-{
-    *(bool *)found = child->rare->pinned_node == NULL;
-    return child->rare->pinned_node != NULL;
-}
-
 /* A replica leaves a draining node last, because the others may rely on it. One that is held on a
  * lost node may still be running there. */
 bool node_keeps_replica(const struct state *state, const char *service,
@@ -379,9 +371,10 @@ bool node_keeps_replica(const struct state *state, const char *service,
         const struct child_record *replica = state_child(state, name);
         return replica != NULL && child_is_held(state, replica) && !replica->removing;
     }
-    bool has_others = false;
-    if (node->draining) state_each_assigned(state, node->name, 0, find_unpinned, &has_others);
-    return !node->draining || has_others;
+    if (!node->draining) return true;
+    EACH_CHILD (child, walk_assigned(state, node->name, 0))
+        if (child->rare->pinned_node == NULL) return true;
+    return false;
 }
 
 bool per_node_wants(const struct state *state, const Brood__ChildSpec *spec,

@@ -32,20 +32,19 @@ const struct service_record *state_service(const struct state *state, const char
 /* The service of a replica; NULL for another child, and once the service has been removed. */
 const struct service_record *state_service_of(const struct state *state,
                                               const struct child_record *child);
-/* In the order of names, from the first after `after` (NULL: all), until `visit` returns false. */
-typedef bool (*service_visitor)(const struct service_record *service, void *data);
-void state_each_service(const struct state *state, const char *after, service_visitor visit,
-                        void *data);
+/* A loop (walk.h) in the order of names, from the first after `after` (NULL: all). */
+#define EACH_SERVICE(service, state, after)                                                        \
+    EACH_RECORD(service_record, service, walk_services(state, after))
+struct record_walk walk_services(const struct state *state, const char *after);
 size_t state_service_count(const struct state *state);
 
 /* The replicas of a service in the order of names, from the first after `after` (NULL: all),
  * including surge replicas and those that are being removed, but not sleeping workers. Cost:
  * O(children whose name begins with "SERVICE-"). */
-void state_each_replica(const struct state *state, const char *service, const char *after,
-                        child_visitor visit, void *data);
+struct record_walk walk_replicas(const struct state *state, const char *service, const char *after);
 /* The same, including sleeping workers. */
-void state_each_service_child(const struct state *state, const char *service, const char *after,
-                              child_visitor visit, void *data);
+struct record_walk walk_service_children(const struct state *state, const char *service,
+                                         const char *after);
 /* Whether the child is a replica beyond the service's count. */
 bool replica_is_surplus(const struct state *state, const struct service_record *service,
                         const struct child_record *replica);
@@ -59,7 +58,7 @@ struct service_counts {
     uint32_t count, replicas, ready, outdated, surplus, sleeping;
     uint64_t state_bytes;
 };
-/* Cost: that of state_each_replica, and O(nodes) for a per-node service. */
+/* Cost: that of walk_replicas, and O(nodes) for a per-node service. */
 struct service_counts state_service_counts(const struct state *state,
                                            const struct service_record *service);
 /* workload_describe for a service record. */

@@ -194,81 +194,71 @@ const struct supervisor_record *state_supervisor(const struct state *state, cons
     return slot != NULL ? slot->record : NULL;
 }
 
-static GTreeNode *first_after(GTree *tree, const void *after)
+struct record_walk walk_children(const struct state *state, const char *after)
 {
-    return after == NULL ? g_tree_node_first(tree) : g_tree_upper_bound(tree, after);
+    return child_map_walk(state->children, after);
 }
 
-static void each_child(GTree *tree, const void *after, child_visitor visit, void *data)
+static const void *next_owned(struct record_walk *walk)
 {
-    for (GTreeNode *at = first_after(tree, after); at != NULL; at = g_tree_node_next(at))
-        if (!visit(((const struct child_slot *)g_tree_node_value(at))->record, data)) return;
+    const struct child_record *child = walk_next_key(walk);
+    return child != NULL && strcmp(child->spec->owner, walk->key) == 0 ? child : NULL;
 }
 
-void state_each_child(const struct state *state, const char *after, child_visitor visit, void *data)
-{
-    child_map_each(state->children, after, visit, data);
-}
-
-void state_each_owned(const struct state *state, const char *owner, child_visitor visit, void *data)
+struct record_walk walk_owned(const struct state *state, const char *owner)
 {
     struct spec spec = {.owner = (char *)owner};
     const struct child_record before = {.name = (char *)"", .spec = &spec};
-    for (GTreeNode *at = g_tree_upper_bound(state->owned, &before); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct child_record *child = g_tree_node_key(at);
-        if (strcmp(child->spec->owner, owner) != 0 || !visit(child, data)) return;
-    }
+    return (struct record_walk){next_owned, g_tree_upper_bound(state->owned, &before),
+                                .key = owner};
 }
 
-struct slot_walk {
-    child_visitor visit;
-    void *data;
-};
-
-static bool visit_slot(const char *name, void *data)
+static const void *next_supervised(struct record_walk *walk)
 {
-    const struct slot_walk *walk = data;
-    return walk->visit(child_slot_of(name)->record, walk->data);
+    const char *name = name_cursor_next(&walk->names);
+    return name != NULL ? child_slot_of(name)->record : NULL;
 }
 
-void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
-                           void *data)
+struct record_walk walk_supervised(const struct state *state, const char *supervisor)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, supervisor);
-    if (slot != NULL)
-        name_set_each(slot->children, NULL, visit_slot, &(struct slot_walk){visit, data});
+    struct record_walk walk = {.next = next_supervised};
+    if (slot != NULL) walk.names = name_set_after(slot->children, NULL);
+    return walk;
 }
 
-void state_each_assigned(const struct state *state, const char *node, uint64_t after,
-                         child_visitor visit, void *data)
+static const void *next_assigned(struct record_walk *walk)
+{
+    const struct child_slot *slot = walk_next_key(walk);
+    return slot != NULL ? slot->record : NULL;
+}
+
+struct record_walk walk_assigned(const struct state *state, const char *node, uint64_t after)
 {
     const struct node_slot *slot = state_node_slot(state, node);
-    if (slot == NULL) return;
     /* No name sorts after this one, so the bound follows all children with the index `after`. */
     struct child_record last = {.wanted_index = after, .name = (char *)"\xff"};
     const struct child_slot bound = {.record = &last};
-    each_child(slot->assigned, after == 0 ? NULL : &bound, visit, data);
+    return walk_tree(slot != NULL ? slot->assigned : NULL, after == 0 ? NULL : &bound,
+                     next_assigned);
 }
 
-static bool collect(const struct child_record *child, void *data)
+GPtrArray *children_collect(struct record_walk walk)
 {
-    g_ptr_array_add(data, child_ref(child));
-    return true;
+    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    EACH_CHILD (child, walk)
+        g_ptr_array_add(children, child_ref(child));
+    return children;
 }
 
 GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t after)
 {
-    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_assigned(state, node, after, collect, children);
-    return children;
+    return children_collect(walk_assigned(state, node, after));
 }
 
 GPtrArray *state_supervised(const struct state *state, const char *supervisor)
 {
-    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    state_each_supervised(state, supervisor, collect, children);
-    return children;
+    return children_collect(walk_supervised(state, supervisor));
 }
 
 bool state_next_node(const struct state *state, struct node_cursor *cursor)
@@ -283,19 +273,26 @@ bool state_next_node(const struct state *state, struct node_cursor *cursor)
     return true;
 }
 
-void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data)
+static const void *next_node(struct record_walk *walk)
 {
-    for (GTreeNode *at = first_after(state->nodes, after); at != NULL; at = g_tree_node_next(at))
-        if (!visit(((const struct node_slot *)g_tree_node_value(at))->record, data)) return;
+    const struct node_slot *slot = walk_next_value(walk);
+    return slot != NULL ? slot->record : NULL;
 }
 
-void state_each_supervisor(const struct state *state, const char *after, supervisor_visitor visit,
-                           void *data)
+struct record_walk walk_nodes(const struct state *state, const char *after)
 {
-    for (GTreeNode *at = first_after(state->supervisors, after); at != NULL;
-         at = g_tree_node_next(at)) {
-        if (!visit(((const struct supervisor_slot *)g_tree_node_value(at))->record, data)) return;
-    }
+    return walk_tree(state->nodes, after, next_node);
+}
+
+static const void *next_supervisor(struct record_walk *walk)
+{
+    const struct supervisor_slot *slot = walk_next_value(walk);
+    return slot != NULL ? slot->record : NULL;
+}
+
+struct record_walk walk_supervisors(const struct state *state, const char *after)
+{
+    return walk_tree(state->supervisors, after, next_supervisor);
 }
 
 size_t state_child_count(const struct state *state)

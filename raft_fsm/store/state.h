@@ -10,6 +10,7 @@
 #include "lib/model/fault.h"
 #include "lib/model/schema/storage.pb-c.h"
 #include "raft_fsm/store/events.h"
+#include "raft_fsm/store/walk.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -275,29 +276,33 @@ bool child_is_held(const struct state *state, const struct child_record *child);
 /* A registered name. It is never also the name of a child. */
 const struct name_record *state_name(const struct state *state, const char *name);
 size_t state_name_count(const struct state *state);
-/* The registered names whose last refresh came after the revision `after`, in that order.
- * `refreshed_index` is its revision: what an expiry is decided on. */
-typedef bool (*name_visitor)(const struct name_record *record, uint64_t refreshed_index,
-                             void *data);
-void state_each_refreshed(const struct state *state, uint64_t after, name_visitor visit,
-                          void *data);
+/* A registered name with the revision of its last refresh, on which an expiry is decided. */
+struct name_refresh {
+    struct name_record *record;
+    uint64_t index;
+};
+/* A loop (walk.h) over the refreshes that came after the revision `after`, in that order. */
+#define EACH_REFRESH(refresh, state, after)                                                        \
+    EACH_RECORD(name_refresh, refresh, walk_refreshes(state, after))
+struct record_walk walk_refreshes(const struct state *state, uint64_t after);
 
 /* Sets a not-found fault, with a hint if the name is a node's or a service's.
  * Returns false, like fault_set. */
 bool state_no_child(const struct state *state, const char *name, const char *field,
                     struct fault *fault);
 
-/* Walks in the order of names, from the first name after `after` (NULL: from the beginning), until
- * `visit` returns false. */
-typedef bool (*child_visitor)(const struct child_record *child, void *data);
-typedef bool (*node_visitor)(const struct node_record *node, void *data);
-typedef bool (*supervisor_visitor)(const struct supervisor_record *supervisor, void *data);
-void state_each_child(const struct state *state, const char *after, child_visitor visit,
-                      void *data);
-void state_each_node(const struct state *state, const char *after, node_visitor visit, void *data);
-void state_each_supervisor(const struct state *state, const char *after, supervisor_visitor visit,
-                           void *data);
-/* The nodes in a plain loop; none may be stored or removed meanwhile:
+/* Loops (walk.h) in the order of names, from the first after `after` (NULL: from the beginning).
+ * EACH_CHILD takes walk_children or any other walk of children. */
+#define EACH_CHILD(child, walk) EACH_RECORD(child_record, child, walk)
+#define EACH_NODE(node, state, after) EACH_RECORD(node_record, node, walk_nodes(state, after))
+#define EACH_SUPERVISOR(supervisor, state, after)                                                  \
+    EACH_RECORD(supervisor_record, supervisor, walk_supervisors(state, after))
+struct record_walk walk_children(const struct state *state, const char *after);
+struct record_walk walk_nodes(const struct state *state, const char *after);
+struct record_walk walk_supervisors(const struct state *state, const char *after);
+/* References to the children of a walk, which survive changes. The caller unrefs the array. */
+GPtrArray *children_collect(struct record_walk walk);
+/* The nodes together with their load; none may be stored or removed meanwhile:
  *     for (struct node_cursor at = {0}; state_next_node(state, &at);) … */
 struct node_cursor {
     const struct node_record *node;
@@ -310,18 +315,21 @@ bool state_next_node(const struct state *state, struct node_cursor *cursor);
 /* A node's penalty points (penalties.h) at `at_ms`: of one child, or of all if `child` is NULL. */
 uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,
                             uint64_t at_ms);
-/* Each child that has failed there recently, by name; `since_ms`: since it failed last. */
-typedef void (*penalty_visitor)(const char *child, uint32_t points, uint64_t since_ms, void *data);
-void state_each_penalty(const struct state *state, const char *node, uint64_t at_ms,
-                        penalty_visitor visit, void *data);
+/* Steps to the next child that has failed there recently, by name. Start with all zeros. */
+struct penalty_cursor {
+    const char *child;
+    uint32_t points;
+    uint64_t since_ms; /* since it failed last */
+    unsigned position;
+};
+bool state_next_penalty(const struct state *state, const char *node, uint64_t at_ms,
+                        struct penalty_cursor *cursor);
 
 /* The children assigned to a node whose wanted_index is above `after`, in the order of that
  * index. */
-void state_each_assigned(const struct state *state, const char *node, uint64_t after,
-                         child_visitor visit, void *data);
+struct record_walk walk_assigned(const struct state *state, const char *node, uint64_t after);
 /* The children of a supervisor, by name. */
-void state_each_supervised(const struct state *state, const char *supervisor, child_visitor visit,
-                           void *data);
+struct record_walk walk_supervised(const struct state *state, const char *supervisor);
 
 /* The same two as arrays of references, which stay valid while the state changes. The caller unrefs
  * the array. */
@@ -329,16 +337,15 @@ GPtrArray *state_assigned(const struct state *state, const char *node, uint64_t 
 GPtrArray *state_supervised(const struct state *state, const char *supervisor);
 
 /* The members of a group, by name, from the first after `after` (NULL: from the beginning). */
-void state_each_member(const struct state *state, const char *group, const char *after,
-                       child_visitor visit, void *data);
+struct record_walk walk_members(const struct state *state, const char *group, const char *after);
 /* The same together with the replicas of the service of that name, each child once. Look-ups and
  * messages treat a service as a group. */
-void state_each_member_or_replica(const struct state *state, const char *group, const char *after,
-                                  child_visitor visit, void *data);
-/* The groups that have members, by name. `members` is their number. */
-typedef bool (*group_visitor)(const char *group, size_t members, void *data);
-void state_each_group(const struct state *state, const char *after, group_visitor visit,
-                      void *data);
+struct record_walk walk_members_and_replicas(const struct state *state, const char *group,
+                                             const char *after);
+/* The children that an entry of apart_from names: the members of a group, or at most one. */
+struct record_walk walk_apart(const struct state *state, const char *entry);
+/* The first group with members whose name follows `after` (NULL: any). Borrowed; NULL if none. */
+const char *state_group_after(const struct state *state, const char *after);
 size_t state_member_count(const struct state *state, const char *group);
 
 size_t state_child_count(const struct state *state);

@@ -167,8 +167,7 @@ struct child_slot *state_child_slot(const struct state *state, const char *name)
 struct node_slot *state_node_slot(const struct state *state, const char *name);
 struct supervisor_slot *state_supervisor_slot(const struct state *state, const char *name);
 /* The children of an owner, by name. */
-void state_each_owned(const struct state *state, const char *owner, child_visitor visit,
-                      void *data);
+struct record_walk walk_owned(const struct state *state, const char *owner);
 
 /* Each store takes ownership of the record, stamps modify_index, keeps the secondary indexes, and
  * adds an event of `type` (NULL: none). A child must satisfy child_check_invariants, and goes

@@ -3,8 +3,6 @@
 #include "lib/base/shared_string.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_locations.h"
-#include "raft_fsm/store/deployments_internal.h"
-#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
 

@@ -4,7 +4,6 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 struct token_record *token_ref(const struct token_record *record)
 {
@@ -130,8 +129,7 @@ const char *state_restore_token(struct state *state, const Brood__SnapshotToken 
 const char *tokens_check_invariants(const struct state *state)
 {
     size_t hashed = 0;
-    for (const struct token_record *record = state_token_after(state, NULL); record != NULL;
-         record = state_token_after(state, record->token->id)) {
+    EACH_TOKEN (record, state) {
         const Brood__Token *token = record->token;
         if (token->name == NULL || !name_is_valid(token->name)) return "a token has no valid name";
         if ((unsigned)token->kind > BROOD__TOKEN__KIND__NODE ||

@@ -25,6 +25,10 @@ const struct token_record *state_token_by_hash(const struct state *state, const 
 const struct token_record *state_node_token(const struct state *state, const char *node);
 /* The first one whose id comes after `id`; NULL for the very first. */
 const struct token_record *state_token_after(const struct state *state, const char *id);
+/* A loop over all tokens, by id. Its body must not remove the current one. */
+#define EACH_TOKEN(each, state)                                                                    \
+    for (const struct token_record *each = state_token_after(state, NULL); each != NULL;           \
+         each = state_token_after(state, each->token->id))
 /* Has there ever been a token with admin for all? */
 bool state_tokens_bootstrapped(const struct state *state);
 /* Fails with `conflict` if there has been such a token. */

@@ -110,33 +110,23 @@ bool waiting_moves_are_touched(const struct waiting_moves *moves)
     return g_tree_nnodes(moves->touched) > 0;
 }
 
-static gboolean add_to_tree(void *name, void *child, void *tree)
-{
-    g_tree_insert(tree, name, child);
-    return FALSE;
-}
-
 GPtrArray *waiting_moves_take_touched(struct waiting_moves *moves)
 {
     g_autoptr(GTree) found = g_tree_new_full(compare_keys, NULL, NULL, NULL);
     for (GTreeNode *at = g_tree_node_first(moves->touched); at != NULL; at = g_tree_node_next(at)) {
         GTree *waiting = g_hash_table_lookup(moves->by_peers, g_tree_node_key(at));
-        if (waiting != NULL) g_tree_foreach(waiting, add_to_tree, found);
+        EACH_CHILD (child, walk_tree(waiting, NULL, walk_next_value))
+            g_tree_insert(found, child->name, (void *)child);
         struct child_record *job = g_tree_lookup(moves->all, g_tree_node_key(at));
         if (job != NULL) g_tree_insert(found, job->name, job);
     }
     g_tree_remove_all(moves->touched);
-    GPtrArray *children = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    for (GTreeNode *at = g_tree_node_first(found); at != NULL; at = g_tree_node_next(at))
-        g_ptr_array_add(children, child_ref(g_tree_node_value(at)));
-    return children;
+    return children_collect(walk_tree(found, NULL, walk_next_value));
 }
 
-void state_each_waiting_move(const struct state *state, child_visitor visit, void *data)
+struct record_walk walk_waiting_moves(const struct state *state)
 {
-    for (GTreeNode *at = g_tree_node_first(state->waiting_moves->all); at != NULL;
-         at = g_tree_node_next(at))
-        if (!visit(g_tree_node_value(at), data)) return;
+    return walk_tree(state->waiting_moves->all, NULL, walk_next_value);
 }
 
 uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child)

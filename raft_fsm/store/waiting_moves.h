@@ -6,8 +6,8 @@
 
 #include "raft_fsm/store/state.h"
 
-/* In the order of names, until `visit` returns false. Cost: O(waiting moves). */
-void state_each_waiting_move(const struct state *state, child_visitor visit, void *data);
+/* For EACH_CHILD, in the order of names. Cost: O(waiting moves). */
+struct record_walk walk_waiting_moves(const struct state *state);
 
 /* When a replica has to begin leaving the node, regardless of its budget, to have its full time for
  * a hand-off and a stop before the deadline of the node's drain; or when a job has to be stopped.

@@ -71,19 +71,14 @@ bool state_no_workload(const struct state *state, const char *name, struct fault
                      name, child->spec->service);
 }
 
-static bool collect_replica(const struct child_record *replica, void *children)
-{
-    if (!replica->rare->surge && !replica->removing) g_ptr_array_add(children, (void *)replica);
-    return true;
-}
-
 GPtrArray *workload_children(const struct state *state, const char *name)
 {
     GPtrArray *children = g_ptr_array_new();
     const struct child_record *child = state_child(state, name);
     if (is_own_workload(child)) g_ptr_array_add(children, (void *)child);
-    if (state_service(state, name) != NULL)
-        state_each_replica(state, name, NULL, collect_replica, children);
+    if (state_service(state, name) == NULL) return children;
+    EACH_CHILD (replica, walk_replicas(state, name, NULL))
+        if (!replica->rare->surge && !replica->removing) g_ptr_array_add(children, (void *)replica);
     return children;
 }
 

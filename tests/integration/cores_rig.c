@@ -303,7 +303,8 @@ void rig_end(struct rig *rig, const char *name, int code, int signal)
     struct search search = {.name = name};
     ck_assert_msg(child->node != NULL, "'%s' runs nowhere", name);
     struct rig_node *node = node_of(rig, child->node);
-    supervisor_each(node->agent, find, &search);
+    EACH_LOCAL_CHILD (view, node->agent)
+        find(view, &search);
     ck_assert_ptr_nonnull(search.found.name);
     end_process(
         rig, node, &search.found,

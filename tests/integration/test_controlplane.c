@@ -34,11 +34,9 @@ struct reader {
     atomic_bool *over;
 };
 
-static bool count_child(const struct child_record *child, void *data)
+static void count_child(const struct child_record *child, size_t *bytes)
 {
-    size_t *bytes = data;
     *bytes += strlen(child->name) + child->spec->size;
-    return true;
 }
 
 static void *run_reader(void *data)
@@ -55,7 +53,8 @@ static void *run_reader(void *data)
         const struct state *state = shared_state_read(world.plane->state);
         ck_assert_uint_ge(state_revision(state), last);
         last = state_revision(state);
-        state_each_child(state, NULL, count_child, &bytes);
+        EACH_CHILD (child, walk_children(state, NULL))
+            count_child(child, &bytes);
         leader_loop_lease_remaining_ms(world.plane->leader, "n1", 1);
         shared_state_done(world.plane->state);
         Brood__Command *command = put_child("tried", "/bin/true");
@@ -101,11 +100,9 @@ START_TEST(many_threads_write_and_read_at_once)
 }
 END_TEST
 
-static bool is_placed(const struct child_record *child, void *data)
+static void is_placed(const struct child_record *child, unsigned *placed)
 {
-    unsigned *placed = data;
     if (child->node != NULL) *placed += 1;
-    return true;
 }
 
 static Brood__Command *apply_children(const char *prefix, size_t count)
@@ -140,7 +137,8 @@ START_TEST(no_child_of_a_very_large_apply_is_overlooked)
     unsigned placed = 0;
     for (unsigned tries = 0; tries < TEST_TIMEOUT_MS / 10 && placed < CHILDREN; tries++) {
         placed = 0;
-        state_each_child(shared_state_read(world.plane->state), NULL, is_placed, &placed);
+        EACH_CHILD (child, walk_children(shared_state_read(world.plane->state), NULL))
+            is_placed(child, &placed);
         shared_state_done(world.plane->state);
         g_usleep(10000);
     }

@@ -358,9 +358,8 @@ struct place_in_order {
     bool first;
 };
 
-static bool check_earlier(const struct child_record *other, void *data)
+static bool check_earlier(const struct child_record *other, struct place_in_order *place)
 {
-    struct place_in_order *place = data;
     bool before =
         other->create_index < place->child->create_index ||
         (other->create_index == place->child->create_index && other->place < place->child->place);
@@ -376,7 +375,8 @@ static bool starts_before_the_rest(const struct state *state, const struct child
     if (state_supervisor(state, child->spec->supervisor)->spec->strategy !=
         BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
         return false;
-    state_each_supervised(state, child->spec->supervisor, check_earlier, &place);
+    EACH_CHILD (each, walk_supervised(state, child->spec->supervisor))
+        if (!check_earlier(each, &place)) break;
     return place.first;
 }
 
@@ -540,13 +540,6 @@ struct settling {
     bool waits;
 };
 
-static bool has_room(const struct node_record *node, void *data)
-{
-    bool *any = data;
-    if (node->state == BROOD__NODE_STATE__NODE_READY && node->eligible) *any = true;
-    return !*any;
-}
-
 /* A fresh scheduler shows whether the leader has missed a change of memory or of a target. */
 static bool waits_for_memory_or_target(const struct state *state, const struct child_record *child)
 {
@@ -562,14 +555,14 @@ static bool waits_for_memory_or_target(const struct state *state, const struct c
     return waits;
 }
 
-static bool visit_child(const struct child_record *child, void *data)
+static bool visit_child(const struct child_record *child, struct settling *settling)
 {
-    struct settling *settling = data;
     uint64_t epoch = 0;
     unsigned node = 0;
     bool lives = checks_is_running(child->name, &epoch, &node), room = false;
     const char *reason = child->reason != NULL ? child->reason : "";
-    state_each_node(settling->state, NULL, has_room, &room);
+    EACH_NODE (each, settling->state, NULL)
+        room |= each->state == BROOD__NODE_STATE__NODE_READY && each->eligible;
     if (child->removing) {
         settling->why = g_strdup_printf("%s was deleted and is there still", child->name);
     } else if (child->desired == BROOD__DESIRED__DESIRED_STOPPED) {
@@ -638,7 +631,8 @@ char *checks_unsettled(bool *waits)
     if (rolling != NULL) return rolling;
     char *late = scheduled_jobs_unsettled();
     if (late != NULL) return late;
-    state_each_child(settling.state, NULL, visit_child, &settling);
+    EACH_CHILD (child, walk_children(settling.state, NULL))
+        if (!visit_child(child, &settling)) break;
     *waits = settling.waits;
     return settling.why != NULL ? settling.why : find_orphans(settling.state);
 }

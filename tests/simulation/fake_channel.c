@@ -241,17 +241,16 @@ static void begin_to_wait(const struct child_record *child)
     coverage_count(COVERED_HANDOFF_EXPORTED);
 }
 
-static bool wait_as_copied(const struct child_record *child, void *data)
+static void wait_as_copied(const struct child_record *child)
 {
-    (void)data;
     if (child->handoff_state != NULL) begin_to_wait(child);
-    return true;
 }
 
 void fake_channels_recovered(const struct state *state)
 {
     g_hash_table_remove_all(world.waiting);
-    state_each_child(state, NULL, wait_as_copied, NULL);
+    EACH_CHILD (child, walk_children(state, NULL))
+        wait_as_copied(child);
 }
 
 static void check_delivery(const struct waiting *waiting, const Brood__ChildStatus *status)

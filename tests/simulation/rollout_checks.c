@@ -46,17 +46,17 @@ void rollout_checks_expect_success(uint64_t revision)
 
 /* ---- replicas */
 
-static bool collect_replica(const struct child_record *replica, void *replicas)
+static void collect_replica(const struct child_record *replica, void *replicas)
 {
     if (!replica->rare->surge && !replica->removing) g_ptr_array_add(replicas, (void *)replica);
-    return true;
 }
 
 /* Without surge replicas and those that are being removed. The array borrows them. */
 static GPtrArray *replicas_of(const struct state *state, const char *service)
 {
     GPtrArray *replicas = g_ptr_array_new();
-    state_each_replica(state, service, NULL, collect_replica, replicas);
+    EACH_CHILD (child, walk_replicas(state, service, NULL))
+        collect_replica(child, replicas);
     return replicas;
 }
 
@@ -134,9 +134,8 @@ struct step_search {
 };
 
 /* The deployment may have ended in the same entry, so state_step does not do. */
-static bool find_step(const struct deployment *deployment, void *data)
+static bool find_step(const struct deployment *deployment, struct step_search *search)
 {
-    struct step_search *search = data;
     if (deployment->head->modify_index != state_revision(search->state)) return true;
     for (size_t i = 0; i < deployment->step_count; i++)
         if (strcmp(deployment->steps[i].name, search->name) == 0)
@@ -147,7 +146,9 @@ static bool find_step(const struct deployment *deployment, void *data)
 static const struct step *step_of(const struct state *state, const char *name)
 {
     struct step_search search = {state, name, state_step(state, name)};
-    if (search.found == NULL) state_each_deployment(state, UINT64_MAX, find_step, &search);
+    if (search.found == NULL)
+        EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+            if (!find_step(deployment, &search)) break;
     return search.found;
 }
 
@@ -481,12 +482,11 @@ struct entry {
     const Brood__Command *command;
 };
 
-static bool check_deployment(const struct deployment *deployment, void *data)
+static void check_deployment(const struct deployment *deployment, const struct entry *entry)
 {
-    const struct entry *entry = data;
     const struct state *state = entry->state;
     const Brood__Deployment *head = deployment->head;
-    if (head->modify_index != state_revision(state)) return true;
+    if (head->modify_index != state_revision(state)) return;
     trace("%s: %s%s %s", head->id,
           json_enum_name(&brood__deployment__state__descriptor, (int)head->state),
           head->rolling_back ? " backwards" : "", head->reason);
@@ -503,34 +503,34 @@ static bool check_deployment(const struct deployment *deployment, void *data)
         check_step(state, &deployment->steps[i]);
     if (!deployment_is_active(deployment) || head->state == DEPLOYMENT(PAUSED))
         check_end(state, deployment);
-    return true;
 }
 
-static bool observe_replica(const struct child_record *replica, void *state)
+static void observe_replica(const struct child_record *replica, void *state)
 {
-    if (replica->modify_index != state_revision(state)) return true;
+    if (replica->modify_index != state_revision(state)) return;
     trace("%s: generation %" PRIu64 " %s on %s %s", replica->name, replica->generation,
           json_enum_name(&brood__child_state__descriptor, (int)replica->state),
           replica->node != NULL ? replica->node : "no node", replica->reason);
     if (replica->reported_state == BROOD__CHILD_STATE__RUNNING) ready_for(replica);
     if (replica->rare->move_unplaced) coverage_count(COVERED_DRAIN_UNPLACED);
     if (replica->rare->move_waits) coverage_count(COVERED_MOVE_WAITED);
-    return true;
 }
 
-static bool observe_service(const struct service_record *service, void *state)
+static void observe_service(const struct service_record *service, void *state)
 {
     if (service->modify_index == state_revision(state))
         g_hash_table_insert(checks.releases, revision_key(service, service->revision),
                             GUINT_TO_POINTER(release_of(service->spec)));
-    state_each_replica(state, service->name, NULL, observe_replica, state);
-    return true;
+    EACH_CHILD (child, walk_replicas(state, service->name, NULL))
+        observe_replica(child, state);
 }
 
 void rollout_checks_applied(const struct state *state, const Brood__Command *command)
 {
-    state_each_service(state, NULL, observe_service, (void *)state);
-    state_each_deployment(state, UINT64_MAX, check_deployment, &(struct entry){state, command});
+    EACH_SERVICE (service, state, NULL)
+        observe_service(service, (void *)state);
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        check_deployment(deployment, &(struct entry){state, command});
     check_stops(state, command);
     trial_checks_applied(state, command);
 }

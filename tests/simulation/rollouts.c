@@ -194,10 +194,9 @@ static Brood__Command *deployment_command(const struct deployment *deployment,
     return command;
 }
 
-static bool collect_deployment(const struct deployment *deployment, void *all)
+static void collect_deployment(const struct deployment *deployment, void *all)
 {
     g_ptr_array_add(all, (void *)deployment);
-    return true;
 }
 
 /* `all` are the deployments, newest first. */
@@ -239,7 +238,7 @@ static Brood__Command *draw_move(void)
 
 /* ---- releases that take down machines */
 
-static bool crash_machines(const struct deployment *deployment, void *state)
+static void crash_machines(const struct deployment *deployment, void *state)
 {
     for (size_t i = 0; i < deployment->step_count; i++) {
         const struct child_record *child = state_child(state, deployment->steps[i].name);
@@ -253,14 +252,15 @@ static bool crash_machines(const struct deployment *deployment, void *state)
         rollouts.down_until[crash.target] = world_now() + crash.lasts;
         fault_begin(&crash);
     }
-    return true;
 }
 
 static void watch_deadly_releases(void *data)
 {
     if (world_now() >= rollouts.until) return;
     const struct state *state = servers_leader() != NULL ? server_state(servers_leader()) : NULL;
-    if (state != NULL) state_each_active_deployment(state, crash_machines, (void *)state);
+    if (state != NULL)
+        EACH_ACTIVE_DEPLOYMENT (deployment, state)
+            crash_machines(deployment, (void *)state);
     world_in(200 * MILLISECOND, NULL, watch_deadly_releases, NULL, data);
 }
 
@@ -272,7 +272,8 @@ static Brood__Command *draw_command(void)
     const struct server *leader = servers_leader();
     g_autoptr(GPtrArray) all = g_ptr_array_new();
     if (leader != NULL)
-        state_each_deployment(server_state(leader), UINT64_MAX, collect_deployment, all);
+        EACH_DEPLOYMENT (deployment, server_state(leader), UINT64_MAX)
+            collect_deployment(deployment, all);
     if (all->len == 0) return draw_apply();
     const struct deployment *newest = all->pdata[0];
     if (newest->head->state == DEPLOYMENT(PAUSED) && draw(3) != 0)
@@ -337,9 +338,8 @@ struct search {
     char *why;
 };
 
-static bool find_surge_replica(const struct child_record *child, void *data)
+static bool find_surge_replica(const struct child_record *child, struct search *search)
 {
-    struct search *search = data;
     if (child->rare->surge && state_step(search->state, child->name) == NULL)
         search->why = g_strdup_printf("the surge replica %s is left", child->name);
     return search->why == NULL;
@@ -364,8 +364,11 @@ char *rollouts_unsettled(const struct state *state)
     if (rollouts.until == 0) return NULL;
     if (!workload_is_idle()) return g_strdup("a request has no response yet");
     struct search search = {.state = state};
-    state_each_active_deployment(state, find_running, &search.why);
-    if (search.why == NULL) state_each_child(state, NULL, find_surge_replica, &search);
+    EACH_ACTIVE_DEPLOYMENT (deployment, state)
+        if (!find_running(deployment, &search.why)) break;
+    if (search.why == NULL)
+        EACH_CHILD (child, walk_children(state, NULL))
+            if (!find_surge_replica(child, &search)) break;
     return search.why != NULL ? search.why : nodes_unsettled(state);
 }
 
@@ -391,20 +394,20 @@ static void on_last_rollback(void *data, enum fault_code fault)
         world_fail("a rollback to a good revision was refused: %s", fault_code_name(fault));
 }
 
-static bool roll_back(const struct service_record *service, void *any)
+static void roll_back(const struct service_record *service, void *any)
 {
     uint64_t revision = draw_good_revision(service);
-    if (revision == 0) return true;
+    if (revision == 0) return;
     workload_submit(service_command(service->name, SERVICE_REQUEST(ROLLBACK), revision, NULL),
                     on_last_rollback, NULL);
     *(bool *)any = true;
-    return true;
 }
 
 bool rollouts_roll_back_all(const struct state *state)
 {
     bool any = false;
     rollout_checks_expect_success(state_revision(state));
-    state_each_service(state, NULL, roll_back, &any);
+    EACH_SERVICE (service, state, NULL)
+        roll_back(service, &any);
     return any;
 }

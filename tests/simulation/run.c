@@ -101,12 +101,10 @@ void run_until(moment until)
     while (world_failure() == NULL && world_step(until)) {}
 }
 
-static bool undrain_node(const struct node_record *node, void *data)
+static void undrain_node(const struct node_record *node)
 {
-    (void)data;
     if (node->draining || !node->eligible)
         workload_submit(workload_node(node->name, BROOD__NODE_CHANGE__KIND__UNDRAIN), NULL, NULL);
-    return true;
 }
 
 /* Ends all faults. */
@@ -122,19 +120,20 @@ static bool undrain_all(void)
 {
     const struct server *leader = servers_leader();
     if (leader == NULL) return false;
-    state_each_node(server_state(leader), NULL, undrain_node, NULL);
+    EACH_NODE (node, server_state(leader), NULL)
+        undrain_node(node);
     return true;
 }
 
 /* Does what the servers leave to an operator. */
-static bool assist_node(const struct node_record *node, void *state)
+static void assist_node(const struct node_record *node, void *state)
 {
     /* A reboot that the leader took for a clone, with too few witnesses left:
      * docs/guides/outages.md. */
     if (node->state == BROOD__NODE_STATE__NODE_SILENT &&
         strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
         workload_confirm_dead(node->name);
-    undrain_node(node, NULL); /* a drain may have been under way when the faults ended */
+    undrain_node(node); /* a drain may have been under way when the faults ended */
     /* Its penalties would take many minutes to decay. */
     if (node->aside_reason != NULL &&
         state_node_penalty(state, node->name, NULL, state_at_ms(state)) >= GOOD_NODE_POINTS) {
@@ -143,14 +142,14 @@ static bool assist_node(const struct node_record *node, void *state)
         MESSAGE_SET(command->node_change->patch, eligible, true);
         workload_submit(command, NULL, NULL);
     }
-    return true;
 }
 
 static void assist_all(void)
 {
     const struct server *leader = servers_leader();
     if (leader != NULL)
-        state_each_node(server_state(leader), NULL, assist_node, (void *)server_state(leader));
+        EACH_NODE (node, server_state(leader), NULL)
+            assist_node(node, (void *)server_state(leader));
 }
 
 /* A child that exhausted its restart budget waits up to LIMIT_RESTART_WAIT_MS longer. */

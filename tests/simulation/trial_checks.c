@@ -102,13 +102,13 @@ static void check_steps(const struct state *state, const struct change *change,
         world_fail("%s has succeeded, and no replica of %s has passed", head->id, change->name);
 }
 
-static bool check_deployment(const struct deployment *deployment, void *state)
+static void check_deployment(const struct deployment *deployment, void *state)
 {
     const Brood__Deployment *head = deployment->head;
     if (head->modify_index != state_revision(state) || head->kind != DEPLOYMENT_KIND(APPLY) ||
         head->rolling_back ||
         !(deployment_is_active(deployment) || head->state == DEPLOYMENT(SUCCEEDED)))
-        return true;
+        return;
     for (size_t i = 0; i < deployment->change_count; i++) {
         const struct change *change = &deployment->changes[i];
         if (change->target == NULL || change->target->service == NULL ||
@@ -117,7 +117,6 @@ static bool check_deployment(const struct deployment *deployment, void *state)
         check_losses(state, change, account_of(change));
         check_steps(state, change, account_of(change));
     }
-    return true;
 }
 
 /* A resumed deployment may pause again at once, for another reason. */
@@ -134,5 +133,6 @@ void trial_checks_applied(const struct state *state, const Brood__Command *comma
     if (command->kind_case == BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST &&
         command->deployment_request->kind == BROOD__DEPLOYMENT_REQUEST__KIND__RESUME)
         note_resume(state_deployment(state, command->deployment_request->deployment));
-    state_each_deployment(state, UINT64_MAX, check_deployment, (void *)state);
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        check_deployment(deployment, (void *)state);
 }

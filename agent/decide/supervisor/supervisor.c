@@ -247,29 +247,28 @@ static bool is_idle(const struct supervisor *supervisor, const struct child *chi
            !supervisor_restarts_without_lease(supervisor, child);
 }
 
-void supervisor_each(const struct supervisor *supervisor,
-                     void (*visit)(const struct supervisor_child_view *view, void *data),
-                     void *data)
+bool supervisor_next(const struct supervisor *supervisor, struct supervisor_child_view *view)
 {
-    g_autoptr(GPtrArray) children = children_in(supervisor->children);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child *child = g_ptr_array_index(children, i);
-        bool disowned = child->state == CHILD_DISOWNED;
-        struct supervisor_child_view view = {
-            .name = child->name,
-            .epoch = child->live_epoch,
-            .incarnation = child->live_incarnation,
-            .live = !child_state_is_final(child->state),
-            .idle = is_idle(supervisor, child),
-            .disowned = disowned,
-            .unkillable = child->unkillable && child_state_is_alive(child->state),
-            .conflict = child->conflict && !disowned,
-            .next_epoch = child->next != NULL ? child->next->epoch : 0,
-            .status = disowned ? NULL : child->status,
-            .spec = child->assignment != NULL ? child->assignment->spec : NULL,
-        };
-        visit(&view, data);
-    }
+    GTreeNode *at = view->position == NULL ? g_tree_node_first(supervisor->children)
+                                           : g_tree_node_next(view->position);
+    if (at == NULL) return false;
+    const struct child *child = g_tree_node_value(at);
+    bool disowned = child->state == CHILD_DISOWNED;
+    *view = (struct supervisor_child_view){
+        .name = child->name,
+        .epoch = child->live_epoch,
+        .incarnation = child->live_incarnation,
+        .live = !child_state_is_final(child->state),
+        .idle = is_idle(supervisor, child),
+        .disowned = disowned,
+        .unkillable = child->unkillable && child_state_is_alive(child->state),
+        .conflict = child->conflict && !disowned,
+        .next_epoch = child->next != NULL ? child->next->epoch : 0,
+        .status = disowned ? NULL : child->status,
+        .spec = child->assignment != NULL ? child->assignment->spec : NULL,
+        .position = at,
+    };
+    return true;
 }
 
 bool supervisor_any_alive(const struct supervisor *supervisor)

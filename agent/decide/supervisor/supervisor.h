@@ -160,9 +160,8 @@ uint8_t *supervisor_pack_record(const struct supervisor *supervisor, const char 
 void supervisor_set_ports(struct supervisor *supervisor, const char *name,
                           Brood__PortEntry *const *ports, size_t count);
 
-/* Visits each child, ordered by name. `visit` must not step the supervisor. `live` is true while a
- * process of (name, epoch) may be alive or may be restarted; a registration lists these children.
- */
+/* A child as the shell sees it. `live` is true while a process of (name, epoch) may be alive or may
+ * be restarted; a registration lists these children. */
 struct supervisor_child_view {
     const char *name;
     uint64_t epoch; /* of the process that may live, else of the assignment */
@@ -175,10 +174,12 @@ struct supervisor_child_view {
     uint64_t next_epoch; /* while disowned: the epoch that replaces it; 0: none */
     const Brood__ChildStatus *status;
     const Brood__ChildSpec *spec; /* of its assignment; NULL if it has none */
+    GTreeNode *position;          /* of the loop */
 };
-void supervisor_each(const struct supervisor *supervisor,
-                     void (*visit)(const struct supervisor_child_view *view, void *data),
-                     void *data);
+/* A loop over the children, by name. Its body must not step the supervisor. */
+#define EACH_LOCAL_CHILD(view, supervisor)                                                         \
+    for (struct supervisor_child_view view[1] = {0}; supervisor_next(supervisor, view);)
+bool supervisor_next(const struct supervisor *supervisor, struct supervisor_child_view *view);
 /* Whether any process is alive or being started. */
 bool supervisor_any_alive(const struct supervisor *supervisor);
 /* Whether a process of this epoch is alive or being started. */

@@ -328,10 +328,8 @@ void child_note_exit(struct child *child, const struct child_exit *exit, uint64_
     g_clear_pointer(&last->signal, g_free);
     last->has_code = exit->signal == 0;
     last->code = exit->code;
-    last->has_at = TRUE;
-    last->at = wall_ms;
-    last->has_oom = TRUE;
-    last->oom = exit->oom != WARDEN_OOM_NONE;
+    MESSAGE_SET(last, at, wall_ms);
+    MESSAGE_SET(last, oom, exit->oom != WARDEN_OOM_NONE);
     if (exit->signal != 0) {
         const char *name = signal_to_name(exit->signal);
         last->signal = name != NULL ? g_strdup(name) : g_strdup_printf("%d", exit->signal);
@@ -411,8 +409,7 @@ void child_undo_begin(struct child *child)
 
 static void show_state(Brood__ChildStatus *status, Brood__ChildState state)
 {
-    status->has_state = TRUE;
-    status->state = state;
+    MESSAGE_SET(status, state, state);
 }
 
 static void show_end(struct child *child, Brood__ChildState state, const char *reason)
@@ -430,8 +427,7 @@ static void show_failure(struct child *child, Brood__ChildStatus__Failure failur
 
 static void show_unkillable(struct child *child)
 {
-    child->status->has_unkillable = TRUE;
-    child->status->unkillable = TRUE;
+    MESSAGE_SET(child->status, unkillable, TRUE);
     set_reason(child, "a process has not exited after SIGKILL: it is blocked in the kernel");
 }
 
@@ -439,8 +435,7 @@ static void show_unkillable(struct child *child)
 static void show_nothing(struct child *child)
 {
     Brood__ChildStatus *status = child->status;
-    status->has_ready = TRUE;
-    status->ready = FALSE;
+    MESSAGE_SET(status, ready, FALSE);
     status->has_restart_at = FALSE;
     g_clear_pointer(&status->last_failure, g_free);
     show_failure(child, BROOD__CHILD_STATUS__FAILURE__NONE);
@@ -458,8 +453,8 @@ static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
     show_state(child->status, BROOD__CHILD_STATE__BACKOFF);
     show_failure(child, child->failure);
-    child->status->has_restart_at = TRUE;
-    child->status->restart_at = wall_ms + (child->retry_ms > now_ms ? child->retry_ms - now_ms : 0);
+    MESSAGE_SET(child->status, restart_at,
+                wall_ms + (child->retry_ms > now_ms ? child->retry_ms - now_ms : 0));
     set_reason(child, child->why != NULL ? child->why : "waiting to restart");
 }
 
@@ -611,8 +606,7 @@ uint8_t *child_pack_record(const struct child *child, size_t *size)
         record.n_crashes_ms = child->history.restarts_ms->len;
         record.crashes_ms = (uint64_t *)(void *)child->history.restarts_ms->data;
     }
-    record.has_streak = TRUE;
-    record.streak = child->history.streak;
+    MESSAGE_SET(&record, streak, child->history.streak);
     record.has_retry_ms = child->state == CHILD_BACKOFF || child->state == CHILD_WAITING;
     record.retry_ms = child->retry_ms;
     record.has_failing = child->failing != BROOD__CHILD_STATUS__FAILURE__NONE;

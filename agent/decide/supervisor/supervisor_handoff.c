@@ -5,7 +5,6 @@
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include <string.h>
 
 static Brood__HandoffResponse *response_copy(const Brood__HandoffResponse *response)
 {

@@ -1,7 +1,6 @@
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/cgroup.h"
 #include "agent/warden/kernel/kernel_files.h"
-#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>

@@ -196,9 +196,8 @@ void judge_child(struct judgement *judgement, const struct child_record *child, 
 
 /* ------------------------------------------------------------------ a name */
 
-static bool judge_replica(const struct child_record *replica, void *data)
+static void judge_replica(const struct child_record *replica, struct judgement *judgement)
 {
-    struct judgement *judgement = data;
     const struct expectation *expected = judgement->expected;
     bool is_concerned = !replica->removing && !replica->rare->surge &&
                         !worker_is_in_transit(replica) && !child_is_asleep(replica);
@@ -207,7 +206,6 @@ static bool judge_replica(const struct child_record *replica, void *data)
     if (expected->goal == GOAL_RELOADED) is_concerned = replica->rare->reload_index != 0;
     if (is_concerned && access_child(expected->token, BROOD__RULE__RIGHT__READ, replica, NULL))
         judge_child(judgement, replica, expected->goal);
-    return true;
 }
 
 /* Events do not name a child's service, so a removed replica is recognised by its name. */
@@ -225,7 +223,8 @@ static void judge_removal(struct judgement *judgement, const struct child_record
     const struct expectation *expected = judgement->expected;
     if (child != NULL && child->create_index <= expected->since)
         judge_child(judgement, child, GOAL_REMOVED);
-    state_each_replica(judgement->state, expected->name, NULL, judge_replica, judgement);
+    EACH_CHILD (each, walk_replicas(judgement->state, expected->name, NULL))
+        judge_replica(each, judgement);
     if (!outcome_is_reached(judgement->verdict->outcome)) return;
     /* Only events remain of a removed child. */
     const struct events *ring = state_events(judgement->state);
@@ -241,7 +240,8 @@ static void judge_removal(struct judgement *judgement, const struct child_record
 /* A deployment watches only the replicas that it changes, and there may have been none. */
 static void judge_service(struct judgement *judgement, const struct service_record *record)
 {
-    state_each_service_child(judgement->state, record->name, NULL, judge_replica, judgement);
+    EACH_CHILD (child, walk_service_children(judgement->state, record->name, NULL))
+        judge_replica(child, judgement);
     if (!goal_is_of_deployment(judgement->expected->goal)) return;
     message_autofree Brood__Service *service = service_describe(judgement->state, record);
     if (!service->mixed) return;

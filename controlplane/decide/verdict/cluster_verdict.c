@@ -34,25 +34,21 @@ void judge_server_removed(struct judgement *judgement)
     else find(judgement, OUTCOME(CONFLICT), "is not being removed");
 }
 
-/* A rebalance ends without the moves that have waited too long. A drain reports its own. */
-static bool judge_waiting_move(const struct child_record *child, void *data)
-{
-    struct judgement *judgement = data;
-    const struct node_record *node =
-        child->node != NULL ? state_node(judgement->state, child->node) : NULL;
-    if (node == NULL || node->draining) return true;
-    judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
-                   "the rebalance has ended, but %s is still waiting to move: %s", child->name,
-                   child->reason);
-    return false;
-}
-
 void judge_rebalance(struct judgement *judgement)
 {
-    if (state_rebalance_index(judgement->state) == 0) {
-        state_each_waiting_move(judgement->state, judge_waiting_move, judgement);
+    if (state_rebalance_index(judgement->state) != 0) {
+        judgement_find(judgement, OUTCOME(PENDING), 0, "the rebalance is in progress");
+        judgement->verdict->bounded = true; /* each move has a time limit */
         return;
     }
-    judgement_find(judgement, OUTCOME(PENDING), 0, "the rebalance is in progress");
-    judgement->verdict->bounded = true; /* each move has a time limit */
+    /* A rebalance ends without the moves that have waited too long. A drain reports its own. */
+    EACH_CHILD (child, walk_waiting_moves(judgement->state)) {
+        const struct node_record *node =
+            child->node != NULL ? state_node(judgement->state, child->node) : NULL;
+        if (node == NULL || node->draining) continue;
+        judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,
+                       "the rebalance has ended, but %s is still waiting to move: %s", child->name,
+                       child->reason);
+        break;
+    }
 }

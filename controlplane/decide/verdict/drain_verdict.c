@@ -15,12 +15,6 @@ static bool is_on_its_way(const struct child_record *child)
            child->state == CHILD_STATE(STOPPING);
 }
 
-static bool find_moving(const struct child_record *child, void *found)
-{
-    *(bool *)found = is_on_its_way(child);
-    return !*(bool *)found;
-}
-
 /* Returns whether the child stays down until its node is undrained, and notes that. */
 static bool note_if_bound(struct judgement *judgement, const struct child_record *child)
 {
@@ -55,7 +49,10 @@ static char *describe_wait(const struct state *state, const struct child_record 
     /* With a budget above 1, any other replica that becomes ready also lets it move. */
     bool others_move = false;
     if (child->spec->service != NULL)
-        state_each_replica(state, child->spec->service, NULL, find_moving, &others_move);
+        EACH_CHILD (replica, walk_replicas(state, child->spec->service, NULL)) {
+            others_move = is_on_its_way(replica);
+            if (others_move) break;
+        }
     *is_stuck = !others_move && (child_is_unplaced(peer) || peer->state == CHILD_STATE(FAILED));
     g_autofree char *condition = child_condition(peer);
     return g_strdup_printf("%s is waiting for %s to become ready (%s is %s)", child->name,
@@ -93,13 +90,12 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
 /* ------------------------------------------------------------------ the node is empty */
 
 /* A child that is already starting elsewhere is not waited for. */
-static bool judge_evicted(const struct child_record *child, void *data)
+static void judge_evicted(const struct child_record *child, struct judgement *judgement)
 {
-    struct judgement *judgement = data;
     uint64_t since = judgement->expected->since;
-    if (g_strcmp0(child->previous_node, judgement->expected->name) != 0) return true;
+    if (g_strcmp0(child->previous_node, judgement->expected->name) != 0) return;
     judge_last_stop(judgement, child);
-    if (child->node != NULL) return true;
+    if (child->node != NULL) return;
     if (spec_is_job(child->spec)) {
         if (child->failure == BROOD__CHILD_STATUS__FAILURE__INTERRUPTED &&
             child->modify_index > since && !child->spec->scheduled)
@@ -113,7 +109,6 @@ static bool judge_evicted(const struct child_record *child, void *data)
                        "%s is empty, but %s is not running on any node", child->previous_node,
                        child->name);
     }
-    return true;
 }
 
 /* A child that has also left its next node, as an idle worker does, no longer names this one. */
@@ -157,7 +152,9 @@ void judge_drain(struct judgement *judgement)
     } else {
         bool is_empty = state_node_child_count(judgement->state, name) == 0;
         review_events(judgement, is_empty);
-        if (is_empty) state_each_child(judgement->state, NULL, judge_evicted, judgement);
+        if (is_empty)
+            EACH_CHILD (child, walk_children(judgement->state, NULL))
+                judge_evicted(child, judgement);
         else judge_remaining(judgement, node);
         if (is_empty && !node_is_gone(node) && terms_await_handover(judgement->state, name))
             judgement_find(judgement, OUTCOME(PENDING), 0,

@@ -133,16 +133,16 @@ static Brood__Command *random_child_request(const struct draw *draw)
     return command;
 }
 
-static bool collect_service(const struct service_record *service, void *names)
+static void collect_service(const struct service_record *service, void *names)
 {
     g_ptr_array_add(names, (char *)service->name);
-    return true;
 }
 
 static Brood__Command *random_service_request(const struct draw *draw)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new();
-    state_each_service(draw->state, NULL, collect_service, names);
+    EACH_SERVICE (service, draw->state, NULL)
+        collect_service(service, names);
     const char *name = one_in(draw, 3) ? any_name(draw) : names->pdata[below(draw, names->len)];
     Brood__Command *command = service_request("{'name':'%s','kind':'start'}", name);
     Brood__ServiceRequest *request = command->service_request;
@@ -162,16 +162,16 @@ static Brood__Command *random_service_request(const struct draw *draw)
     return command;
 }
 
-static bool collect_deployment(const struct deployment *deployment, void *numbers)
+static void collect_deployment(const struct deployment *deployment, void *numbers)
 {
     g_array_append_val(numbers, deployment->head->create_index);
-    return true;
 }
 
 static Brood__Command *random_deployment_request(const struct draw *draw)
 {
     g_autoptr(GArray) numbers = g_array_new(FALSE, FALSE, sizeof(uint64_t));
-    state_each_deployment(draw->state, UINT64_MAX, collect_deployment, numbers);
+    EACH_DEPLOYMENT (deployment, draw->state, UINT64_MAX)
+        collect_deployment(deployment, numbers);
     size_t position = below(draw, numbers->len);
     int kind = any_value(draw, &brood__deployment_request__kind__descriptor);
     if (kind == BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK && one_in(draw, 4)) {
@@ -214,16 +214,17 @@ static Brood__Command *random_delete_name(const struct draw *draw)
     return delete_name(any_name(draw));
 }
 
-static bool find_on_demand(const struct service_record *service, void *name)
+static void find_on_demand(const struct service_record *service, void *name)
 {
     if (service->count == COUNT_ON_DEMAND) *(const char **)name = service->name;
-    return true;
 }
 
 static Brood__Command *random_worker_request(const struct draw *draw)
 {
     const char *service = any_name(draw);
-    if (!one_in(draw, 4)) state_each_service(draw->state, NULL, find_on_demand, &service);
+    if (!one_in(draw, 4))
+        EACH_SERVICE (each, draw->state, NULL)
+            find_on_demand(each, &service);
     Brood__Command *command = worker_request("key", one_in(draw, 4));
     g_free(command->worker_request->service);
     command->worker_request->service = g_strdup(service);

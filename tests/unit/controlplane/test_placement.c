@@ -88,7 +88,8 @@ static void settle(void)
         ck_assert_uint_lt(rounds, 200);
         g_autofree char *name = NULL;
         if (round_at(NOW_MS) > 0) continue;
-        state_each_child(state, NULL, find_busy, &name);
+        EACH_CHILD (child, walk_children(state, NULL))
+            if (!find_busy(child, &name)) break;
         if (name == NULL) return;
         if (child(name)->want_down) end(name);
         else must(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
@@ -101,15 +102,13 @@ static void deploy(Brood__Command *command)
     settle();
 }
 
-static bool add_place(const struct child_record *at, void *data)
+static void add_place(const struct child_record *at, GString *text)
 {
-    GString *text = data;
     g_string_append_printf(text, "%s%s:%s%s", text->len > 0 ? " " : "", at->name,
                            at->node != NULL ? at->node : "-",
                            at->want_down          ? "!"
                            : at->rare->move_waits ? "?"
                                                   : "");
-    return true;
 }
 
 /* "db:n1 vip:-"; with "!" for a child that is stopping, and "?" for one whose move waits. Static.
@@ -118,7 +117,8 @@ static const char *places(void)
 {
     static char shown[512];
     g_autoptr(GString) text = g_string_new(NULL);
-    state_each_child(state, NULL, add_place, text);
+    EACH_CHILD (child, walk_children(state, NULL))
+        add_place(child, text);
     g_strlcpy(shown, text->str, sizeof shown);
     return shown;
 }

@@ -63,19 +63,18 @@ static void arrive(const char *name)
 }
 
 /* Its node, then "!" if it is stopping or "?" if its move waits. */
-static bool add_place(const struct child_record *replica, void *data)
+static void add_place(const struct child_record *replica, GString *text)
 {
-    GString *text = data;
     g_string_append_printf(text, "%s%s%s%s", text->len > 0 ? " " : "",
                            replica->node != NULL ? replica->node : "-",
                            replica->want_down ? "!" : "", replica->rare->move_waits ? "?" : "");
-    return true;
 }
 
 #define ck_web(expected)                                                                           \
     do {                                                                                           \
         g_autoptr(GString) text = g_string_new(NULL);                                              \
-        state_each_replica(state, "web", NULL, add_place, text);                                   \
+        EACH_CHILD (child, walk_replicas(state, "web", NULL))                                      \
+            add_place(child, text);                                                                \
         ck_assert_str_eq(text->str, expected);                                                     \
     } while (0)
 

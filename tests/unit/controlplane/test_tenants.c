@@ -114,22 +114,21 @@ struct agents {
     GPtrArray *reports;
 };
 
-static bool add_report(const struct child_record *child, void *data)
+static void add_report(const struct child_record *child, struct agents *agents)
 {
-    struct agents *agents = data;
-    if (child->node == NULL || (!child->want_down && child->incarnation > 0)) return true;
+    if (child->node == NULL || (!child->want_down && child->incarnation > 0)) return;
     bool crashes = agents->random != NULL && g_rand_int_range(agents->random, 0, 3) == 0;
     g_ptr_array_add(agents->reports,
                     child->want_down ? report(state, child->name, BROOD__CHILD_STATE__STOPPED, true)
                     : crashes        ? report_spent(state, child->name)
                               : report(state, child->name, BROOD__CHILD_STATE__RUNNING, false));
-    return true;
 }
 
 static void run_agents(GRand *random)
 {
     g_autoptr(GPtrArray) reports = g_ptr_array_new();
-    state_each_child(state, NULL, add_report, &(struct agents){random, reports});
+    EACH_CHILD (child, walk_children(state, NULL))
+        add_report(child, &(struct agents){random, reports});
     for (guint i = 0; i < reports->len; i++)
         propose(NULL, reports->pdata[i], NULL);
 }
@@ -331,10 +330,9 @@ static void tear_down(void)
 
 /* ------------------------------------------------------------------ what must not change */
 
-static bool append_name(const struct child_record *child, void *text)
+static void append_name(const struct child_record *child, void *text)
 {
     g_string_append(g_string_append_c(text, ' '), child->name);
-    return true;
 }
 
 /* What DNS finds for `query`: the first reading that exists, in the order that
@@ -351,7 +349,8 @@ static void describe_dns(GString *text, const char *query)
         if (!g_str_has_suffix(query, readings[i].suffix)) continue;
         g_autofree char *name = g_strndup(query, strlen(query) - strlen(readings[i].suffix));
         if (readings[i].is_group)
-            state_each_member_or_replica(state, name, NULL, append_name, text);
+            EACH_CHILD (child, walk_members_and_replicas(state, name, NULL))
+                append_name(child, text);
         else if (state_child(state, name) != NULL || state_name(state, name) != NULL)
             g_string_append(g_string_append(text, " is the name "), name);
     }
@@ -360,7 +359,8 @@ static void describe_dns(GString *text, const char *query)
 static void describe_group(GString *text, const char *group)
 {
     g_string_append(g_string_append(text, "\ngroup "), group);
-    state_each_member_or_replica(state, group, NULL, append_name, text);
+    EACH_CHILD (child, walk_members_and_replicas(state, group, NULL))
+        append_name(child, text);
     describe_dns(text, group);
 }
 
@@ -377,11 +377,10 @@ static bool is_victims_deployment(const Brood__Deployment *head)
     return g_strcmp0(head->caller, "token:bank") == 0 || g_strcmp0(head->supervisor, "bank") == 0;
 }
 
-static bool describe_deployment(const struct deployment *deployment, void *text)
+static void describe_deployment(const struct deployment *deployment, void *text)
 {
     const Brood__Deployment *head = deployment->head;
     if (is_victims_deployment(head)) describe(text, "deployment", head->id, head->modify_index);
-    return true;
 }
 
 /* One line for each thing that belongs to the victim. For g_free. */
@@ -406,10 +405,13 @@ static char *describe_victim(void)
     describe_group(text, VICTIM_PENDING);
     describe_dns(text, "pay.name");
     g_string_append(text, "\ngroup shop-twin:");
-    state_each_member_or_replica(state, "shop-twin", NULL, append_name, text);
+    EACH_CHILD (child, walk_members_and_replicas(state, "shop-twin", NULL))
+        append_name(child, text);
     g_string_append(text, "\nchildren of bank:");
-    state_each_supervised(state, "bank", append_name, text);
-    state_each_deployment(state, UINT64_MAX, describe_deployment, text);
+    EACH_CHILD (child, walk_supervised(state, "bank"))
+        append_name(child, text);
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        describe_deployment(deployment, text);
     describe(text, "token", victim, state_token(state, victim) != NULL);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         describe(text, "node", at.node->name, at.node->modify_index);
@@ -470,18 +472,16 @@ static bool audit_spec(struct audit *audit, const char *name, const struct spec 
     return finding == NULL;
 }
 
-static bool audit_child(const struct child_record *child, void *data)
+static bool audit_child(const struct child_record *child, struct audit *audit)
 {
-    struct audit *audit = data;
     if (child->modify_index <= set_up_revision || is_victims(child->name)) return true;
     bool is_old = child->create_index <= set_up_revision;
     return audit_spec(audit, child->name, child->spec,
                       is_old ? state_child(audit->initial, child->name)->spec : NULL);
 }
 
-static bool audit_service(const struct service_record *service, void *data)
+static bool audit_service(const struct service_record *service, struct audit *audit)
 {
-    struct audit *audit = data;
     if (service->modify_index <= set_up_revision || is_victims(service->name)) return true;
     bool is_old = service->create_index <= set_up_revision;
     return audit_spec(audit, service->name, service->spec,
@@ -515,8 +515,11 @@ static char *find_gain(const struct state *initial, const char *scope)
         state_service(state, "shop-pool") == NULL || state_service(state, "shop-bare") == NULL)
         return g_strdup("something of root was removed, or has joined a group");
     struct audit audit = {initial, scope, NULL};
-    state_each_child(state, NULL, audit_child, &audit);
-    if (audit.finding == NULL) state_each_service(state, NULL, audit_service, &audit);
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (!audit_child(child, &audit)) break;
+    if (audit.finding == NULL)
+        EACH_SERVICE (service, state, NULL)
+            if (!audit_service(service, &audit)) break;
     audit_tokens(&audit);
     return audit.finding;
 }
@@ -689,14 +692,13 @@ START_TEST(an_operator_deploys_nothing)
 }
 END_TEST
 
-static bool expect_deployment_hidden(const struct deployment *deployment, void *reader)
+static void expect_deployment_hidden(const struct deployment *deployment, void *reader)
 {
     const Brood__Deployment *head = deployment->head;
     ck_assert_msg(
         !is_victims_deployment(head) ||
             !access_deployment(state, reader, BROOD__RULE__RIGHT__READ, head->create_index, NULL),
         "%s is visible", head->id);
-    return true;
 }
 
 static bool is_victims_event(const struct event *event)
@@ -712,7 +714,8 @@ START_TEST(a_reader_sees_nothing_outside_of_its_scope)
     set_up(scopes[_i]);
     g_autofree char *id = token_with_rule("read", scopes[_i]);
     Brood__Token *reader = state_token(state, id)->token;
-    state_each_deployment(state, UINT64_MAX, expect_deployment_hidden, reader);
+    EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
+        expect_deployment_hidden(deployment, reader);
     const struct events *events = state_events(state);
     for (uint64_t i = events_first_position(events); i < events_end_position(events); i++) {
         const struct event *event = events_at(events, i);

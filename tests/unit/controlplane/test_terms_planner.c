@@ -53,16 +53,14 @@ static void add_witnesses(const char *names, const char *zones)
         change(register_witness(names[i], zones[i]));
 }
 
-static bool renew(const struct node_record *node, void *data)
+static void renew(const struct node_record *node)
 {
-    (void)data;
     struct lease_renewal renewal = {.session = node->session,
                                     .terms_version = state_lease_terms(state)->version,
                                     .terms_applied = g_strcmp0(node->name, silent) != 0};
     g_strlcpy(renewal.node, node->name, sizeof renewal.node);
     if (node_is_gone(node)) leases_forget(leases, node->name);
     else message_free(leases_renew(leases, &renewal, 1, now_ms, now_ms));
-    return true;
 }
 
 /* Stores what the planner proposes, until it proposes nothing. Returns the result. */
@@ -71,7 +69,8 @@ static const Brood__LeaseTerms *plan(void)
     for (int i = 0;; i++) {
         ck_assert_int_lt(i, 5);
         leases_configure(leases, state, now_ms);
-        state_each_node(state, NULL, renew, NULL);
+        EACH_NODE (node, state, NULL)
+            renew(node);
         Brood__LeaseTerms *terms = terms_planner_tick(&planner, state, leases, now_ms, now_ms);
         if (terms == NULL) return state_lease_terms(state);
         if (terms->request_key == NULL) terms->request_key = g_strdup("key");

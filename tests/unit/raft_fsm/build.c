@@ -277,23 +277,12 @@ Brood__Command *delete_name(const char *name)
     return command;
 }
 
-struct refresh {
-    const char *name;
-    uint64_t index;
-};
-
-static bool find_refresh(const struct name_record *record, uint64_t index, void *data)
-{
-    struct refresh *refresh = data;
-    if (strcmp(record->name, refresh->name) == 0) refresh->index = index;
-    return true;
-}
-
 Brood__Command *expire_name(const struct state *state, const char *name)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_EXPIRE_NAMES);
-    struct refresh refresh = {.name = name};
-    state_each_refreshed(state, 0, find_refresh, &refresh);
+    uint64_t index = 0;
+    EACH_REFRESH (refresh, state, 0)
+        if (strcmp(refresh->record->name, name) == 0) index = refresh->index;
     Brood__ExpireNames *expire = command->expire_names = g_new(Brood__ExpireNames, 1);
     brood__expire_names__init(expire);
     expire->n_items = 1;
@@ -301,7 +290,7 @@ Brood__Command *expire_name(const struct state *state, const char *name)
     expire->items[0] = g_new(Brood__ExpireNames__Item, 1);
     brood__expire_names__item__init(expire->items[0]);
     expire->items[0]->name = g_strdup(name);
-    expire->items[0]->refreshed_index = refresh.index;
+    expire->items[0]->refreshed_index = index;
     return command;
 }
 

@@ -3,17 +3,17 @@
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/store/history.h"
 
-static bool collect_name(const struct child_record *child, void *names)
+static void collect_name(const struct child_record *child, void *names)
 {
     g_ptr_array_add(names, g_strdup(child->name));
-    return true;
 }
 
 void settle(void)
 {
     for (int round = 0; round < 20 && g_str_has_prefix(picture(), "running"); round++) {
         g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-        state_each_child(state, NULL, collect_name, names);
+        EACH_CHILD (child, walk_children(state, NULL))
+            collect_name(child, names);
         for (guint i = 0; i < names->len; i++)
             if (state_child(state, names->pdata[i]) != NULL) bring_up(names->pdata[i]);
         DO(deployment_timeout(current, state_revision(state), 0));
@@ -34,7 +34,7 @@ Brood__Command *web_with(int number, const char *fields)
                           number, fields);
 }
 
-static bool describe_child(const struct child_record *child, void *text)
+static void describe_child(const struct child_record *child, void *text)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     const Brood__Secret *key = secrets_find(spec, "KEY");
@@ -42,13 +42,13 @@ static bool describe_child(const struct child_record *child, void *text)
     if (!child->removing)
         g_string_append_printf(text, " %s=%s%s", child->name, spec->command[0],
                                value != NULL ? value : "");
-    return true;
 }
 
 void expect_children(const char *expected)
 {
     g_autoptr(GString) text = g_string_new(NULL);
-    state_each_child(state, NULL, describe_child, text);
+    EACH_CHILD (child, walk_children(state, NULL))
+        describe_child(child, text);
     ck_assert_str_eq(text->str + MIN(text->len, 1), expected);
 }
 

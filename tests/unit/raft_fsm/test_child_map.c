@@ -40,13 +40,11 @@ struct walk {
     size_t count;
 };
 
-static bool walk_child(const struct child_record *child, void *data)
+static void walk_child(const struct child_record *child, struct walk *walk)
 {
-    struct walk *walk = data;
     if (walk->last != NULL) ck_assert_int_lt(strcmp(walk->last, child->name), 0);
     walk->last = child->name;
     walk->count++;
-    return true;
 }
 
 /* In whatever order names come and go, the map holds what a plain table says. */
@@ -73,8 +71,10 @@ START_TEST(the_map_stays_ordered_and_complete_under_random_changes)
             size_t after = 0;
             for (unsigned i = number + 1; i < NAMES; i++)
                 after += there[i];
-            child_map_each(map, NULL, walk_child, &all);
-            child_map_each(map, child->name, walk_child, &rest);
+            EACH_CHILD (each, child_map_walk(map, NULL))
+                walk_child(each, &all);
+            EACH_CHILD (each, child_map_walk(map, child->name))
+                walk_child(each, &rest);
             ck_assert_uint_eq(all.count, count);
             ck_assert_uint_eq(rest.count, after);
         }
@@ -99,13 +99,16 @@ START_TEST(a_copy_of_the_map_is_independent_of_the_original)
         child_unref(child);
     }
     state_free(state);
-    child_map_each(map, NULL, walk_child, &left);
-    child_map_each(copy, NULL, walk_child, &copied);
+    EACH_CHILD (each, child_map_walk(map, NULL))
+        walk_child(each, &left);
+    EACH_CHILD (each, child_map_walk(copy, NULL))
+        walk_child(each, &copied);
     ck_assert_uint_eq(left.count, 150);
     ck_assert_uint_eq(copied.count, 300);
     name_set_free(map);
     copied = (struct walk){.count = 0};
-    child_map_each(copy, NULL, walk_child, &copied); /* it outlives the original */
+    EACH_CHILD (each, child_map_walk(copy, NULL))
+        walk_child(each, &copied); /* it outlives the original */
     ck_assert_uint_eq(copied.count, 300);
     name_set_free(copy);
 }

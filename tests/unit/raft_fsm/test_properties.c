@@ -362,21 +362,20 @@ static void ck_same_bytes(const struct state *a, const struct state *b, unsigned
 }
 
 /* A follower that was left behind is on its way, unless something else decides about it. */
-static bool find_stray_follower(const struct child_record *child, void *data)
+static void find_stray_follower(const struct child_record *child, const struct state *state)
 {
-    const struct state *state = data;
-    if (!follower_is_left_behind(state, child)) return true;
+    if (!follower_is_left_behind(state, child)) return;
     ck_assert_msg(child->want_down || child->rare->handoff_index != 0 ||
                       child->rare->misplaced != NULL || child->rare->turn == TURN(WAITS),
                   "'%s' does not follow its target", child->name);
-    return true;
 }
 
 static void ck_placements(const struct state *state)
 {
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         ck_assert_uint_le(state_node_memory(state, at.node).assigned, NODE_MEMORY);
-    state_each_child(state, NULL, find_stray_follower, (void *)state);
+    EACH_CHILD (child, walk_children(state, NULL))
+        find_stray_follower(child, state);
 }
 
 /* The alarm about a missing key relies on this. */

@@ -59,12 +59,11 @@ static void describe_secret(const char *name, const Brood__SecretEntry *secret, 
                            secret->value->set_at);
 }
 
-static bool describe_child(const struct child_record *child, void *text)
+static void describe_child(const struct child_record *child, void *text)
 {
     g_string_append_printf(text,
                            "%" G_GUINT64_FORMAT "/%" G_GUINT64_FORMAT "/%" G_GUINT64_FORMAT " ",
                            child->generation, child->modify_index, child->wanted_index);
-    return true;
 }
 
 /* What a re-seal must not change. For g_free. */
@@ -72,7 +71,8 @@ static char *meaning(void)
 {
     GString *text = g_string_new(picture());
     state_each_secret(state, describe_secret, text);
-    state_each_child(state, NULL, describe_child, text);
+    EACH_CHILD (child, walk_children(state, NULL))
+        describe_child(child, text);
     return g_string_free(text, FALSE);
 }
 

@@ -329,7 +329,8 @@ static struct supervisor_event about(struct scenario *s, enum supervisor_event_k
                                      const char *name)
 {
     struct newest newest = {.name = name};
-    supervisor_each(s->supervisor, find_newest, &newest);
+    EACH_LOCAL_CHILD (view, s->supervisor)
+        find_newest(view, &newest);
     return (struct supervisor_event){
         .kind = kind, .name = name, .epoch = newest.epoch, .incarnation = newest.incarnation};
 }
@@ -523,7 +524,8 @@ void agent_restarts(struct scenario *s, bool same_boot)
         struct supervisor *from, *to;
         bool same_boot;
     } move = {s->supervisor, supervisor_new(), same_boot};
-    supervisor_each(move.from, keep_record, &move);
+    EACH_LOCAL_CHILD (view, move.from)
+        keep_record(view, &move);
     supervisor_free(move.from);
     s->supervisor = move.to;
     g_string_truncate(s->text, 0);

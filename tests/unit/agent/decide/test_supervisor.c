@@ -84,7 +84,8 @@ START_TEST(an_unkillable_child_is_reported_until_it_is_gone)
     unkillable(s, "web"), expect(s, "report web stopping");
     ck_assert(status_of(s, "web")->unkillable);
     expect_reason(s, "web", "a process has not exited after SIGKILL: it is blocked in the kernel");
-    supervisor_each(s->supervisor, note_live, &noted);
+    EACH_LOCAL_CHILD (view, s->supervisor)
+        note_live(view, &noted);
     ck_assert(noted);
     killed(s, "web", SIGKILL), expect(s, "report web stopped ended");
     ck_assert(!status_of(s, "web")->unkillable);
@@ -355,7 +356,8 @@ START_TEST(a_child_that_may_restart_without_a_lease_is_not_registered_as_idle)
     want_up(s, "web initial=500"), started(s, "web", 4712);
     exited(s, "db", 1), exited(s, "db", 1), exited(s, "web", 1), exited(s, "web", 1);
     g_autoptr(GString) idle = g_string_new(NULL);
-    supervisor_each(s->supervisor, note_idle, idle);
+    EACH_LOCAL_CHILD (view, s->supervisor)
+        note_idle(view, idle);
     ck_assert_str_eq(idle->str, "web");
 }
 END_TEST
