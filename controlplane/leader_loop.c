@@ -17,6 +17,7 @@
 #include "lib/base/time_zone.h"
 #include "lib/model/lease_terms.h"
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/tokens.h"
 
 #define POLL_MS 100          /* between two ticks */
 #define ROUND_MS 10          /* of decisions in one turn: elections and renewals wait behind them */
@@ -189,6 +190,20 @@ static uint64_t find_pending_index(const struct state *state, const struct lease
     return pending->len > 0 ? ((const struct child_record *)pending->pdata[0])->wanted_index : 0;
 }
 
+/* A node that was revoked during its session cannot regain the leader, so as a straggler it would
+ * keep its children until max_outage_ms. */
+static void list_revoked(const struct state *state, Brood__LeaseGrant *grant)
+{
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        const struct token_record *record = state_node_token(state, at.node->name);
+        if (is_gone(at.node) || record == NULL || record->token->revoked_index < at.node->session)
+            continue;
+        size_t count = ++grant->n_revoked_stragglers;
+        grant->revoked_stragglers = g_renew(uint32_t, grant->revoked_stragglers, count);
+        grant->revoked_stragglers[count - 1] = straggler_tag(at.node->name);
+    }
+}
+
 void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
 {
     g_assert(operation->kind == OPERATION_RENEWAL);
@@ -228,6 +243,7 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
     MESSAGE_SET(result->grant, assignments_index, state_node_wanted_index(state, node->name));
     if (node->leaving)
         MESSAGE_SET(result->grant, may_leave, !terms_await_handover(state, node->name));
+    if (renewal->stragglers.any) list_revoked(state, result->grant);
     result->grant->servers = state_server_addresses(state);
     result->grant->n_servers = g_strv_length(result->grant->servers);
 }

@@ -4304,11 +4304,12 @@ components:
         index: {"type": "integer", "format": "int64"}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "terms", "may_leave", "assignments_index", "servers", "leader", "term", "stamp_ms"]
+      required: ["duration_ms", "terms", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
         terms: {"$ref": "#/components/schemas/LeaseTerms"}
         may_leave: {"type": "boolean", "nullable": true, "description": "The node is shutting down, and has no witness role left to hand over."}
+        revoked_stragglers: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The tags of revoked nodes, for which the witness must stop vouching. Only if it has stragglers."}
         assignments_index: {"type": "integer", "format": "int64"}
         servers: {"type": "array", "items": {"type": "string"}}
         leader: {"type": "string", "description": "The server that granted the lease."}
@@ -5178,7 +5179,7 @@ components:
     Token:
       type: "object"
       description: "An access token. Its secret is never stored."
-      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at"]
+      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at", "revoked_index"]
       properties:
         id: {"type": "string", "nullable": true}
         name: {"type": "string"}
@@ -5188,6 +5189,7 @@ components:
         created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again."}
         created_by: {"type": "string", "nullable": true}
         revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "For a node: certificates that were valid before this time are refused."}
+        revoked_index: {"type": "integer", "format": "int64", "nullable": true}
         secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`."}
         enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens."}
     TokenList:

@@ -1,5 +1,6 @@
 #include "agent/decide/vouch_log.h"
 #include <glib.h>
+#include <string.h>
 
 static bool is_recent(uint64_t vouched_ms, const struct lease *lease, uint64_t now_ms)
 {
@@ -14,6 +15,7 @@ bool vouch_log_request(struct vouch_log *log, const struct lease *lease, unsigne
         return true;
     }
     if (straggler == 0 || straggler >= STRAGGLER_TAGS || now_ms >= lease->end_ms) return false;
+    if (log->revoked[straggler]) return false;
     size_t i = 0;
     while (i < log->count && log->tags[i] != straggler)
         i++;
@@ -24,6 +26,13 @@ bool vouch_log_request(struct vouch_log *log, const struct lease *lease, unsigne
     }
     log->vouched_ms[i] = now_ms;
     return true;
+}
+
+void vouch_log_set_revoked(struct vouch_log *log, const uint32_t *tags, size_t count)
+{
+    memset(log->revoked, 0, sizeof log->revoked);
+    for (size_t i = 0; i < count; i++)
+        log->revoked[tags[i] % STRAGGLER_TAGS] = true;
 }
 
 void vouch_log_expire(struct vouch_log *log, const struct lease *lease, uint64_t now_ms)

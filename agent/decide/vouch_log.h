@@ -17,12 +17,16 @@ struct vouch_log {
     size_t count;
     uint32_t tags[STRAGGLER_TAGS];
     uint64_t vouched_ms[STRAGGLER_TAGS]; /* the last vouch for each of `tags` */
+    bool revoked[STRAGGLER_TAGS];        /* by tag, according to the last grant */
 };
 
 /* Returns whether the holder of `lease` vouches for a request, and records it if so. `straggler` is
  * the tag in the request, or 0. */
 bool vouch_log_request(struct vouch_log *log, const struct lease *lease, unsigned straggler,
                        uint64_t now_ms);
+/* Replaces the set of stragglers whose requests are declined. Earlier vouches are still reported.
+ */
+void vouch_log_set_revoked(struct vouch_log *log, const uint32_t *tags, size_t count);
 /* Removes the stragglers that have not asked for a whole lease. Call it before a report. */
 void vouch_log_expire(struct vouch_log *log, const struct lease *lease, uint64_t now_ms);
 

@@ -233,6 +233,7 @@ bool lease_holder_apply_grant(struct lease_holder *holder, const Brood__LeaseGra
     holder->stamp_ms = grant->stamp_ms;
     holder->stamp_received_ms = now_ms;
     holder->round_trip_ms = now_ms - sent_ms;
+    vouch_log_set_revoked(&holder->given, grant->revoked_stragglers, grant->n_revoked_stragglers);
     lease_granted(&holder->lease, sent_ms, (uint64_t)grant->duration_ms);
     if (holder->in_outage) g_message("a leader is renewing the lease again");
     holder->in_outage = false;

@@ -34,7 +34,8 @@ size_t witness_report_quorum(size_t size);
 bool lease_terms_have_quorum(const Brood__LeaseTerms *terms, uint32_t missing);
 
 /* Identifies a straggler (agent/decide/vouch_log.h) in datagrams and reports: a hash of the node's
- * name, from 1 to STRAGGLER_TAGS - 1. A collision can only delay a failover. */
+ * name, from 1 to STRAGGLER_TAGS - 1. A collision can only delay a failover, or fence a straggler
+ * together with a revoked one. */
 #define STRAGGLER_TAGS 1024
 unsigned straggler_tag(const char *node);
 

@@ -140,6 +140,7 @@ static void revoke_node(struct state *state, char *id, const char *name)
     token.name = (char *)name;
     MESSAGE_SET(&token, kind, BROOD__TOKEN__KIND__NODE);
     MESSAGE_SET(&token, revoked_at, state->at_ms); /* too late is safer than too early */
+    MESSAGE_SET(&token, revoked_index, state->revision);
     state_store_token(state, &token, "");
     note(state, &token, "revoked");
 }

@@ -174,6 +174,20 @@ def test_an_outage_that_ends_node_by_node_stops_no_child(cluster):
 
 
 @machines(servers=1)
+def test_witnesses_stop_vouching_for_a_node_that_is_revoked_after_an_outage(cluster):
+    children = {child["node"]: child for child in start_replicas(cluster)}
+    cluster.wires.separate(cluster.agents, cluster.servers)
+    expect_no_stop(cluster, children.values(), cluster.lease_ms / 1000 / 2)
+    cluster.wires.rules.clear()  # and replaced in one step
+    cluster.wires.separate(["n1"], cluster.servers)
+    revoke = cluster.run("nodes", "revoke", "n1")
+    expect(revoke.returncode == 0, f"revoke: {revoke.stderr}")
+    name = children.pop("n1")["name"]
+    wait_until(f"{name} runs elsewhere", lambda: cluster.starts(name)[1:], every=0.25)
+    expect_no_stop(cluster, children.values(), 1)
+
+
+@machines(servers=1)
 def test_a_partition_does_not_stop_a_child_that_is_bound_to_its_data(cluster):
     (child,) = start_replicas(cluster, 1, placement={"bind_to_data": True})
     node = child["node"]
