@@ -156,7 +156,7 @@ START_TEST(a_handover_ends_when_no_node_holds_terms_with_the_drained_witness)
     for (int step = 0; step < 3; step++) { /* both sets, the new set, the end of the handover */
         ck_assert(terms_await_handover(state, "a"));
         silent = NULL;
-        renew(state_node(state, "b"), NULL);
+        renew(state_node(state, "b"));
         silent = "b";
         ck_assert_str_eq(planned(), step == 0 ? "ab>b" : "b");
     }
