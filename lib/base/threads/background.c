@@ -1,9 +1,8 @@
 #include "lib/base/threads/background.h"
 
-#include <signal.h>
 #include <stdbool.h>
 
-GThread *background_thread_start(const char *name, GThreadFunc run, void *data, GError **error)
+sigset_t background_block_signals(void)
 {
     /* If one of these is blocked, the kernel skips the handler that flushes the log. */
     static const int crashes[] = {SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
@@ -12,6 +11,12 @@ GThread *background_thread_start(const char *name, GThreadFunc run, void *data, 
     for (size_t i = 0; i < G_N_ELEMENTS(crashes); i++)
         sigdelset(&blocked, crashes[i]);
     pthread_sigmask(SIG_SETMASK, &blocked, &before);
+    return before;
+}
+
+GThread *background_thread_start(const char *name, GThreadFunc run, void *data, GError **error)
+{
+    sigset_t before = background_block_signals();
     GThread *thread =
         error != NULL ? g_thread_try_new(name, run, data, error) : g_thread_new(name, run, data);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

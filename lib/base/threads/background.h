@@ -4,11 +4,15 @@
 #define BROOD_BASE_THREADS_BACKGROUND_H
 
 #include <glib.h>
+#include <signal.h>
 
 /* Starts a thread that blocks all signals but those of a crash, so that it never receives one that
  * the main thread has blocked for later. End it with g_thread_join. NULL with `error`; if `error`
  * is NULL, a failure ends the process. */
 GThread *background_thread_start(const char *name, GThreadFunc run, void *data, GError **error);
+/* Blocks those signals in the calling thread, so that threads which a library starts inherit the
+ * mask. Returns the previous mask, for pthread_sigmask. */
+sigset_t background_block_signals(void);
 
 struct periodic;
 /* Calls `run(data)` in a thread of its own, where it may block, after each pause of `pause_ms`.

@@ -1,6 +1,7 @@
 #include "lib/base/threads/resolver.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
+#include "lib/base/threads/background.h"
 #include <string.h>
 
 #define ENTRIES_MAX 16384
@@ -58,6 +59,16 @@ static void run_lookup(void *data, void *unused)
     entry->addresses = result.addresses;
 }
 
+static void start_lookup(struct entry *entry)
+{
+    sigset_t before = background_block_signals();
+    if (cache.pool == NULL)
+        cache.pool = g_thread_pool_new(run_lookup, NULL, THREADS_MAX, FALSE, NULL);
+    entry->is_looking_up = true;
+    g_thread_pool_push(cache.pool, entry, NULL);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
 /* Returns NULL if the cache is full and its oldest entry cannot be evicted yet. */
 static struct entry *entry_add(const char *name)
 {
@@ -81,10 +92,8 @@ static struct resolution find(const char *host, uint64_t refresh_ms)
 {
     if (g_hostname_is_ip_address(host)) return resolve(host, AI_NUMERICHOST);
     g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
-    if (cache.pool == NULL) {
-        cache.pool = g_thread_pool_new(run_lookup, NULL, THREADS_MAX, FALSE, NULL);
+    if (cache.entries == NULL)
         cache.entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
-    }
     struct entry *entry = g_hash_table_lookup(cache.entries, host);
     if (entry != NULL) g_queue_unlink(&cache.by_use, &entry->link);
     else entry = entry_add(host);
@@ -92,10 +101,7 @@ static struct resolution find(const char *host, uint64_t refresh_ms)
     g_queue_push_tail_link(&cache.by_use, &entry->link);
     uint64_t now_ms = clock_boot_ms();
     if (entry->addresses == NULL) refresh_ms = entry->code == EAI_INPROGRESS ? 0 : REFRESH_MS;
-    if (!entry->is_looking_up && now_ms >= entry->looked_up_ms + refresh_ms) {
-        entry->is_looking_up = true;
-        g_thread_pool_push(cache.pool, entry, NULL);
-    }
+    if (!entry->is_looking_up && now_ms >= entry->looked_up_ms + refresh_ms) start_lookup(entry);
     return (struct resolution){g_strdupv(entry->addresses), entry->code, now_ms - entry->added_ms};
 }
 

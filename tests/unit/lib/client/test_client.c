@@ -145,14 +145,19 @@ START_TEST(a_response_arrives_complete)
 END_TEST
 
 static _Atomic(const char *) peer_address; /* of "peer.test"; NULL: the name server fails */
+static _Atomic bool lookup_takes_signals;
 
 /* Replaces libc's, as the name server for "peer.test". */
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                 struct addrinfo **found)
 {
     __typeof__(getaddrinfo) *real = __extension__(__typeof__(real)) dlsym(RTLD_NEXT, "getaddrinfo");
-    if (g_strcmp0(name, "peer.test") == 0 && (name = peer_address) == NULL) return EAI_AGAIN;
-    return real(name, service, hints, found);
+    if (g_strcmp0(name, "peer.test") != 0) return real(name, service, hints, found);
+    sigset_t blocked;
+    pthread_sigmask(SIG_SETMASK, NULL, &blocked);
+    if (!sigismember(&blocked, SIGTERM)) lookup_takes_signals = true;
+    name = peer_address;
+    return name != NULL ? real(name, service, hints, found) : EAI_AGAIN;
 }
 
 static bool reaches_peer_by_name(void)
@@ -179,6 +184,7 @@ START_TEST(a_name_follows_its_host_and_outlasts_the_name_server)
         g_strfreev(known.addresses);
     }
     ck_assert(reaches_peer_by_name());
+    ck_assert(!lookup_takes_signals);
 }
 END_TEST
 
