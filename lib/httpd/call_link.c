@@ -7,7 +7,10 @@
 #define READ_BYTES (16 * 1024) /* the largest TLS record */
 #define READS_MAX 16           /* in one turn of the loop */
 #define CONGESTED_BYTES (4u * 1024 * 1024)
-#define SILENCE_S 10 /* until the kernel gives up on a peer that acknowledges nothing */
+#define KEEPALIVE_S 5
+/* Until the kernel gives up on a peer that acknowledges nothing. The default lease survives a pause
+ * of 10 s, which TCP's backoff can double. */
+#define SILENCE_S 20
 #define UPGRADE_HEADERS "Connection: Upgrade\r\nUpgrade: " LINK_PROTOCOL "\r\n\r\n"
 #define UPGRADE_RESPONSE "HTTP/1.1 101 Switching Protocols\r\n" UPGRADE_HEADERS
 
@@ -157,7 +160,7 @@ struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls, const char
     link->poll.data = link->soon.data = link;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){SILENCE_S / 2}, sizeof(int));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){KEEPALIVE_S}, sizeof(int));
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &(int){1}, sizeof(int));
     setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){SILENCE_S * 1000}, sizeof(int));
     link->input = g_string_new(NULL);

@@ -2,10 +2,12 @@
 TLS, whose handshake multiplies the cost of a distant link."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.lib.cluster import LEASE_MS
+from tests.lib.counters import Counters
 from tests.lib.harness import assert_stays, expect, process_alive, wait_until
 
 pytestmark = pytest.mark.timeout(120)
@@ -57,6 +59,20 @@ def test_a_pause_of_the_whole_network_stops_no_child(cluster, options):
     expect_no_stop(cluster, children, options.seconds)
     cluster.wires.mend()
     expect_no_stop(cluster, children, cluster.lease_ms / 1000 - options.seconds)
+
+
+@pytest.mark.extended
+@machines(DEFAULT_LEASE, servers=1, agents=1)
+def test_a_call_outlasts_a_pause_of_the_network(cluster):
+    counters = Counters(cluster, 1, idle_ms=0)
+    counters.release("v0")
+    counters.call_each()  # opens the link
+    cluster.wires.cut("n1")
+    with counters.connect(1) as connection, ThreadPoolExecutor() as pool:
+        call = pool.submit(counters.call, connection, counters.keys[0])
+        assert_stays("the call has ended", call.done, 7, equal_to=False, every=0.25)
+        cluster.wires.mend()  # TCP retransmits after 6.2 and 12.6 s
+        expect(call.result(), f"the call has failed: {counters.calls[-1]}")
 
 
 @machines(12000, servers=1, agents=2)
