@@ -83,6 +83,7 @@ void connect_to(struct end *from, raft_id id, const struct end *to)
     dialling.from = from;
     dialling.to = to;
     dialling.id = id;
+    uv_update_time(&loop); /* or the time that the test took to prepare counts against the dial */
     ck_assert_int_eq(
         from->transport->connect(from->transport, &from->request, id, to->address, on_connected),
         0);

@@ -52,6 +52,7 @@ static bool both_told(void)
 static void expect_both_told(const char *text)
 {
     wanted_text = text;
+    expect_refusal(text);
     turn_until(both_told);
 }
 
@@ -74,9 +75,6 @@ START_TEST(a_tls_server_and_a_plaintext_server_do_not_connect)
     certify(_i == 0 ? &one : &two, _i == 0 ? "server-1.brood" : "server-2.brood", "x");
     open_both();
     connect_to(&two, 1, &one);
-    turn_until(answered);
-    ck_assert_int_eq(two.status, RAFT_NOCONNECTION);
-    ck_assert_uint_eq(one.ins, 0);
     expect_both_told("different TLS setting than the server at the other end (set --tls-cert");
 }
 END_TEST

@@ -19,7 +19,7 @@ struct control_plane {
     _Atomic unsigned first_index, next_index; /* of the assignments: to index=0, and then */
     _Atomic unsigned registrations, renewals, reports, leavings;
     _Atomic uint64_t first_renewal_ms; /* when it arrived */
-    _Atomic unsigned delay_ms;         /* of each grant */
+    _Atomic unsigned terms_sent;
     char *last_report;
     _Atomic bool holds_renewals, holds_assignments; /* it responds to none for now */
     const char *other;                              /* another server's address, or NULL */
@@ -79,12 +79,6 @@ static void wait_while(const _Atomic bool *holds)
         g_usleep(1000);
 }
 
-static void delay(const struct control_plane *p)
-{
-    for (uint64_t begun_ms = clock_boot_ms(); clock_boot_ms() < begun_ms + p->delay_ms;)
-        g_usleep(1000);
-}
-
 /* The length of the lease also serves as the version of the terms. */
 static struct fake_response renew(struct control_plane *p, const char *body)
 {
@@ -92,12 +86,12 @@ static struct fake_response renew(struct control_plane *p, const char *body)
     if (p->first_renewal_ms == 0) p->first_renewal_ms = clock_boot_ms();
     says_pending = strstr(body, "\"reports_pending\":true") != NULL;
     wait_while(&p->holds_renewals);
-    delay(p);
     unsigned status = p->lease_status;
     if (refuses(p, status))
         return respond_with(status, "{%s}", status == 421 ? "\"code\":\"wrong_cluster\"" : "");
     p->renewals += 1;
     g_autofree char *known = g_strdup_printf("\"terms_version\":%u,", ms);
+    p->terms_sent += strstr(body, known) == NULL;
     g_autofree char *terms = g_strdup_printf(
         "\"terms\":{\"version\":%u,\"lease_ms\":%u,\"kill_budget_ms\":500,\"renew_ms\":%u,"
         "\"longest\":{\"lease_ms\":%u}},",
@@ -385,14 +379,16 @@ END_TEST
 
 START_TEST(a_slow_server_grants_the_lease_and_gets_one_request_at_a_time)
 {
-    lease_ms = 8000;
-    plane.delay_ms = 1000;
+    lease_ms = 30000; /* a hedge is due after 1500, and a server counts as busy for 6000 */
+    plane.holds_renewals = true;
     open_session(fake_server_address(plane.server));
+    UNTIL(plane.first_renewal_ms != 0);
+    g_usleep(2000 * 1000);
+    plane.holds_renewals = false;
     UNTIL(lease_end_ms != 0);
     ck_assert_uint_le(first_lease_end_ms, plane.first_renewal_ms + lease_ms);
-    UNTIL(lease_end_ms > first_lease_end_ms);
-    ck_assert_uint_eq(plane.renewals, 2); /* a hedge would have been served in between */
-    plane.delay_ms = 0;
+    UNTIL(plane.renewals >= 2);
+    ck_assert_uint_eq(plane.terms_sent, 1); /* a hedge would have asked for them as well */
 }
 END_TEST
 
