@@ -42,7 +42,7 @@ def cpu_shares(cluster, children):
 
 @pytest.mark.timeout(400)
 def test_a_leak_without_a_limit_ends_only_the_child_that_leaks(cluster):
-    neighbour = cluster.start_child("neighbour", *SLEEP)
+    neighbour = cluster.start_child("neighbour", "--partition", "fence", *SLEEP)
     last_index = cluster.get("/v1/nodes").index
     leak = "kept = []\nwhile True: kept.append(b'x' * (1 << 20))"
     cluster.cli("run", "leak", "--no-wait", *ONCE, *python(leak))

@@ -15,7 +15,7 @@ from tests.lib.programs import Agent
 
 @pytest.mark.cluster(servers=1, agents=1, restart=False, lease_ms=SHORT_LEASE_MS)
 def test_a_copied_data_directory_gets_neither_the_name_nor_the_children(cluster):
-    cluster.apply([cluster.witness_spec("w", "beat=50", "fork", count=4)])
+    cluster.apply([cluster.witness_spec("w", "beat=50", "fork", count=4, partition="fence")])
     before = {child["spec"]["name"]: child["pid"] for child in cluster.wait_all_running(4)}
     node = cluster.node("n1")
     copies = []

@@ -136,7 +136,7 @@ def test_a_reload_is_refused_if_the_servers_would_not_accept_the_new_agent(clust
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=14000)
 def test_a_new_agent_that_hangs_is_replaced_by_the_previous_program(cluster):
-    child = cluster.put(cluster.witness_spec("web"))["pid"]
+    child = cluster.put(cluster.witness_spec("web", partition="fence"))["pid"]
     with replaced(cluster.brood, passes_check_then("exec sleep 1000")):
         expect_new_session(cluster, lambda: expect_failure(cluster, "did not renew the lease"))
     expect_equal(cluster.wait_state("web", "running")["pid"], child, "the child's pid")
@@ -160,7 +160,7 @@ def test_a_reload_fails_if_only_witnesses_extend_the_lease_of_the_new_agent(clus
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Installed, servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_a_reload_is_refused_if_a_start_takes_longer_than_the_lease_allows(cluster):
-    cluster.put(cluster.witness_spec("web"))
+    cluster.put(cluster.witness_spec("web", partition="fence"))
     agent = cluster.pid("agent-n1")
     with replaced(
         cluster.brood, f"#!/bin/sh\nsleep {min(0.6 * cluster.lease_ms / 1000, 14)}; exit 80\n"

@@ -241,6 +241,7 @@ def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster)
             [
                 {
                     "name": "loud",
+                    "partition": "fence",
                     "count": count,
                     "command": ["/bin/sh", "-c", script, "sh", gate, done],
                 }
@@ -314,7 +315,7 @@ def test_a_blocked_exec_delays_only_its_own_start_or_check(cluster):
     """A file lease blocks exec as a dead file server does, for up to 45 s."""
     program = shutil.copy("/bin/sh", os.path.join(cluster.directory, "remote"))
     env = {"PATH": f"{cluster.directory}:/usr/bin:/bin"}
-    cluster.put({"name": "steady", "command": ["/bin/sleep", "1000"]})
+    cluster.put({"name": "steady", "partition": "fence", "command": ["/bin/sleep", "1000"]})
     steady = cluster.child("steady")["pid"]
     with open(program, "rb") as file:
         fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # which is ignored
@@ -407,7 +408,7 @@ def test_a_slow_user_lookup_delays_only_the_starts_that_need_it(cluster):
     if not with_silent_directory_server(cluster, seconds):
         remark("a silent directory server cannot be had here")
         return
-    cluster.put(cluster.witness_spec("steady", "beat=0"))
+    cluster.put(cluster.witness_spec("steady", "beat=0", partition="fence"))
     steady = cluster.child("steady")
     for name in ("late", "given-up"):
         cluster.put({"name": name, "command": ["/bin/sleep", "1000"], "user": "daemon"}, wait=None)
