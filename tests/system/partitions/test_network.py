@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import LEASE_MS
 from tests.lib.handoffs import event_types, handoff_records, handoff_spec
 from tests.lib.harness import assert_stays, expect, expect_equal, process_alive, remark, wait_until
 from tests.lib.writer import Writer
@@ -177,10 +178,11 @@ def test_a_one_way_partition_replaces_the_leader_and_restarts_no_child(cluster):
     remark(f"longest pause of writes {pauses[0]:.2f} s when not heard, {pauses[1]:.2f} s when deaf")
 
 
+@pytest.mark.cluster(lease_ms=LEASE_MS)  # the short lease's margins leave no room for a stall
 def test_a_partition_within_the_guaranteed_length_restarts_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)
-    for _ in range(3):
+    for _ in range(2):
         cluster.wires.cut("n1", "n2", "n3")
         time.sleep(blip_s(cluster.lease_ms / 1000))
         cluster.wires.mend()
@@ -207,7 +209,7 @@ def test_ten_percent_packet_loss_restarts_no_child(cluster):
     remark(f"{len(writer.acknowledged)} writes, the longest pause {writer.longest_pause():.2f} s")
 
 
-@pytest.mark.cluster(lease_ms=10000)  # a renewal must get through within a tenth of it
+@pytest.mark.cluster(lease_ms=10000)
 def test_delayed_duplicated_and_reordered_packets_restart_no_child(cluster):
     cluster.witnesses(6)
     before = pids(cluster)

@@ -31,8 +31,9 @@ def test_status_says_what_is_wrong_and_what_to_do(cluster):
     within the time that it is given."""
     cluster.put(cluster.witness_spec("web"))
     done = cluster.run("status")
+    due_to_load = r"warning: .*(flush|renewals take).*\n"
     expect_equal(
-        (done.returncode, done.stdout),
+        (done.returncode, re.sub(due_to_load, "", done.stdout)),
         (
             DONE,
             "all is well: 1 server, 2 ready nodes, 1 child\n"

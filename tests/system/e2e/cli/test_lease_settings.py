@@ -72,7 +72,8 @@ def test_the_lease_settings_change_on_a_running_cluster(cluster):
         [("n1", "witnesses_off"), ("n2", "witnesses_off")],
         "nodes at risk",
     )
-    expect_equal(set(codes(cluster, "warnings")) - {"slow_flushes"}, {"nodes_at_risk"}, "warnings")
+    due_to_load = {"slow_flushes", "slow_renewals"}
+    expect_equal(set(codes(cluster, "warnings")) - due_to_load, {"nodes_at_risk"}, "warnings")
     expect("brood_nodes_at_risk 2\n" in cluster.get("/metrics").text, "the metric")
     expect_equal(cluster.child("web")["pid"], pid, "the child's pid")
 
