@@ -196,7 +196,7 @@ static bool decode_value(const ProtobufCFieldDescriptor *field, const cJSON *ite
         if (message != NULL) *(ProtobufCMessage **)member = message;
         return message != NULL;
     }
-    default: g_assert_not_reached(); /* bytes are hidden, and the schema uses no other type */
+    default: g_assert_not_reached(); /* bytes are hidden, and the API uses no other type */
     }
 }
 

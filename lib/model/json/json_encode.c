@@ -189,7 +189,7 @@ static void put_value(struct text *text, const ProtobufCFieldDescriptor *field, 
     case PROTOBUF_C_TYPE_MESSAGE:
         put_message(text, *(const ProtobufCMessage *const *)value);
         return;
-    default: g_assert_not_reached(); /* bytes are hidden, and the schema uses no other type */
+    default: g_assert_not_reached(); /* bytes are hidden, and the API uses no other type */
     }
 }
 
