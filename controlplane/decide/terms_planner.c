@@ -210,8 +210,10 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
     message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
     bool acknowledged = leases_all_acknowledged(leases);
     struct choice choice = choose_witnesses(state);
+    /* The set may change again during a handover, for example because a successor is lost. */
+    bool settled = acknowledged && has_same_members(current->witnesses, &choice);
     terms->has_handing_over = terms->handing_over =
-        drops_live_witness(state, &choice) || (current->handing_over && !acknowledged);
+        drops_live_witness(state, &choice) || (current->handing_over && !settled);
     bool waits = must_wait(planner, &choice, terms, now_ms);
 
     if (acknowledged) forget_longer(terms);

@@ -166,6 +166,24 @@ START_TEST(a_handover_ends_when_no_node_holds_terms_with_the_drained_witness)
 }
 END_TEST
 
+START_TEST(a_handover_lasts_until_a_lost_successor_is_replaced)
+{
+    add_witnesses("abc", "111");
+    plan();
+    change(node_change("a", BROOD__NODE_CHANGE__KIND__DRAIN));
+    const char *const sets[] = {"abc>bc", "bc", "bc>b", "b", "b"};
+    for (size_t step = 0; step < G_N_ELEMENTS(sets); step++) {
+        ck_assert(terms_await_handover(state, "a"));
+        if (step == 2) change(node_change("c", BROOD__NODE_CHANGE__KIND__LOST));
+        silent = NULL;
+        renew(state_node(state, "b"));
+        silent = "b";
+        ck_assert_str_eq(planned(), sets[step]);
+    }
+    ck_assert(!terms_await_handover(state, "a"));
+}
+END_TEST
+
 START_TEST(a_node_becomes_the_sole_witness_only_after_half_a_lease)
 {
     add_witnesses("a", "1");
@@ -265,6 +283,7 @@ TCase *terms_planner_tests(void)
     tcase_add_test(tests, the_next_set_takes_over_when_every_node_has_applied_it);
     tcase_add_test(tests, a_witness_is_replaced_when_it_is_lost_or_drained_but_not_when_silent);
     tcase_add_test(tests, a_handover_ends_when_no_node_holds_terms_with_the_drained_witness);
+    tcase_add_test(tests, a_handover_lasts_until_a_lost_successor_is_replaced);
     tcase_add_test(tests, a_node_becomes_the_sole_witness_only_after_half_a_lease);
     tcase_add_test(tests, the_terms_follow_a_witness_to_its_new_address_and_key);
     tcase_add_test(tests, former_durations_are_kept_until_every_node_has_applied_the_new_ones);
