@@ -337,13 +337,18 @@ static void api_try(struct api *api, const struct api_request *request, int64_t 
     attempt_await(api, attempt);
 }
 
+/* Waits for only half of the remaining time, so that a silent server or name server does not make a
+ * monitoring check with the same limit time out. */
 void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
                   struct api_response *responses)
 {
     struct attempt *attempts = g_new0(struct attempt, count);
     struct api_request request = {.method = "GET", .path = path};
+    int64_t deadline_ms = api->deadline_ms;
+    api_limit(api, (int64_t)within_limit(api, RESPONSE_TIMEOUT_MS) / 2);
     for (size_t i = 0; i < count; i++)
         attempt_begin(api, servers[i], &request, &attempts[i], &responses[i]);
+    api->deadline_ms = deadline_ms;
     for (size_t i = 0; i < count; i++)
         attempt_await(api, &attempts[i]);
     g_free(attempts);

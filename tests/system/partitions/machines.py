@@ -17,12 +17,14 @@ from tests.lib.credentials import Credentials
 from tests.lib.harness import DEADLINE_S, call, expect, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
 from tests.lib.slow_disk import SlowDisk
+from tests.system.partitions import balancer
 from tests.system.partitions.name_servers import NameServers
 from tests.system.partitions.watch import Census, WitnessReader
 
 NET = "10.77.0"
 OBSERVER = 254  # the last byte of the test's own address
 NAME_SERVERS = [f"{NET}.252", f"{NET}.253"]
+BALANCER = f"{NET}.{OBSERVER}"
 HTTP_PORT, RAFT_PORT = 4700, 4701
 # Seconds: K of the lease's arithmetic, and what placing and starting may take.
 KILL_BUDGET = 0.5
@@ -199,6 +201,7 @@ class Machines(Cluster):
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the
     folder `workspace`.
     `host_names`: the programs know each other by names, which `name_servers` resolve.
+    `balanced`: the agents can connect to the servers only through a TCP load balancer.
     `slow_disks`: enables `set_flush_ms`.
     `lease_ms`: None selects the product's default.
     `census_every`: the seconds between two rounds of the census.
@@ -219,6 +222,7 @@ class Machines(Cluster):
         private_disks=False,
         server_flags=(),
         host_names=False,
+        balanced=False,
         slow_disks=False,
         census_every=0.02,
     ):
@@ -228,7 +232,7 @@ class Machines(Cluster):
         self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
         self.sealed, self.credentials = sealed, None
-        self.closed = closed
+        self.closed, self.balanced = closed, balanced
         if closed:
             make_credentials(self)
         self.front = 1  # the server that is asked when no other is named
@@ -263,6 +267,9 @@ class Machines(Cluster):
                 call("ip", "addr", "add", f"{address}/24", "dev", "br0")
             hosts = {name: address for address, name in self.host_names.items()}
             self.name_servers = NameServers(self.directory, NAME_SERVERS, hosts)
+        if self.balanced:
+            balancer.start((BALANCER, HTTP_PORT), [(self.host(s), HTTP_PORT) for s in self.servers])
+            self.wires.separate(self.agents, self.servers)
         super().start()
         self.lease_ms = self.lease_ms or self.api("GET", "/v1/cluster")["lease_ms"]
         self.census = Census(self.cgroup, self.agents, self.may_overlap, self.census_every)
@@ -281,6 +288,7 @@ class Machines(Cluster):
         if self.closed:
             programs.CLOSED[server.http] = self
             hosts = ["--host", self.host(f"s{number}"), "--host", f"s{number}.brood.test"]
+            hosts += ["--host", BALANCER] if self.balanced else []
             security = self.authority.flags("server", number, *hosts)
             security += ["--admin-token-file", self.token_file]
         else:
@@ -299,6 +307,8 @@ class Machines(Cluster):
 
     def new_agent(self, node):
         agent = super().new_agent(node)
+        if self.balanced:
+            agent.arguments[agent.arguments.index("--servers") + 1] = f"{BALANCER}:{HTTP_PORT}"
         agent.wrapper = self._enter(node)
         agent.flags = [
             *(self.authority.flags("agent", node) if self.closed else ["--insecure"]),

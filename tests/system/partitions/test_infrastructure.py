@@ -161,6 +161,20 @@ def test_nodes_find_a_new_leader_without_name_servers(cluster):
     expect_leader_loss_stops_no_other_child(cluster, children)
 
 
+@machines(DEFAULT_LEASE, balanced=True)
+def test_nodes_find_a_new_leader_through_a_load_balancer(cluster):
+    expect_leader_loss_stops_no_other_child(cluster, start_replicas(cluster))
+
+
+@machines(host_names=True, agents=1)
+def test_status_ends_before_its_timeout_without_name_servers(cluster):
+    cluster.name_servers.silence(2)
+    began = time.monotonic()
+    status = cluster.run("status", "--timeout", "12s")
+    expect(time.monotonic() - began < 12, "status has used up its timeout")
+    expect("cannot resolve" in status.stdout, f"status: {status.stdout}")
+
+
 # ------------------------------------------------------------ outages and partitions
 
 
