@@ -234,6 +234,7 @@ static void send_to_leader(struct request *request, const char *leader)
                                   .body = request->body == NULL ? NULL : request->body->str,
                                   .body_size = request->body == NULL ? 0 : request->body->len,
                                   .timeout_ms = longest_ms(request),
+                                  .is_paced = request->route->right == RIGHT_AGENT,
                                   .data = request,
                                   .on_header = on_header,
                                   .done = forward_done,

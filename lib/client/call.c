@@ -168,6 +168,7 @@ struct client_call *call_send(struct client *client, const struct call_request *
         .connect_timeout_ms = request->connect_timeout_ms,
         .timeout_ms = request->timeout_ms,
         .body_size_max = request->body_size_max,
+        .is_paced = request->is_paced,
         .data = call,
         .on_header = on_header,
         .on_body = request->on_body != NULL ? on_body : NULL,

@@ -66,6 +66,7 @@ struct call_request {
     bool requires_server;
     uint64_t connect_timeout_ms, timeout_ms; /* as in client_request */
     size_t body_size_max;                    /* likewise */
+    bool is_paced;                           /* likewise */
 
     void *data; /* for the callbacks */
     /* Optional: receives each response header as "Name: value". */

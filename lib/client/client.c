@@ -22,6 +22,7 @@
  * (`state`, `resume_wanted`, `work`), and client_settle carries them out as soon as libcurl has
  * returned. `inside` is nonzero while libcurl is running. */
 enum call_state {
+    CALL_PACED,   /* in client->paced */
     CALL_QUEUED,  /* to be given to libcurl, once its host is resolved */
     CALL_RUNNING, /* added to the multi handle */
     CALL_DEAD,    /* `done` has been called; to be removed from libcurl and freed */
@@ -41,10 +42,11 @@ struct client_call {
     uint64_t begun_ms;
     struct client_request request; /* callbacks and limits; its pointers to text are not used */
     GByteArray *body;
-    int file;          /* of request.file */
-    off_t file_offset; /* how much of it was sent */
-    unsigned status;   /* 0 until a final one has come */
-    bool sent;         /* the request may have left this machine */
+    int file;           /* of request.file */
+    off_t file_offset;  /* how much of it was sent */
+    unsigned status;    /* 0 until a final one has come */
+    bool sent;          /* the request may have left this machine */
+    bool is_connecting; /* counted in client->connecting */
     bool repeatable;
     int fd;            /* of its connection; -1: none is chosen yet */
     bool found_dead;   /* the chosen connection was closed; retry on another one */
@@ -68,6 +70,9 @@ struct client {
     uv_timer_t timer;     /* libcurl's own */
     uv_idle_t soon;       /* runs libcurl next turn; a timer of 0 starves the loop in libuv 1.44 */
     uv_timer_t resolving; /* runs while calls wait for the first lookup of a name */
+    uv_timer_t pacing;    /* until the first of `paced` has waited long enough */
+    GQueue paced;         /* calls that wait for their turn, the oldest first */
+    unsigned connecting;  /* paced calls that have had their turn, but are not sent yet */
     GQueue calls;
     GQueue work;      /* calls that client_settle must process */
     GPtrArray *spare; /* CURL handles */
@@ -95,6 +100,45 @@ static void call_add_work(struct client_call *call)
     if (!call->has_work) g_queue_push_tail_link(&client->work, &call->work_link);
     call->has_work = true;
     if (client->inside == 0 && !client->closing) uv_idle_start(&client->soon, on_soon);
+}
+
+/* ---------------------------------------------------------------- paced calls */
+
+static void on_pacing(uv_timer_t *timer);
+
+/* Starts the calls whose turn has come, and at least one if a connection has just become free. */
+static void client_pace(struct client *client, bool has_connection)
+{
+    for (struct client_call *call; (call = g_queue_peek_head(&client->paced)) != NULL;) {
+        uint64_t now_ms = clock_boot_ms(), due_ms = call->begun_ms + CLIENT_PACED_WAIT_MS;
+        if (!has_connection && client->connecting >= CLIENT_PACED_MAX && now_ms < due_ms) {
+            uv_timer_start(&client->pacing, on_pacing, due_ms - now_ms, 0);
+            return;
+        }
+        has_connection = false;
+        g_queue_pop_head(&client->paced);
+        client->connecting += 1;
+        call->is_connecting = true;
+        call->begun_ms = now_ms;
+        call->state = CALL_QUEUED;
+        call_add_work(call);
+    }
+    uv_timer_stop(&client->pacing);
+}
+
+static void on_pacing(uv_timer_t *timer)
+{
+    client_pace(timer->data, false);
+}
+
+/* The call has been sent, or has ended. */
+static void call_pass_turn(struct client_call *call, bool frees_connection)
+{
+    if (!call->request.is_paced) return;
+    if (call->state == CALL_PACED) g_queue_remove(&call->client->paced, call);
+    if (call->is_connecting) call->client->connecting -= 1;
+    call->is_connecting = false;
+    client_pace(call->client, frees_connection);
 }
 
 /* ---------------------------------------------------------------- tokens that change */
@@ -135,6 +179,7 @@ static void call_replace_token(struct client_call *call)
 static void call_finish(struct client_call *call, enum client_outcome outcome, const char *error)
 {
     g_assert(call->state != CALL_DEAD);
+    call_pass_turn(call, outcome == CLIENT_RESPONDED);
     call->state = CALL_DEAD;
     call_add_work(call);
     guint8 zero = 0;
@@ -233,6 +278,7 @@ static int on_request(void *data, char *address, char *local_address, int port, 
     call->found_dead = connection_is_dead(call, address, port, local_port);
     if (call->found_dead) return CURL_PREREQFUNC_ABORT;
     call->sent = true;
+    call_pass_turn(call, false);
     return CURL_PREREQFUNC_OK;
 }
 
@@ -429,6 +475,7 @@ static void client_close_parts(struct client *client)
     curl_multi_cleanup(client->multi);
     uv_close((uv_handle_t *)&client->timer, timer_closed);
     uv_close((uv_handle_t *)&client->resolving, timer_closed);
+    uv_close((uv_handle_t *)&client->pacing, timer_closed);
     uv_close((uv_handle_t *)&client->soon, timer_closed);
 }
 
@@ -527,8 +574,9 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     uv_timer_init(loop, &client->timer);
     uv_idle_init(loop, &client->soon);
     uv_timer_init(loop, &client->resolving);
-    client->timer.data = client->resolving.data = client->soon.data = client;
-    client->handles = 3;
+    uv_timer_init(loop, &client->pacing);
+    client->timer.data = client->pacing.data = client->resolving.data = client->soon.data = client;
+    client->handles = 4;
     curl_multi_setopt(multi, CURLMOPT_SOCKETFUNCTION, set_watch);
     curl_multi_setopt(multi, CURLMOPT_SOCKETDATA, client);
     curl_multi_setopt(multi, CURLMOPT_TIMERFUNCTION, set_timer);
@@ -647,7 +695,7 @@ struct client_call *client_send(struct client *client, const struct client_reque
     struct client_call *call = g_new0(struct client_call, 1);
     call->client = client;
     call->link.data = call->work_link.data = call;
-    call->state = CALL_QUEUED;
+    call->state = request->is_paced ? CALL_PACED : CALL_QUEUED;
     call->request = *request;
     call->named_address = request->is_external ? NULL : easy_named_address(request->url);
     call->begun_ms = clock_boot_ms();
@@ -680,7 +728,12 @@ struct client_call *client_send(struct client *client, const struct client_reque
     call_set_method(call, request);
     call_set_limits(call);
     g_queue_push_tail_link(&client->calls, &call->link);
-    call_add_work(call);
+    if (request->is_paced) {
+        g_queue_push_tail(&client->paced, call);
+        client_pace(client, false);
+    } else {
+        call_add_work(call);
+    }
     return call;
 }
 

@@ -11,6 +11,9 @@
 #include <stdint.h>
 #include <uv.h>
 
+#define CLIENT_PACED_MAX 8
+#define CLIENT_PACED_WAIT_MS 1000
+
 struct client;
 struct client_call;
 struct client *client_open(uv_loop_t *loop, GError **error);
@@ -69,6 +72,10 @@ struct client_request {
     uint64_t connect_timeout_ms;    /* for TCP and TLS, after the name is resolved; 0: 2000 */
     uint64_t timeout_ms;            /* for the request and its response; 0: none */
     size_t body_size_max;           /* a longer response counts as broken; 0: 64 MiB */
+    /* For bursts of short requests to one host, which would each cost a TLS handshake. While
+     * CLIENT_PACED_MAX such requests are connecting, this one waits for the connection of another.
+     * That takes at most CLIENT_PACED_WAIT_MS, which its timeouts do not include. */
+    bool is_paced;
     void *data;
     /* Streaming (may be NULL): called for each header line of the response ("Name: value", no line
      * end), and for each part of the body as it arrives, which is then not kept for `done`. If

@@ -1,4 +1,5 @@
 /* The client against a small HTTP server in a thread of its own. */
+#include "lib/base/clock.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/client/client.h"
 #include "tests/lib/stepped_clock.h"
@@ -322,6 +323,38 @@ START_TEST(a_silent_server_is_broken_after_the_time_limit)
 }
 END_TEST
 
+static void send_paced(struct seen *seen, const char *url, unsigned count)
+{
+    const struct client_request request = {
+        .method = "GET", .connect_timeout_ms = 600000, .is_paced = true};
+    for (unsigned i = 0; i < count; i++)
+        send_to(seen, request, url);
+}
+
+START_TEST(a_paced_request_waits_for_slow_handshakes_but_not_for_ever)
+{
+    struct seen seen;
+    seen_open(&seen);
+    unsigned silent = 0;
+    int fd = silent_socket(&silent, true), connections[CLIENT_PACED_MAX + 1];
+    g_autofree char *url = g_strdup_printf("https://127.0.0.1:%u/", silent);
+    uint64_t begun_ms = clock_boot_ms();
+    send_paced(&seen, url, G_N_ELEMENTS(connections));
+    for (size_t i = 0; i < G_N_ELEMENTS(connections); i++) {
+        run_until_readable(&seen, fd);
+        connections[i] = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+    }
+    ck_assert_uint_ge(clock_boot_ms() - begun_ms, CLIENT_PACED_WAIT_MS);
+    send_paced(&seen, url, 2);
+    client_cancel(seen.call);
+    seen_close(&seen);
+    ck_assert_uint_eq(seen.dones, G_N_ELEMENTS(connections) + 2);
+    for (size_t i = 0; i < G_N_ELEMENTS(connections); i++)
+        close(connections[i]);
+    close(fd);
+}
+END_TEST
+
 struct breaker {
     int fd;
     unsigned accepted;
@@ -525,6 +558,7 @@ Suite *client_suite(void)
     tcase_add_checked_fixture(all, http_peer_open, http_peer_close);
     tcase_add_test(all, a_response_arrives_complete);
     tcase_add_test(all, a_name_follows_its_host_and_outlasts_the_name_server);
+    tcase_add_test(all, a_paced_request_waits_for_slow_handshakes_but_not_for_ever);
     tcase_add_test(all, any_status_is_a_response);
     tcase_add_loop_test(all, methods_and_bodies_arrive_as_they_are, 0,
                         sizeof exchanges / sizeof exchanges[0]);
