@@ -91,6 +91,7 @@ static struct entry *entry_add(const char *name)
 static struct resolution find(const char *host, uint64_t refresh_ms)
 {
     if (g_hostname_is_ip_address(host)) return resolve(host, AI_NUMERICHOST);
+    if (g_str_has_suffix(host, ".localhost")) host = "localhost"; /* RFC 6761, section 6.3 */
     g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
     if (cache.entries == NULL)
         cache.entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);

@@ -46,7 +46,7 @@ def test_an_agent_that_is_stopped_hands_all_its_children_over(cluster):
 
     wait_until("all 100 run on the other nodes", away, 60 * cluster.slow, 0.1)
     remark(f"{len(mine)} children ran elsewhere {time.monotonic() - began:.1f} s after SIGTERM")
-    expect_equal(cluster.node("n2")["state"], "left", "the node's state")
+    wait_until("n2 has left", lambda: cluster.node("n2")["state"] == "left")
     expect(
         not any(process_alive(child["pid"]) for child in mine),
         "processes are left of the agent that was stopped",

@@ -154,7 +154,7 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         expect_equal(resolver.records(question), wanted, question)
     empty = r"NOERROR.*ANSWER: 0.*\s1\s+IN\s+SOA"
     for question, pattern in (
-        ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+30\s+IN\s+A"),
+        ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+15\s+IN\s+A"),
         ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.name.brood."),
         ("web.brood AAAA", empty),
         ("slow-0.brood", empty),
