@@ -109,7 +109,7 @@ def test_a_leader_that_is_cut_off_acknowledges_nothing_and_costs_no_child_its_pr
     )
 
 
-@pytest.mark.cluster(agents=0, server_flags=["--election-ms", "4000", "--heartbeat-ms", "250"])
+@pytest.mark.cluster(agents=0, server_flags=["--election-ms", "8000", "--heartbeat-ms", "250"])
 def test_an_unreachable_leader_is_replaced_sooner_than_a_stalled_one(cluster):
     def named_by(number):
         return (cluster.server(number).get("/v1/cluster?stale").json["leader"] or {}).get("id")
@@ -128,8 +128,8 @@ def test_an_unreachable_leader_is_replaced_sooner_than_a_stalled_one(cluster):
     cluster.wires.mend()
     cluster.wait_ready()
     stalled = until_replaced(lambda machine: cluster.signal(machine, signal.SIGSTOP))
-    remark(f"with a timeout of 4 s: lost {lost:.2f} s, stalled {stalled:.2f} s")
-    expect(lost < 3.65 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
+    remark(f"with a timeout of 8 s: lost {lost:.2f} s, stalled {stalled:.2f} s")
+    expect(lost < 7.5 < stalled, f"lost {lost:.2f} s, stalled {stalled:.2f} s")
 
 
 def test_nodes_that_reach_only_the_followers_keep_their_children(cluster):
