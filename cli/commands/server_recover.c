@@ -86,8 +86,9 @@ static int recover(const struct raft_files *found)
            "children are placed on nodes after one lease period.\n"
            "Start the server %s.\n"
            "Start other servers with empty directories, new ids, and --join to this server.\n"
-           "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
+           "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
+           "Reconnect or turn off any node that joined after this state was saved.\n"
            "A revoked token or node is valid again if this server missed the revocation.\n"
            "List the tokens with 'brood token', repeat any missing revocations, and then\n"
            "run 'brood token confirm'.\n",

@@ -262,8 +262,9 @@ static bool restore(GMappedFile *file, GError **error)
                "Start it: brood server --id %" G_GINT64_FORMAT
                " --data-dir %s --http %s --raft %s%s\n"
                "Start other servers with empty directories, new ids, and --join %s\n"
-               "If too few witness nodes reconnect, no child is placed. 'brood status' lists\n"
-               "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n",
+               "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
+               "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
+               "Reconnect or turn off any node that joined after this state was saved.\n",
                options.id, description->revision, description->children, options.id,
                options.data_dir, options.http, options.raft, tls, options.http);
         print_valid_tokens(state);

@@ -120,6 +120,10 @@ static void find_nodes_at_risk(Brood__Tolerance *tolerance, const struct toleran
     bool too_few = chosen && !lease_terms_have_quorum(terms, down);
     tolerance->at_risk = g_new0(Brood__NodeAtRisk *, LIMIT_NODES_NAMED);
     MESSAGE_SET(tolerance, nodes_at_risk, 0);
+    if (input->fences_nothing) {
+        MESSAGE_SET(tolerance, survives_outage, true);
+        return;
+    }
     for (size_t i = 0; i < input->node_count; i++) {
         const struct tolerance_node *node = &input->nodes[i];
         if (terms->max_outage_ms == 0)
@@ -210,7 +214,9 @@ Brood__Tolerance *tolerance_assess(const struct tolerance_input *input)
     MESSAGE_SET(tolerance, server_failures, spare_servers(input));
     find_nodes_at_risk(tolerance, input, down);
     MESSAGE_SET(tolerance, shares_machines,
-                tolerance->survives_outage && shares_machines(input, down));
-    tolerance->detail = describe(tolerance, input->terms->max_outage_ms);
+                tolerance->survives_outage && !input->fences_nothing &&
+                    shares_machines(input, down));
+    tolerance->detail =
+        describe(tolerance, input->fences_nothing ? INT64_MAX : input->terms->max_outage_ms);
     return tolerance;
 }

@@ -30,6 +30,7 @@ struct tolerance_input {
     size_t server_count;
     const struct tolerance_node *nodes; /* sorted by name */
     size_t node_count;
+    bool fences_nothing; /* there is only one node, and all its children outlive the lease */
 };
 
 /* For message_free. It lists at most LIMIT_NODES_NAMED nodes. O(nodes). */

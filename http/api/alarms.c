@@ -297,6 +297,20 @@ static void of_unconfirmed_leases(const struct alarms *alarms, const struct stat
                 nodes, stuck.count == 1 ? stuck.names[0] : "NODE");
 }
 
+static void of_awaited_nodes(const struct alarms *alarms, const struct state *state)
+{
+    struct node_list awaited = {0};
+    EACH_NODE (node, state, NULL)
+        if (state_node_is_awaited(state, node)) node_list_add(&awaited, node);
+    if (awaited.count == 0) return;
+    g_autofree char *nodes = node_list_text(&awaited);
+    raise_alarm(alarms, "era_unsettled",
+                "children with the partition policy auto or hold are not started or moved, because "
+                "they may be running on a node that has not reconnected since the recovery: %s. "
+                "For each node, " ADVICE_CONFIRM_DEAD,
+                nodes, "NODE");
+}
+
 static void of_unsettled_era(const struct alarms *alarms, const struct state *state)
 {
     const struct leases *leases = leader_loop_leases(alarms->thread->plane->leader);
@@ -392,8 +406,12 @@ void alarms_each(struct http_thread *thread, const struct state *state, alarm_fu
         of_agent_credentials(node, &alarms);
     EACH_NODE (node, state, NULL)
         of_waiting_agent(node, &alarms);
-    if (state_era(state).settling) of_unsettled_era(&alarms, state);
-    else of_unconfirmed_leases(&alarms, state);
+    if (state_era(state).settling) {
+        of_unsettled_era(&alarms, state);
+    } else {
+        of_awaited_nodes(&alarms, state);
+        of_unconfirmed_leases(&alarms, state);
+    }
 }
 
 /* ------------------------------------------------------------------ warnings */

@@ -19,6 +19,17 @@ struct lease_status cluster_leases_status(struct http_thread *thread,
     return status;
 }
 
+static bool fences_nothing(const struct state *state, const struct node_record *node)
+{
+    if (state_node_count(state) > 1) return false;
+    EACH_CHILD (child, walk_assigned(state, node->name, 0))
+        if (child->spec->partition == BROOD__PARTITION_POLICY__FENCE) return false;
+    /* Without witnesses, the fence is suspended as soon as the node has a child. */
+    const Brood__LeaseTerms *terms = state_lease_terms(state);
+    return terms->fence_suspended ||
+           (terms->max_outage_ms == 0 && state_node_child_count(state, node->name) == 0);
+}
+
 Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const struct state *state)
 {
     if (!thread->status.leads) return NULL;
@@ -41,6 +52,7 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         struct lease_status status = cluster_leases_status(thread, at.node);
         if (status.state != LEASE_RUNS) continue;
+        input.fences_nothing = fences_nothing(state, at.node);
         const Brood__Witness *witness = at.node->registration->witness;
         nodes[input.node_count++] = (struct tolerance_node){
             .name = at.node->name,

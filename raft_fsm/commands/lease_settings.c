@@ -87,13 +87,26 @@ void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
 
 /* ---------------------------------------------------------------- while an era settles */
 
+/* A node that registers after the era has settled may keep its children, and then be cut off before
+ * it receives the terms that end the suspension of its fence. */
+static void adopt_suspension(struct state *state, const Brood__LeaseTerms *terms)
+{
+    if (!terms->fence_suspended || !state_index_is_lost(state, terms->version) ||
+        state->terms->unfenced_node != NULL)
+        return;
+    state->terms->unfenced_node = g_strdup(terms->unfenced_node);
+    MESSAGE_SET(state->terms, version, state->revision);
+    state->cluster_index = state->revision;
+}
+
 void lease_terms_adopt(struct state *state, const Brood__AgentRegistration *registration)
 {
     const Brood__LeaseTerms *terms = registration->past != NULL ? registration->past->terms : NULL;
     struct fault fault;
-    if (!state->era.settling || terms == NULL || terms->version <= state->terms->version ||
-        terms->version > LIMIT_REVISION || !lease_terms_check(terms, "", &fault))
+    if (terms == NULL || terms->version > LIMIT_REVISION || !lease_terms_check(terms, "", &fault))
         return;
+    if (!state->era.settling) adopt_suspension(state, terms);
+    if (!state->era.settling || terms->version <= state->terms->version) return;
     /* New grants keep the durations in the state: an agent can only lengthen the wait. */
     Brood__LeaseTerms merged = *state->terms;
     Brood__LeaseDurations longest = *merged.longest;

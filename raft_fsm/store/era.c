@@ -43,9 +43,12 @@ bool state_index_is_lost(const struct state *state, uint64_t index)
     return index > state->era.copied_revision && index < state->era.index;
 }
 
-static bool is_held(const struct child_record *child)
+/* Whether a process from the lost history may outlive its lease. With `auto`, the child may have
+ * been bound after the copy, or its node may have become the only one. */
+static bool may_be_held(const struct child_record *child)
 {
-    return child->spec->partition == BROOD__PARTITION_POLICY__HOLD;
+    return child->spec->partition == BROOD__PARTITION_POLICY__HOLD ||
+           child->spec->partition == BROOD__PARTITION_POLICY__AUTO;
 }
 
 bool state_node_is_awaited(const struct state *state, const struct node_record *node)
@@ -53,7 +56,7 @@ bool state_node_is_awaited(const struct state *state, const struct node_record *
     return node->session <= state->era.index;
 }
 
-/* A child with the policy `hold` outlives its lease, so it may run on any node that has not
+/* A child that was held outlives its lease, so it may run on any node that has not
  * registered. That includes a node that had left, which may have returned after the copy, and a new
  * child, whose name may have been in use. The unfenced node may run any child. */
 static const struct node_record *may_be_held_by(const struct state *state,
@@ -61,7 +64,7 @@ static const struct node_record *may_be_held_by(const struct state *state,
 {
     const struct node_record *unfenced = state_unfenced_node(state);
     if (unfenced != NULL && state_node_is_awaited(state, unfenced)) return unfenced;
-    if (!is_held(child)) return NULL;
+    if (!may_be_held(child)) return NULL;
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (state_node_is_awaited(state, at.node)) return at.node;
     return NULL;
@@ -77,7 +80,7 @@ static const char *stray_node(const struct state *state, const struct child_reco
         const struct stray *stray = g_tree_node_key(at);
         if (strcmp(stray->name, child->name) != 0) break;
         const struct node_record *node = state_node(state, stray->node);
-        if (node != NULL && (node->state != BROOD__NODE_STATE__NODE_LOST || is_held(child) ||
+        if (node != NULL && (node->state != BROOD__NODE_STATE__NODE_LOST || may_be_held(child) ||
                              lease_terms_is_unfenced(state->terms, node->name)))
             return node->name;
     }
@@ -197,9 +200,5 @@ bool state_node_may_run_children(const struct state *state, const struct node_re
 {
     if (state_node_child_count(state, node->name) > 0) return true;
     g_autoptr(GPtrArray) strays = strays_on(state, node->name);
-    if (!state_node_is_awaited(state, node) && strays->len == 0) return false;
-    if (lease_terms_is_unfenced(state->terms, node->name)) return true;
-    EACH_CHILD (child, walk_children(state, NULL))
-        if (is_held(child)) return true;
-    return false;
+    return state_node_is_awaited(state, node) || strays->len > 0;
 }

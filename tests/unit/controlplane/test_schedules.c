@@ -422,6 +422,7 @@ START_TEST(nothing_runs_that_was_due_before_a_recovery)
         submit(proposal()); /* one run waits for a node, and one behind it */
     now_ms = MIDNIGHT + 5 * MINUTE + SECOND;
     submit(era_command_new(state, now_ms, NULL));
+    add_node("n1", "a");
     add_node("n2", "a");
     submit(settle_era_command(state));
     lead_at(now_ms);

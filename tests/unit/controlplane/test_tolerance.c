@@ -44,7 +44,7 @@ static void set_up(unsigned servers, unsigned nodes)
     brood__lease_terms__init(&rig.terms);
     rig.terms.max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
     rig.terms.witnesses = &rig.set;
-    rig.input = (struct tolerance_input){&rig.terms, rig.servers, servers, rig.nodes, nodes};
+    rig.input = (struct tolerance_input){&rig.terms, rig.servers, servers, rig.nodes, nodes, false};
 }
 
 static void take_first_node_down(void)
@@ -83,6 +83,19 @@ START_TEST(servers_that_are_down_count_against_the_spare_ones)
         message_autofree Brood__Tolerance *tolerance = tolerance_assess(&rig.input);
         ck_assert_uint_eq(tolerance->server_failures, rows[i][2]);
     }
+}
+END_TEST
+
+START_TEST(a_node_that_fences_nothing_needs_no_witnesses)
+{
+    set_up(1, 1);
+    rig.set.n_members = 0;
+    rig.terms.max_outage_ms = 0;
+    expect_risk(1, CAUSE(WITNESSES_OFF), "n1");
+    rig.input.fences_nothing = true;
+    expect_safe();
+    message_autofree Brood__Tolerance *tolerance = tolerance_assess(&rig.input);
+    ck_assert(g_str_has_suffix(tolerance->detail, "would survive an outage of the servers."));
 }
 END_TEST
 
@@ -168,6 +181,7 @@ int main(void)
     Suite *suite = suite_create("tolerance");
     TCase *tests = tcase_create("tolerance");
     tcase_add_test(tests, servers_that_are_down_count_against_the_spare_ones);
+    tcase_add_test(tests, a_node_that_fences_nothing_needs_no_witnesses);
     tcase_add_test(tests, nothing_is_claimed_before_there_are_witnesses);
     tcase_add_test(tests, a_node_is_at_risk_only_once_its_isolation_has_lasted);
     tcase_add_test(tests, five_witnesses_can_spare_one_and_three_cannot);

@@ -91,12 +91,22 @@ static bool placed(const char *name, const char *node)
     return g_strcmp0(state_child(state, name)->node, node) == 0;
 }
 
-static void put_held(const char *name)
+static void put_with(const char *name, Brood__PartitionPolicy policy)
 {
     Brood__Command *command = put_child(name, "/bin/true");
     command->put_child->spec->has_partition = true;
-    command->put_child->spec->partition = BROOD__PARTITION_POLICY__HOLD;
+    command->put_child->spec->partition = policy;
     ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+}
+
+static void put_held(const char *name)
+{
+    put_with(name, BROOD__PARTITION_POLICY__HOLD);
+}
+
+static void put_fenced(const char *name)
+{
+    put_with(name, BROOD__PARTITION_POLICY__FENCE);
 }
 
 /* Its agent was stopped cleanly. */
@@ -231,7 +241,7 @@ START_TEST(a_stray_process_must_die_before_its_name_is_placed)
 END_TEST
 
 /* Also of a name that the copy does not know, and that is made again. */
-START_TEST(a_stray_process_counts_as_dead_when_its_node_is_lost)
+START_TEST(a_fenced_stray_counts_as_dead_when_its_node_is_lost)
 {
     comes_back("n1", NULL, 0, NOTHING);
     begin();
@@ -242,6 +252,8 @@ START_TEST(a_stray_process_counts_as_dead_when_its_node_is_lost)
     ck_assert(!placed("web", "n1"));
     ck_assert_int_eq(apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST)),
                      FAULT_NONE);
+    ck_assert(!placed("web", "n1")); /* it may have been bound */
+    put_fenced("web");
     ck_assert(placed("web", "n1"));
 }
 END_TEST
@@ -253,7 +265,7 @@ START_TEST(a_held_child_that_is_made_again_waits_for_all_nodes)
     begin();
     comes_back("n1", NULL, 0, NOTHING);
     settle();
-    put("web"), put_held("db");
+    put_fenced("web"), put_held("db");
     ck_assert(placed("web", "n1"));
     ck_assert(!placed("db", "n1"));
     comes_back("n2", NULL, 0, NOTHING);
@@ -265,7 +277,7 @@ END_TEST
 START_TEST(a_held_child_waits_for_a_node_that_had_left)
 {
     comes_back("n1", NULL, 0, NOTHING), comes_back("n2", NULL, 0, NOTHING);
-    put("web"), put_held("db");
+    put_fenced("web"), put_held("db");
     leave("n2");
     begin();
     comes_back("n1", NULL, 0, NOTHING);
@@ -292,6 +304,23 @@ START_TEST(a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery)
     ck_assert_ptr_null(state_child(state, "web")->node);
     settle();
     ck_assert(placed("web", "n1")); /* nothing lived that had to be killed */
+}
+END_TEST
+
+START_TEST(a_suspended_fence_is_learned_even_after_the_era_has_settled)
+{
+    run_child(state, "web", "n1");
+    begin();
+    settle();
+    Brood__LeaseTerms *terms = message_copy(&state_lease_terms(state)->base);
+    MESSAGE_SET(terms, version, state_era(state).index - 1);
+    MESSAGE_SET(terms, fence_suspended, true);
+    terms->unfenced_node = g_strdup("n1");
+    Brood__Command *command = registering("n1", "web", epoch_of("web"), LIVES);
+    command->register_node->registration->past->terms = terms;
+    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
+    apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
+    ck_assert_pstr_eq(state_child(state, "web")->node, "n1");
 }
 END_TEST
 
@@ -400,7 +429,8 @@ START_TEST(a_node_name_that_a_held_child_waits_for_cannot_be_taken_over)
     leave("n1");
     if (_i == 0) leave("n2");
     begin();
-    ck_assert_int_eq(apply_code(state, register_node("n1", "new-1", "boot")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, register_node("n1", "new-1", "boot")), FAULT_EXISTS);
+    comes_back("n1", NULL, 0, NOTHING);
     if (_i == 1) comes_back("n2", "db", 7, LIVES);
     settle();
     put_held("db");
@@ -477,10 +507,11 @@ Suite *suite_era(void)
     tcase_add_test(tests, a_recovery_invalidates_earlier_sessions);
     tcase_add_test(tests, no_child_is_placed_until_leases_from_before_a_recovery_expire);
     tcase_add_test(tests, a_stray_process_must_die_before_its_name_is_placed);
-    tcase_add_test(tests, a_stray_process_counts_as_dead_when_its_node_is_lost);
+    tcase_add_test(tests, a_fenced_stray_counts_as_dead_when_its_node_is_lost);
     tcase_add_test(tests, a_held_child_that_is_made_again_waits_for_all_nodes);
     tcase_add_test(tests, a_held_child_waits_for_a_node_that_had_left);
     tcase_add_test(tests, a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery);
+    tcase_add_test(tests, a_suspended_fence_is_learned_even_after_the_era_has_settled);
     tcase_add_test(tests, an_unreported_exit_is_accepted_after_a_recovery);
     tcase_add_test(tests, an_agent_with_a_newer_index_raises_the_revision);
     tcase_add_test(tests, an_authenticated_node_can_report_its_past_only_once);

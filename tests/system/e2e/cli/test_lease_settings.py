@@ -154,6 +154,10 @@ def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     expect("n2, n3, n4" in detail and "confirm-dead" in detail, detail)
     expect_equal(run(cluster, "nodes", "confirm-dead", "n4"), "n4: confirmed dead\n", "output")
     wait_until("it settles", lambda: not settings(cluster)["settling"], every=0.1)
+    expect("since the recovery: n2, n3." in alarm(), alarm())
+    for node in ("n2", "n3"):
+        run(cluster, "nodes", "confirm-dead", node)
+    expect_equal(alarm(), None, "the alarm")
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)
@@ -204,3 +208,12 @@ def test_a_node_shows_its_lease_and_children_without_a_server(cluster):
         lambda: all(one["state"] != "running" for one in local_status(cluster, node)["children"]),
     )
     run(cluster, "agent", "status", "--data-dir", cluster.directory, code=1)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_the_only_node_needs_witnesses_only_for_a_fenced_child(cluster):
+    cluster.disable_witnesses()
+    cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
+    wait_until("no risk", lambda: settings(cluster)["tolerance"]["survives_outage"])
+    cluster.put({"name": "db", "command": ["/bin/sleep", "1000"], "partition": "fence"})
+    wait_until("the warning", lambda: "nodes_at_risk" in codes(cluster, "warnings"))

@@ -141,6 +141,22 @@ START_TEST(a_witness_with_a_leader_vouches_only_for_stragglers_and_forgets_no_vo
 }
 END_TEST
 
+START_TEST(a_revoked_straggler_is_declined_but_still_reported)
+{
+    struct vouch_log log = {.any_ms = 9000};
+    struct lease lease = granted_at(15000);
+    ck_assert(vouch_log_request(&log, &lease, 7, 15000));
+    vouch_log_set_revoked(&log, (uint32_t[]){7}, 1);
+    ck_assert(!vouch_log_request(&log, &lease, 7, 15100));
+    vouch_log_expire(&log, &lease, 15100);
+    ck_assert_uint_eq(log.count, 1);
+    ck_assert_uint_eq(log.vouched_ms[0], 15000);
+    ck_assert(vouch_log_request(&log, &lease, 8, 15100));
+    vouch_log_set_revoked(&log, NULL, 0);
+    ck_assert(vouch_log_request(&log, &lease, 7, 15200));
+}
+END_TEST
+
 START_TEST(a_loop_that_does_not_answer_for_a_minute_has_stopped)
 {
     struct pulse pulse = {.pinged_ms = 0};
@@ -179,6 +195,7 @@ Suite *suite_lease(void)
     tcase_add_test(tests, during_maintenance_witnesses_are_needed_only_for_its_last_lease);
     tcase_add_test(tests, a_node_vouches_only_while_its_own_lease_is_overdue_and_runs);
     tcase_add_test(tests, a_witness_with_a_leader_vouches_only_for_stragglers_and_forgets_no_vouch);
+    tcase_add_test(tests, a_revoked_straggler_is_declined_but_still_reported);
     tcase_add_test(tests, a_loop_that_does_not_answer_for_a_minute_has_stopped);
     tcase_add_test(tests, a_machine_that_slept_is_not_taken_for_a_loop_that_has_stopped);
     suite_add_tcase(suite, tests);
