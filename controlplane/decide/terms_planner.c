@@ -21,8 +21,7 @@ static bool is_member(const Brood__WitnessSet *set, const char *name)
 
 #define NO_CANDIDATE UINT_MAX
 
-/* 0: the node stays; 1: it is draining, so its machine may be turned off; 2: it is shutting down.
- */
+/* 0: the node stays; 1: it is draining, and may be turned off; 2: it is shutting down. */
 static unsigned departure_of(const struct node_record *node)
 {
     return node->leaving ? 2 : node->draining;

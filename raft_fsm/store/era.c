@@ -65,9 +65,9 @@ static const struct node_record *may_be_held_by(const struct state *state,
     const struct node_record *unfenced = state_unfenced_node(state);
     if (unfenced != NULL && state_node_is_awaited(state, unfenced)) return unfenced;
     if (!may_be_held(child)) return NULL;
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        if (state_node_is_awaited(state, at.node)) return at.node;
-    return NULL;
+    GTreeNode *first = g_tree_node_first(state->nodes_by_session);
+    const struct node_record *oldest = first != NULL ? g_tree_node_value(first) : NULL;
+    return oldest != NULL && state_node_is_awaited(state, oldest) ? oldest : NULL;
 }
 
 /* A node on which a stray of this child may be alive, or NULL. On a lost node, only held strays can

@@ -56,6 +56,13 @@ static int compare_owned(const void *a, const void *b)
     return order != 0 ? order : strcmp(left->name, right->name);
 }
 
+static int compare_sessions(const void *a, const void *b)
+{
+    const struct node_record *left = a, *right = b;
+    if (left->session != right->session) return left->session < right->session ? -1 : 1;
+    return strcmp(left->name, right->name);
+}
+
 struct state *state_new(void)
 {
     struct state *state = g_new0(struct state, 1);
@@ -63,6 +70,7 @@ struct state *state_new(void)
     state->names = g_hash_table_new_full(g_str_hash, g_str_equal, child_slot_free, NULL);
     state->nodes = g_tree_new_full(compare_keys, NULL, NULL, node_slot_free);
     state->node_names = g_hash_table_new(g_str_hash, g_str_equal);
+    state->nodes_by_session = g_tree_new(compare_sessions);
     state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
     state->events = events_new(LIMIT_EVENTS);
     state->strings = string_cache_new();
@@ -108,6 +116,7 @@ void state_free(struct state *state)
     if (state == NULL) return;
     /* The slots hold borrowed children, so they go first. */
     g_hash_table_unref(state->node_names);
+    g_tree_unref(state->nodes_by_session);
     g_tree_unref(state->nodes);
     g_tree_unref(state->supervisors);
     groups_free(state->groups);

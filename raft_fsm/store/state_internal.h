@@ -119,6 +119,7 @@ struct state {
     GHashTable *names;          /* set of child_slot.name; its iteration order is never used */
     GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
     GHashTable *node_names;     /* name → node_slot, for look-ups */
+    GTree *nodes_by_session;    /* node_record, borrowed; the oldest session first */
     size_t overlapping;         /* children that may live twice */
     struct groups *groups;
     struct services *services;

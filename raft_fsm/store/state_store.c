@@ -263,11 +263,13 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
     } else {
         g_tree_steal(state->nodes, node->name); /* the key belongs to the old record */
         g_hash_table_remove(state->node_names, node->name);
+        g_tree_remove(state->nodes_by_session, slot->record);
         node_unref(slot->record);
     }
     slot->record = node;
     g_tree_insert(state->nodes, node->name, slot);
     g_hash_table_insert(state->node_names, node->name, slot);
+    g_tree_insert(state->nodes_by_session, node, node);
     slot->wanted_index = MAX(slot->wanted_index, wanted_index);
 }
 
@@ -315,6 +317,7 @@ void state_remove_node(struct state *state, const char *name)
                     NULL);
     per_node_touch(state, name);
     g_hash_table_remove(state->node_names, name);
+    g_tree_remove(state->nodes_by_session, old);
     g_tree_remove(state->nodes, name);
 }
 
