@@ -419,6 +419,11 @@ static void check_replica(const Brood__Deployment *head, const struct service_re
     if (is_beyond_count(service, replica))
         world_fail("%s has ended well, and %s is beyond the count", head->id, replica->name);
     if (head->kind == DEPLOYMENT_KIND(SCALE)) return; /* it leaves the revisions as they are */
+    /* A rollout does not wait for the process of a worker that its user has deleted, even if the
+     * key is in use again. The new worker starts with the target. */
+    if (service->count == COUNT_ON_DEMAND && replica->epoch < replica->create_index &&
+        is_same_spec(replica->spec, service->spec))
+        return;
     if (head->kind == DEPLOYMENT_KIND(RESTART)) {
         if (replica->epoch < head->create_index)
             world_fail("%s has ended well, and %s was not restarted", head->id, replica->name);

@@ -66,7 +66,9 @@ static void check_losses(const struct state *state, const struct change *change,
             child->assigned_generation != child->generation ||
             release_of(child->spec) != release_of(change->target))
             continue;
-        g_hash_table_add(account->nodes, g_strdup(child->node));
+        /* A held child stays on its lost node, which must count only once. */
+        if (state_node(state, child->node)->state != BROOD__NODE_STATE__NODE_LOST)
+            g_hash_table_add(account->nodes, g_strdup(child->node));
         if (account->is_halted && child->epoch == state_revision(state) &&
             child->rare->pinned_node == NULL && g_strcmp0(child->previous_node, child->node) != 0)
             world_fail("%s is halted, and %s moves on to %s", head->id, child->name, child->node);
