@@ -383,6 +383,8 @@ static void finish_handover(struct session *session)
 static void await_handover(struct session *session)
 {
     uint64_t late_ms = session->lease.granted_ms + session->lease.renew_ms + HANDOVER_GRANT_MS;
+    /* This may run in the timer's own callback, which must not restart it with no delay. */
+    late_ms = MAX(late_ms, clock_boot_ms() + 1);
     deadline_set(&session->leave_limit, MIN(session->handover_until_ms, late_ms));
 }
 
