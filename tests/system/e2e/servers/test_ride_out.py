@@ -142,7 +142,9 @@ def test_children_outlive_the_certificate_of_their_server(cluster):
     # An agent checks the certificate only when it connects, as it does after a timeout.
     server.freeze()
     wait_renewer(cluster, EXTENDED, *pids)
-    expect_alive(pids, 1.2)  # GnuTLS accepts a certificate during all of its last second
+    # A renewal times out after half a lease, and a hedge may use another open connection. GnuTLS
+    # accepts a certificate during all of its last second.
+    expect_alive(pids, lease_s(cluster) + 1.2)
     server.thaw()
     expect_alive(pids, 1.2 * lease_s(cluster) + 1)
     expect_equal({last_renewer(cluster, node) for node in pids}, {EXTENDED}, "what extends leases")
