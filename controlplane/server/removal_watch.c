@@ -9,7 +9,7 @@
 #include "raft_fsm/store/tokens.h"
 
 #define POLL_MS 500
-#define SILENCE_MS 3000 /* of the leader, before the other servers are queried */
+#define SILENCE_MS 3000         /* of the leader, before the other servers are queried */
 #define REQUEST_TIMEOUT_MS 3000 /* with TLS, a first request takes three round trips */
 #define RELEASE_PAUSE_TICKS 10
 
