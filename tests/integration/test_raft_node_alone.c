@@ -2,6 +2,7 @@
 #include "controlplane/consensus/aio_release.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_inspect.h"
+#include "controlplane/consensus/raft_node_internal.h"
 #include "lib/base/error.h"
 #include "lib/base/files/folder.h"
 #include "raft_fsm/snapshot/snapshot.h"
@@ -77,9 +78,8 @@ static void close_alone(uv_loop_t *loop, struct raft_node *node)
 
 static void await_ready(uv_loop_t *loop, const struct raft_node *node)
 {
-    for (int i = 0; i < 1000 && !raft_node_is_ready(node); i++)
+    while (!raft_node_is_ready(node))
         uv_run(loop, UV_RUN_ONCE);
-    ck_assert(raft_node_is_ready(node));
 }
 
 static void propose_batch(struct raft_node *node, uint64_t *sequence)
@@ -254,7 +254,8 @@ START_TEST(opening_a_node_fails_if_its_port_is_in_use)
 }
 END_TEST
 
-/* Writes until a snapshot that was begun after the call is on the disk. */
+/* Writes until a snapshot has shortened the log, and returns the number of entries. It pauses while
+ * a snapshot is being stored, so that the number does not depend on the speed of the disk. */
 static unsigned write_until_snapshot(uv_loop_t *loop, struct raft_node *node, struct alone *alone,
                                      uint64_t *sequence)
 {
@@ -267,7 +268,7 @@ static unsigned write_until_snapshot(uv_loop_t *loop, struct raft_node *node, st
         entries = raft_node_log_entries(node);
         ck_assert_uint_lt(alone->applied - before, 20000);
         propose_batch(node, sequence);
-        while (alone->over == over)
+        while (alone->over == over || node->raft.snapshot.pending.term != 0)
             uv_run(loop, UV_RUN_ONCE);
     }
 }

@@ -343,7 +343,7 @@ static void describe_dns(GString *text, const char *query)
         const char *suffix;
         bool is_group;
     } readings[] = {{".name", false}, {".group", true}, {"", false}, {"", true}};
-    g_string_append(g_string_append(text, "\nDNS "), query);
+    g_string_append_printf(text, "\nDNS %s", query);
     size_t empty = text->len;
     for (size_t i = 0; i < G_N_ELEMENTS(readings) && text->len == empty; i++) {
         if (!g_str_has_suffix(query, readings[i].suffix)) continue;
@@ -352,13 +352,13 @@ static void describe_dns(GString *text, const char *query)
             EACH_CHILD (child, walk_members_and_replicas(state, name, NULL))
                 append_name(child, text);
         else if (state_child(state, name) != NULL || state_name(state, name) != NULL)
-            g_string_append(g_string_append(text, " is the name "), name);
+            g_string_append_printf(text, " is the name %s", name);
     }
 }
 
 static void describe_group(GString *text, const char *group)
 {
-    g_string_append(g_string_append(text, "\ngroup "), group);
+    g_string_append_printf(text, "\ngroup %s", group);
     EACH_CHILD (child, walk_members_and_replicas(state, group, NULL))
         append_name(child, text);
     describe_dns(text, group);
