@@ -131,6 +131,7 @@ struct state {
     struct external_names *external; /* names of what brood does not run */
     struct blobs *blobs;
     struct retained_locations *retained; /* of the data of removed children */
+    GTree *claims;                       /* see claims_new */
     size_t awaiting_data;                /* see child_awaits_data */
     GTree *schedules;                    /* see schedules_new */
     size_t schedule_errors;              /* see state_schedule_errors */
