@@ -370,6 +370,7 @@ static void open_checks(struct agent *agent)
     g_autofree char *address = agent_address(agent);
     agent->checks = child_checks_open(&agent->loop, agent->launch, &hooks);
     child_checks_set_address(agent->checks, address);
+    launch_set_address(agent->launch, address);
 }
 
 static void open_cleanups(struct agent *agent)

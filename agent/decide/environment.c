@@ -103,6 +103,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
     add(variables, PREFIX "REVISION=%" G_GUINT64_FORMAT, facts->revision);
     add(variables, PREFIX "NODE=%s", facts->node);
+    if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
     if (spec->service != NULL) add_replica(variables, spec, facts->node);

@@ -9,6 +9,7 @@
 
 struct environment_facts {
     const char *node;
+    const char *address;        /* the host that the node advertises */
     const char *key;            /* of a worker; else NULL */
     const char *data_dir;       /* the child's own */
     const char *channel_socket; /* its path; NULL: the child has no channel */

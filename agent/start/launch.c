@@ -25,7 +25,7 @@
 #define BAD_DIRECTORY BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY
 
 struct launch {
-    char *node, *data_dir;
+    char *node, *address, *data_dir;
     bool keeps_users_apart;
     GHashTable *ports; /* number → "CHILD/LABEL" */
     struct port_owners *owners;
@@ -44,6 +44,11 @@ struct launch *launch_new(const char *node, const char *data_dir)
     return launch;
 }
 
+void launch_set_address(struct launch *launch, const char *address)
+{
+    launch->address = g_strdup(address);
+}
+
 void launch_keep_users_apart(struct launch *launch)
 {
     launch->keeps_users_apart = true;
@@ -55,6 +60,7 @@ void launch_free(struct launch *launch)
     g_hash_table_destroy(launch->ports);
     port_owners_free(launch->owners);
     g_free(launch->node);
+    g_free(launch->address);
     g_free(launch->data_dir);
     account_clear(&launch->own);
     g_mutex_clear(&launch->mutex);
@@ -420,6 +426,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     g_autofree char *channel_socket = spec->channel ? channel_socket_path(launch) : NULL;
     struct environment_facts facts = {
         .node = launch->node,
+        .address = launch->address,
         .data_dir = data_dir,
         .channel_socket = channel_socket,
         .artifacts = artifacts,

@@ -15,6 +15,8 @@ struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. */
 struct launch *launch_new(const char *node, const char *data_dir);
 void launch_free(struct launch *launch);
+/* Sets BROOD_ADDRESS to a copy of `address`. Call it once, before launch_prepare. */
+void launch_set_address(struct launch *launch, const char *address);
 /* Prevents a user from inheriting another user's data directory. Call it before launch_prepare. */
 void launch_keep_users_apart(struct launch *launch);
 

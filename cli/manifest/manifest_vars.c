@@ -110,7 +110,7 @@ static bool agent_sets(const cJSON *spec, const char *name)
 {
     static const char *const always[] = {
         "BROOD_NAME", "BROOD_FENCE",      "BROOD_EPOCH",    "BROOD_INCARNATION", "BROOD_REVISION",
-        "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID",           NULL};
+        "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID", "BROOD_ADDRESS", NULL};
     if (strcmp(name, "BROOD_CHANNEL_FD") == 0 || strcmp(name, "BROOD_CHANNEL_SOCKET") == 0)
         return json_true(spec, "channel");
     if (strcmp(name, "BROOD_DUE_AT") == 0) return cJSON_IsObject(json_member(spec, "schedule"));
