@@ -1,7 +1,6 @@
 # controlplane: what the leader decides (decide/, pure), libraft (consensus/), its connections (peers/).
 noinst_LIBRARIES += controlplane/libcontrolplane.a
 controlplane_libcontrolplane_a_SOURCES = \
-	controlplane/backups.c controlplane/backups.h \
 	controlplane/controlplane.c controlplane/controlplane.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
 	controlplane/peers/guard_switch.h \

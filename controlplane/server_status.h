@@ -6,11 +6,17 @@
 #include "controlplane/disk_watch.h"
 #include "controlplane/peers/guard_switch.h"
 
-/* See backups.h. */
+/* What the backup directory contains. See server/backups.h. */
+struct backup_survey {
+    uint64_t newest_ms;      /* of this cluster's backups, since 1970; 0: there is none */
+    unsigned foreign;        /* the number of backups of other clusters and eras */
+    char newest_foreign[96]; /* its file name */
+};
+
 struct backup_status {
-    uint64_t newest_ms;    /* since 1970; 0: there is none, or this server keeps none now */
-    char error[200];       /* why the last one could not be stored; "": it was */
-    char prune_error[200]; /* why old backups could not be deleted; "": no error */
+    struct backup_survey found; /* all zeros unless this server is the leader */
+    char error[200];            /* why the last one could not be stored; "": it was */
+    char prune_error[320];      /* why old backups were not deleted; "": no error */
 };
 
 struct server_status {

@@ -3207,7 +3207,7 @@ paths:
       operationId: getSnapshot
       tags: ["cluster"]
       summary: "Download a point-in-time snapshot of the whole state"
-      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
+      description: "Used by `brood snapshot save`. On any server, the snapshot includes every write acknowledged before the request: a follower first asks the leader for its revision. The file describes its contents and ends with a checksum; `brood snapshot inspect` reads it. Blobs are downloaded separately, with getBlobContent. It contains the specs, with their secrets as they are stored. The right `backup` is enough unless a secret is not sealed; in that case, `admin` in the scope `all` is required."
       parameters:
         - {"name": "plain_secrets", "in": "query", "description": "Download the snapshot even if it contains secrets that are not sealed", "allowEmptyValue": true, "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/stale"}
@@ -3685,6 +3685,13 @@ components:
           description: "How to recognise its state directories on this node."
         due_at: {"type": "string", "format": "date-time", "nullable": true}
         key: {"type": "string", "nullable": true}
+        spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the spec. The agent returns it when it registers."}
+        keeps_spec: {"type": "boolean", "nullable": true, "description": "A recovery has lost the spec of this epoch. `spec` has only the name, and the agent keeps the spec that it has."}
+        adopted: {"type": "boolean", "nullable": true, "description": "The servers have learned of this epoch from the agent, and need its status."}
+        stops_in_order: {"type": "boolean", "nullable": true, "description": "With DOWN: the node is being emptied, so the stop waits for the stops of the children that depend on this one."}
+        per_node: {"type": "boolean", "nullable": true}
+        order_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With `ordered`: siblings start in the order of this index, then of `order_place`, then of their names."}
+        order_place: {"type": "integer", "format": "int64", "nullable": true}
     Assignments:
       type: "object"
       required: ["index", "session", "assignments"]
@@ -3773,7 +3780,7 @@ components:
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
         handoff: {"type": "string", "enum": ["asked", "exported", null], "nullable": true, "description": "Progress of a hand-off: the process's state has been requested, or the state is exported and waiting for the next process."}
         handoff_reason: {"type": "string", "nullable": true, "description": "Why the child stayed despite a move, lost its state in its last planned stop, or has not read its state."}
-        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
+        waiting_for: {"type": "string", "enum": ["nothing", "placement", "node", "data", "sibling", "backoff", "schedule", "contact", "stop", "handoff", "run_end", "artifacts", "budget", "readiness", "dependents"], "description": "What has to happen before the child can proceed (docs/reference/outcomes.md); `reason` has the details."}
         reload:
           type: "object"
           description: "The newest reload in the current epoch."
@@ -3827,7 +3834,7 @@ components:
         owner: {"type": "string", "nullable": true, "description": "A label for the source of the child, such as `git:shop`. `prune` uses this label to select children. It is normally copied from the manifest's `owner`."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. It is required. `${BROOD_...}` variables are expanded."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: an absolute path, or a path that begins with `${BROOD_ARTIFACTS}`. Without it, the child starts in `/`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: an absolute path, or a path that begins with `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`. Without it, the child starts in `/`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, each a name or a numeric ID. Without it, the child runs as the agent's user.", "example": "www-data:adm"}
         umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, as one to four octal digits in quotes."}
         env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. Values are strings, so quote numbers. Names that begin with `BROOD_` are reserved. The process also gets `PATH`, `LANG`, and its user's `HOME`, `USER`, `LOGNAME` and `SHELL`, unless they are set here."}
@@ -3848,6 +3855,7 @@ components:
         stop_mode: {"type": "string", "enum": ["main", "all"], "x-default": "main", "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
         shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "x-default": 5000, "description": "How long the processes have to exit before they are killed. 0 kills them immediately, and -1 waits without a limit. A change also applies to a stop in progress."}
         stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
+        stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
         ready: {"$ref": "#/components/schemas/ReadyCheck"}
         health: {"type": "object", "allOf": [{"$ref": "#/components/schemas/HealthCheck"}], "nullable": true, "description": "A periodic check that begins when the child is ready. Without it, the process only has to keep running."}
         time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "An attempt that runs longer is stopped and counts as failed. Only a job can have this field."}
@@ -4043,7 +4051,7 @@ components:
               advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
               server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
               node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
-          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), slow_flushes, slow_renewals, recent_fences (nodes have stopped children because their leases were expiring), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
+          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), slow_flushes, slow_renewals, recent_fences (nodes have stopped children because their leases were expiring), foreign_backups (the leader's `--snapshot-dir` has backups of another cluster or era), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
         flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
         maintenance:
@@ -4090,13 +4098,15 @@ components:
         max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off."}
         maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window."}
         confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token."}
+        confirm_nodes: {"type": "boolean", "description": "After a recovery, true confirms that every machine that may run children is among the cluster's nodes."}
+        stop_stray: {"type": "string", "description": "Stops the process of this name that a `stray_process` problem reports."}
     ClusterProblem:
       type: "object"
       description: "Something that is wrong now and needs an operator. `Problem` is an error response."
       required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]
       properties:
         id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts.", "example": "child/web"}
-        code: {"type": "string", "description": "node_silent, node_lost, deployment_paused, supervisor_failed, service_mixed, child_down, data_unavailable, fetch_failed, job_failed, or the code of an alarm."}
+        code: {"type": "string", "description": "node_silent, node_lost, deployment_paused, supervisor_failed, service_mixed, child_down, data_unavailable, fetch_failed, job_failed, spec_differs, stray_process, or the code of an alarm."}
         subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment"]}
         subject: {"type": "string", "description": "Its name or id; empty for the cluster."}
         detail: {"type": "string"}
@@ -4192,7 +4202,7 @@ components:
     DrainPlan:
       type: "object"
       description: "What a drain would do in the present state of the cluster."
-      required: ["steps", "blocked"]
+      required: ["steps", "blocked", "data_left_behind"]
       properties:
         steps:
           type: "array"
@@ -4205,6 +4215,7 @@ components:
               waits_for: {"type": "string", "nullable": true, "description": "With `blocked`: the peer whose absence uses up the availability budget; null if no other node fits."}
               reason: {"type": "string", "nullable": true, "description": "Why the child would not move, for people; null with `move`."}
         blocked: {"type": "boolean", "description": "The node would not become empty."}
+        data_left_behind: {"type": "string", "nullable": true, "description": "A sentence that names the bound data that stays on the node; null if there is none."}
     DrainRequest:
       type: "object"
       additionalProperties: false
@@ -4276,7 +4287,8 @@ components:
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command to run, which must exit with 0. It is required for the type `exec`."}
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "x-default": 5000, "description": "The time between checks."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 1000, "description": "The timeout of one check."}
-        failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 3, "description": "After this many consecutive failures the child is stopped, and its restart policy applies."}
+        failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 3, "description": "After this many consecutive failures, `on_failure` applies."}
+        on_failure: {"type": "string", "enum": ["stop", "unready"], "x-default": "stop", "description": "With `stop`, an unhealthy child is stopped, and its restart policy applies. With `unready`, it keeps running, but is not ready until a check passes."}
         start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "A grace period in which failed checks are ignored. The period begins when the process starts, and ends early when a health check passes. The type `notify` has no grace period."}
     Hook:
       type: "object"
@@ -4391,6 +4403,11 @@ components:
         name: {"type": "string"}
         epoch: {"type": "integer", "format": "int64"}
         unkillable: {"type": "boolean", "nullable": true, "description": "The child should have died by the end of the lease, but is still alive."}
+        spec_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "From its assignment. Absent if the process is being killed or replaced, and so are the following fields."}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto"}
+        bound: {"type": "boolean", "nullable": true, "description": "Its spec binds it to its data."}
+        stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
+        ends: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
     LogLimits:
       type: "object"
       additionalProperties: false
@@ -4404,7 +4421,7 @@ components:
       additionalProperties: false
       properties:
         type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime", "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
-        path: {"type": "string", "description": "A relative path, such as `redis`. It is required.", "example": "redis"}
+        path: {"type": "string", "description": "A relative path, such as `redis` or `db-${BROOD_REPLICA}`. It is required.", "example": "redis"}
         mode: {"type": "string", "x-default": "0755", "description": "The permissions, as three or four octal digits in quotes."}
         preserve: {"type": "boolean", "x-default": false, "description": "Keeps a `runtime` directory after the child has stopped. Other types are never deleted."}
     Manifest:
@@ -4466,7 +4483,7 @@ components:
         rebind: {"type": "boolean", "description": "Allows moving a child that is bound to its data. The data stays behind, and the child is bound to whatever data the target node has. The target may be the child's current node. Requires the right `deploy`."}
     Name:
       type: "object"
-      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "external"]
+      required: ["name", "node", "address", "ports", "epoch", "fence", "pid", "state", "ready", "meta", "ttl_ms", "service", "groups", "external"]
       properties:
         name: {"type": "string"}
         node: {"type": "string", "nullable": true}
@@ -4480,6 +4497,7 @@ components:
         meta: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings, from the spec or the registration."}
         ttl_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "For external names only."}
         service: {"type": "string", "nullable": true, "description": "For a replica: its service."}
+        groups: {"type": "array", "items": {"type": "string"}, "description": "The groups that the child is a member of."}
         external: {"type": "boolean", "description": "The name is registered for a program that brood does not run."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
@@ -4582,7 +4600,7 @@ components:
         prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints of the same form. Nodes that meet them are preferred."}
         apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Names of children, or `group:NAME`. The child is not placed on a node that runs one of them."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "If true, the child starts only on the node that has its data. The default is true if `directories` has an entry of the type `state`, and false otherwise. Unbinding restarts a permanent child that has `partition: auto`."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "If true, the child starts only on the node that has its data. The default is true if `directories` has an entry of the type `state`, and false otherwise. Binding restarts a child unless it is a job. Unbinding restarts a permanent child that has `partition: auto`."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread", "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     Placing:
       type: "object"
@@ -5006,7 +5024,7 @@ components:
       required: ["initial_ms", "factor", "max_ms", "jitter", "reset_after_ms", "min_ms"]
       allOf: [{"$ref": "#/components/schemas/Backoff"}]
     StoredChildSpec:
-      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
+      required: ["name", "supervisor", "description", "groups", "meta", "owner", "service", "command", "cwd", "user", "umask", "env", "env_files", "secrets", "ports", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "placement", "partition", "limits", "logs", "directories", "process", "sandbox", "hooks", "reload"]
       allOf:
         - $ref: "#/components/schemas/ChildSpec"
         - type: "object"
@@ -5030,7 +5048,7 @@ components:
     StoredHealthCheck:
       type: "object"
       nullable: true
-      required: ["type", "port", "path", "host", "command", "interval_ms", "timeout_ms", "failures", "start_period_ms"]
+      required: ["type", "port", "path", "host", "command", "interval_ms", "timeout_ms", "failures", "on_failure", "start_period_ms"]
       allOf: [{"$ref": "#/components/schemas/HealthCheck"}]
     StoredHook:
       required: ["command", "timeout_ms", "ignore_failure", "privileges"]

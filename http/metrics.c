@@ -312,10 +312,10 @@ static void append_raft(GString *out, const struct server_status *status)
                        "Time since the newest snapshot was written.",
                        status->snapshot_age_ms * 1000);
     }
-    if (status->backups.newest_ms != 0) {
+    if (status->backups.found.newest_ms != 0) {
         append_value(out, "brood_snapshot_copy_timestamp_seconds", "gauge",
                      "When the newest snapshot in --snapshot-dir was saved (leader only).",
-                     status->backups.newest_ms / 1000);
+                     status->backups.found.newest_ms / 1000);
     }
     append_seconds(out, "brood_raft_flush_seconds",
                    "The median duration of this server's last nine writes to the Raft log.",

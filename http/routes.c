@@ -171,7 +171,7 @@ const struct route routes[] = {
     ROUTE(GET, BLOB, READ, ANY, blobs_get, WATCHES_TOPIC(BLOB)),
     ROUTE(PUT, BLOB, DEPLOY, ANY, blobs_put, .receive = blobs_receive, .parameters = {"majority"}),
     ROUTE(DELETE, BLOB, ADMIN, ALL, blobs_delete),
-    ROUTE_AT(HERE, GET, BLOB "/content", ADMIN, ALL, blobs_content, .servers_too = true),
+    ROUTE_AT(HERE, GET, BLOB "/content", BACKUP, ALL, blobs_content, .servers_too = true),
     ROUTE_AT(HERE, PUT, BLOB "/copy", SERVER, NONE, blobs_copy,
              .parameters = {"size_bytes", "from", "asked_index"}),
 

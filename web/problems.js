@@ -13,6 +13,7 @@ const titles = {
   loopback_nodes: 'Nodes advertise a loopback address',
   two_servers: 'Only two servers',
   tokens_expiring: 'Tokens expire soon',
+  foreign_backups: 'The backup directory has backups of another cluster or era',
   tokens_unconfirmed: 'Tokens from before the recovery are still valid',
   nodes_at_risk: 'An outage of the servers would stop children',
   foreign_agents: 'Agents of another cluster are refused',

@@ -51,6 +51,7 @@ static struct server_options options_of(const struct config *config)
                                    .lease_ms = config->lease_ms,
                                    .lease_given = config->lease_given,
                                    .backups = {.folder = config->snapshot_dir,
+                                               .data_dir = config->data_dir,
                                                .every_ms = (uint64_t)config->snapshot_every_ms,
                                                .keep = (unsigned)config->keep,
                                                .disk_reserve = config->disk_reserve,

@@ -4,6 +4,7 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/decide/token_review.h"
+#include "controlplane/server/backup_blobs.h"
 #include "controlplane/server/config.h"
 #include "controlplane/server/identity_file.h"
 #include "lib/base/address.h"
@@ -19,12 +20,20 @@
 #include <unistd.h>
 
 static struct {
-    bool plain_secrets;
+    bool plain_secrets, allow_missing_blobs;
     char *data_dir, *http, *raft;
     int64_t id;
 } options;
 
 /* ---------------------------------------------------------------- what a file holds */
+
+static void print_keys(const char *label, const Brood__SnapshotDescription *description)
+{
+    fputs(label, stdout);
+    for (size_t i = 0; i < description->n_secrets_keys; i++)
+        printf("%s%s", i > 0 ? ", " : "", description->secrets_keys[i]);
+    puts(description->n_secrets_keys > 0 ? "" : "none");
+}
 
 static void print_description(const Brood__SnapshotDescription *description)
 {
@@ -42,6 +51,8 @@ static void print_description(const Brood__SnapshotDescription *description)
     printf("supervisors  %" G_GUINT64_FORMAT "\n", description->supervisors);
     printf("nodes        %" G_GUINT64_FORMAT "\n", description->nodes);
     printf("names        %" G_GUINT64_FORMAT "\n", description->names);
+    printf("blobs        %zu\n", description->n_blobs);
+    print_keys("secrets keys ", description);
     printf("size         %" G_GUINT64_FORMAT " bytes, format %u\n", description->size_bytes,
            description->format);
     printf("sha256       %s\n", description->sha256);
@@ -56,6 +67,25 @@ static Brood__SnapshotDescription *describe(GMappedFile *file,
     return is_valid ? contents->description : NULL;
 }
 
+static const struct cli_option blob_options[] = {
+    {"allow-missing-blobs", 0, OPTION_FLAG(&options.allow_missing_blobs),
+     "Continue even if a pushed file that a spec uses is missing or damaged"},
+    {0},
+};
+
+/* Decides whether to continue without a blob. `*error` says why it is missing, and is cleared if
+ * so. */
+static bool accept_missing_blob(GError **error)
+{
+    g_autoptr(GError) cause = g_steal_pointer(error);
+    if (!options.allow_missing_blobs)
+        return error_set(error, ERROR_FAILED,
+                         "%s; to continue without the blob, pass --allow-missing-blobs",
+                         cause->message);
+    fprintf(stderr, "brood: warning: the backup is incomplete: %s\n", cause->message);
+    return true;
+}
+
 static int run_snapshot_inspect(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
@@ -65,6 +95,10 @@ static int run_snapshot_inspect(const struct invocation *call)
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, &error);
     if (description == NULL)
         return command_fail(EXIT_FAILED, "'%s': %s", call->arguments[0], error->message);
+    g_autofree char *blobs = g_strconcat(call->arguments[0], BACKUP_BLOBS_SUFFIX, NULL);
+    if (!backup_blobs_verify(blobs, description, &error) && !accept_missing_blob(&error))
+        return command_fail(EXIT_FAILED, "'%s' is incomplete: %s", call->arguments[0],
+                            error->message);
     print_description(description);
     return EXIT_DONE;
 }
@@ -73,9 +107,10 @@ const struct command snapshot_inspect_command = {
     .name = "snapshot inspect",
     .summary = "Verify and summarise a snapshot file",
     .usage = "FILE [-o json]",
-    .description = "Verifies a snapshot file and summarises its contents.\n\n"
+    .description = "Verifies a snapshot file and the blobs in FILE.blobs, and prints a summary.\n\n"
                    "  brood snapshot inspect brood.snapshot",
     .arguments = {1, 1},
+    .options = {blob_options},
     .api = API_ON_DEMAND,
     .run = run_snapshot_inspect,
 };
@@ -93,8 +128,33 @@ static void on_bytes(const char *bytes, size_t size, void *data)
     if (saving->error == NULL) new_file_write(saving->file, bytes, size, &saving->error);
 }
 
-/* Verifies the download before it replaces an older file, then describes it. */
-static bool check_and_keep(struct saving *saving)
+struct blob_download {
+    struct summed_file *file;
+    GError *error; /* the first one */
+};
+
+static void on_blob_bytes(const char *bytes, size_t size, void *data)
+{
+    struct blob_download *download = data;
+    if (download->error == NULL) summed_file_append(download->file, bytes, size, &download->error);
+}
+
+static bool download_blob(const char *sum, struct summed_file *to, void *api, GError **error)
+{
+    g_autofree char *path = api_path("/v1/blobs/", sum, "/content");
+    struct api_request request = {.method = "GET", .path = path};
+    struct blob_download download = {.file = to};
+    g_auto(api_response) response = {0};
+    api_stream(api, &request, on_blob_bytes, &download, &response);
+    if (download.error == NULL)
+        return response.exit_code == EXIT_DONE ||
+               error_set(error, ERROR_FAILED, "%s", response.error);
+    g_propagate_error(error, download.error);
+    return false;
+}
+
+/* Verifies the download and adds its blobs before it replaces an older file, then describes it. */
+static bool check_and_keep(struct saving *saving, struct api *api, const char *path)
 {
     g_autoptr(GMappedFile) map = new_file_map(saving->file, &saving->error);
     if (map == NULL) return false;
@@ -102,9 +162,15 @@ static bool check_and_keep(struct saving *saving)
     message_autofree Brood__SnapshotDescription *description =
         describe(map, &contents, &saving->error);
     if (description == NULL) return false;
-    bool kept = new_file_keep(g_steal_pointer(&saving->file), &saving->error);
-    if (kept) print_description(description);
-    return kept;
+    g_autofree char *blobs = g_strconcat(path, BACKUP_BLOBS_SUFFIX, NULL);
+    struct blob_source source = {.download = download_blob, .data = api};
+    if (!backup_blobs_copy(blobs, description, &source, &saving->error) &&
+        !accept_missing_blob(&saving->error))
+        return false;
+    if (!new_file_keep(g_steal_pointer(&saving->file), &saving->error)) return false;
+    backup_blobs_trim(blobs, description);
+    print_description(description);
+    return true;
 }
 
 static char *unfinished; /* the partial file, which on_end_signal() removes */
@@ -142,7 +208,7 @@ static int run_snapshot_save(const struct invocation *call)
     if (options.plain_secrets) request.path = "/v1/cluster/snapshot?plain_secrets";
     api_stream(call->api, &request, on_bytes, &saving, &response);
     if (response.exit_code != EXIT_DONE) exit_code = api_fail(&response);
-    else if (saving.error != NULL || !check_and_keep(&saving))
+    else if (saving.error != NULL || !check_and_keep(&saving, call->api, path))
         exit_code = command_fail(EXIT_FAILED, "cannot save '%s': %s", path, saving.error->message);
     new_file_drop(saving.file);
     g_clear_error(&saving.error);
@@ -155,10 +221,11 @@ const struct command snapshot_save_command = {
     .usage = "FILE [-o json]",
     .description = "Saves a consistent snapshot of the cluster's state and prints a summary.\n"
                    "Only the owner can read the file, because specs may contain secrets. An\n"
-                   "existing file is replaced only once the new one is complete.\n\n"
+                   "existing file is replaced only once the new one is complete. Pushed files\n"
+                   "are saved in the directory FILE.blobs; keep it with the file.\n\n"
                    "  brood snapshot save brood.snapshot",
     .arguments = {1, 1},
-    .options = {save_options},
+    .options = {save_options, blob_options},
     .run = run_snapshot_save,
 };
 
@@ -201,8 +268,9 @@ static bool is_empty(const char *path, GError **error)
     return true;
 }
 
-/* Writes the identity file first: without a log, the server cannot be started yet. */
-static bool make_server(const struct snapshot_file_contents *contents, GError **error)
+/* Writes the log last: without it, the server cannot be started yet. */
+static bool make_server(const struct snapshot_file_contents *contents, const char *blobs,
+                        GError **error)
 {
     struct server_identity_options identity = {.data_dir = options.data_dir,
                                                .id = (uint64_t)options.id,
@@ -214,16 +282,21 @@ static bool make_server(const struct snapshot_file_contents *contents, GError **
                                         .http = options.http,
                                         .records = contents->records,
                                         .size = contents->size};
+    g_autofree char *store = g_build_filename(options.data_dir, "blobs", NULL);
+    struct blob_source source = {.folder = blobs};
     return identity_file_begin(&identity, error) &&
+           (backup_blobs_copy(store, contents->description, &source, error) ||
+            accept_missing_blob(error)) &&
            raft_node_restore(options.data_dir, &restore, error);
 }
 
-static bool restore_locked(const struct snapshot_file_contents *contents, GError **error)
+static bool restore_locked(const struct snapshot_file_contents *contents, const char *blobs,
+                           GError **error)
 {
     int lock = raft_directory_lock(options.data_dir, error);
     if (lock < 0) return false;
     bool done = is_empty(options.data_dir, error);
-    if (done && !make_server(contents, error)) {
+    if (done && !make_server(contents, blobs, error)) {
         g_prefix_error(error, "writing to '%s' failed (empty the directory before you try again): ",
                        options.data_dir);
         done = false;
@@ -246,27 +319,33 @@ static void print_valid_tokens(const struct state *state)
 }
 
 /* Decodes the state before writing anything, because it may come from a newer release. */
-static bool restore(GMappedFile *file, GError **error)
+static bool restore(GMappedFile *file, const char *blobs, GError **error)
 {
     struct snapshot_file_contents contents;
     message_autofree Brood__SnapshotDescription *description = describe(file, &contents, error);
     if (description == NULL) return false;
+    if (!options.allow_missing_blobs && !backup_blobs_verify(blobs, description, error))
+        return accept_missing_blob(error);
     struct state *state = snapshot_restore(contents.records, contents.size, error);
-    bool done = state != NULL && restore_locked(&contents, error);
+    bool done = state != NULL && restore_locked(&contents, blobs, error);
     if (done) {
         /* A server refuses to listen beyond loopback without certificates. */
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
+        const char *key = description->n_secrets_keys > 0 ? " --secrets-key-file FILE" : "";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
                ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n"
                "Start it: brood server --id %" G_GINT64_FORMAT
-               " --data-dir %s --http %s --raft %s%s\n"
+               " --data-dir %s --http %s --raft %s%s%s\n"
+               "Add the other options of the old servers, such as those for TLS and backups.\n"
                "Start other servers with empty directories, new ids, and --join %s\n"
                "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
                "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
                "Reconnect or turn off any node that joined after this state was saved.\n",
                options.id, description->revision, description->children, options.id,
-               options.data_dir, options.http, options.raft, tls, options.http);
+               options.data_dir, options.http, options.raft, tls, key, options.http);
+        if (description->n_secrets_keys > 0)
+            print_keys("The key file must contain these secrets keys: ", description);
         print_valid_tokens(state);
     }
     state_free(state);
@@ -289,7 +368,8 @@ static int run_snapshot_restore(const struct invocation *call)
     if (!check_options(&error)) return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
-    if (restore(file, &error)) return EXIT_DONE;
+    g_autofree char *blobs = g_strconcat(call->arguments[0], BACKUP_BLOBS_SUFFIX, NULL);
+    if (restore(file, blobs, &error)) return EXIT_DONE;
     return command_fail(EXIT_FAILED, "cannot restore '%s': %s", call->arguments[0], error->message);
 }
 
@@ -298,12 +378,13 @@ const struct command snapshot_restore_command = {
     .summary = "Create a server's data directory from a snapshot",
     .usage = "FILE --data-dir DIR --id N --http HOST:PORT --raft HOST:PORT",
     .description = "Creates a server's data directory from a snapshot. That server starts as the\n"
-                   "only member of its cluster. Existing data is never overwritten.\n\n"
+                   "only member of its cluster. Existing data is never overwritten. Pushed files\n"
+                   "are restored from the directory FILE.blobs.\n\n"
                    "  brood snapshot restore brood.snapshot --data-dir /var/lib/brood --id 1 \\\n"
                    "    --http 10.0.0.1:4700 --raft 10.0.0.1:4701\n\n"
                    "See docs/guides/recovery.md for the whole procedure.",
     .arguments = {1, 1},
-    .options = {restore_options},
+    .options = {restore_options, blob_options},
     .api = API_NONE,
     .run = run_snapshot_restore,
 };

@@ -1,6 +1,8 @@
 # server: the program `brood server`: its settings, how it enters and leaves its cluster, the order of its parts.
 noinst_LIBRARIES += controlplane/server/libserver.a
 controlplane_server_libserver_a_SOURCES = \
+	controlplane/server/backup_blobs.c controlplane/server/backup_blobs.h \
+	controlplane/server/backups.c controlplane/server/backups.h \
 	controlplane/server/cluster_client.c controlplane/server/cluster_client.h \
 	controlplane/server/config.c controlplane/server/config.h \
 	controlplane/server/first_start.c controlplane/server/first_start.h \

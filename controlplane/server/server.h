@@ -6,9 +6,9 @@
 #ifndef BROOD_SERVER_SERVER_H
 #define BROOD_SERVER_SERVER_H
 
-#include "controlplane/backups.h"
 #include "controlplane/controlplane.h"
 #include "controlplane/peers/peer_options.h"
+#include "controlplane/server/backups.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stdint.h>

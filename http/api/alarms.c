@@ -53,7 +53,8 @@ static const struct {
     {"secrets_keys_differ", "give all servers the same --secrets-key-file, and restart them"},
     {"blobs_missing", "free up space on the server's disk, or push the files again; 'brood blobs "
                       "--missing' lists the missing files"},
-    {"snapshot_failed", "check the --snapshot-dir directory and its disk"},
+    {"snapshot_failed", "check the --snapshot-dir directory and its disk; if a blob is missing or "
+                        "damaged, push it again"},
     {"no_leader", "start the other servers; a majority must be able to reach each other"},
     {"leader_silent", "check the network between the servers"},
     {"catching_up",
@@ -555,6 +556,17 @@ static void of_slow_flushes(const struct alarms *warnings, const struct state *s
     }
 }
 
+static void of_foreign_backups(const struct alarms *warnings)
+{
+    const struct backup_survey *found = &warnings->thread->status.backups.found;
+    if (found->foreign == 0) return;
+    raise_alarm(warnings, "foreign_backups",
+                "--snapshot-dir has backups of another cluster or era (%u, the newest is %s). They "
+                "are never deleted automatically. If this cluster has lost its data, restore one; "
+                "otherwise move or delete them when they are no longer needed",
+                found->foreign, found->newest_foreign);
+}
+
 void warnings_each(struct http_thread *thread, const struct state *state,
                    const Brood__Token *viewer, const Brood__Tolerance *tolerance,
                    alarm_function *each, void *data)
@@ -588,6 +600,7 @@ void warnings_each(struct http_thread *thread, const struct state *state,
     of_slow_flushes(&warnings, state);
     of_tokens(&warnings, state, viewer);
     of_loopback_nodes(&warnings, state);
+    of_foreign_backups(&warnings);
     of_foreign_agents(&warnings, false); /* a stranger must not be able to raise an alarm */
     g_autofree char *ignored = controlplane_describe_ignored_lease(thread->plane, state);
     if (ignored != NULL) raise_alarm(&warnings, "lease_option_ignored", "%s", ignored);

@@ -283,7 +283,7 @@ Brood__Caller gate_caller(struct request *request)
     return message;
 }
 
-/* Audited are requests that change something or reach a child, and snapshots. The agents' renewals
+/* Audited are requests that change something or reach a child, and backups. The agents' renewals
  * and reports are not, because the events record their effects. */
 static bool is_audited(const struct request *request)
 {

@@ -182,8 +182,11 @@ struct snapshot *snapshot_take(const struct state *state)
     /* A record follows those that it refers to. */
     snapshot->header = keep(snapshot, KIND(HEADER), header_new(state), message_free);
     for (const Brood__Blob *blob = state_next_blob(state, NULL); blob != NULL;
-         blob = state_next_blob(state, blob->sha256))
-        keep(snapshot, KIND(BLOB), message_copy(&blob->base), message_free);
+         blob = state_next_blob(state, blob->sha256)) {
+        Brood__Blob *copy = keep(snapshot, KIND(BLOB), message_copy(&blob->base), message_free);
+        /* For snapshot_describe. It is not serialised, because `has_used` stays false. */
+        copy->used = state_uses_blob(state, blob->sha256);
+    }
     EACH_SUPERVISOR (each, state, NULL)
         keep(snapshot, KIND(SUPERVISOR), supervisor_ref(each), (GDestroyNotify)supervisor_unref);
     EACH_TOKEN (token, state)
@@ -534,7 +537,8 @@ GByteArray *snapshot_serialise(const struct snapshot *snapshot)
     return bytes;
 }
 
-void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin)
+const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
+                                                    const struct snapshot_origin *origin)
 {
     Brood__SnapshotDescription *saved = message_new(&brood__snapshot_description__descriptor);
     saved->version = g_strdup(origin->version);
@@ -549,6 +553,14 @@ void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *
         saved->supervisors += entry->kind == KIND(SUPERVISOR);
         saved->nodes += entry->kind == KIND(NODE);
         saved->names += entry->kind == KIND(NAME);
+        if (entry->kind != KIND(BLOB)) continue;
+        Brood__Blob blob = *(const Brood__Blob *)entry->record;
+        blob.has_used = true;
+        saved->blobs = g_renew(Brood__Blob *, saved->blobs, saved->n_blobs + 1);
+        saved->blobs[saved->n_blobs++] = message_copy(&blob.base);
     }
+    saved->secrets_keys = g_strdupv(snapshot->header->secrets_keys);
+    saved->n_secrets_keys = snapshot->header->n_secrets_keys;
     snapshot->header->saved = saved;
+    return saved;
 }

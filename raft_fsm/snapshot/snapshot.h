@@ -32,8 +32,9 @@ struct snapshot_origin {
     uint64_t at_ms; /* since 1970 */
 };
 /* Adds a summary to the header, for a snapshot file (snapshot_file.h). After this, equal states no
- * longer give equal bytes. Call it at most once. */
-void snapshot_describe(struct snapshot *snapshot, const struct snapshot_origin *origin);
+ * longer give equal bytes. Call it at most once. The result is borrowed from the snapshot. */
+const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
+                                                    const struct snapshot_origin *origin);
 
 /* A new state, or NULL with an error that says at which byte and what was wrong, or that its format
  * (format.h) is too old or too new for this release. The latter is ERROR_TOO_NEW. */

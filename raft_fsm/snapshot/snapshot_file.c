@@ -4,6 +4,7 @@
 #include "lib/base/hex.h"
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/artifact.h"
 #include <gnutls/crypto.h>
 #include <string.h>
 
@@ -27,6 +28,7 @@ static gnutls_hash_hd_t checksum_new(void)
 
 struct snapshot_file {
     struct snapshot *snapshot;
+    const Brood__SnapshotDescription *description;
     struct snapshot_place place;
     gnutls_hash_hd_t checksum;
     bool begun, over;
@@ -36,10 +38,15 @@ struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
                                         const struct snapshot_origin *origin)
 {
     struct snapshot_file *file = g_new0(struct snapshot_file, 1);
-    snapshot_describe(snapshot, origin);
+    file->description = snapshot_describe(snapshot, origin);
     file->snapshot = snapshot;
     file->checksum = checksum_new();
     return file;
+}
+
+const Brood__SnapshotDescription *snapshot_file_description(const struct snapshot_file *file)
+{
+    return file->description;
 }
 
 bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough)
@@ -130,6 +137,11 @@ static Brood__SnapshotDescription *read_description(const uint8_t *records, size
     message_autofree Brood__SnapshotRecord *first = brood__snapshot_record__unpack(
         NULL, (size_t)little_endian_get(records, LENGTH_BYTES), records + LENGTH_BYTES);
     if (first == NULL || first->kind_case != BROOD__SNAPSHOT_RECORD__KIND_HEADER) return NULL;
+    const Brood__SnapshotDescription *saved = first->header->saved;
+    for (size_t i = 0; saved != NULL && i < saved->n_blobs; i++) {
+        const char *sum = saved->blobs[i]->sha256; /* will be used as a file name */
+        if (sum == NULL || !sha256_is_valid(sum)) return NULL;
+    }
     return g_steal_pointer(&first->header->saved);
 }
 

@@ -13,6 +13,8 @@ struct snapshot_file;
 /* Takes ownership of the snapshot. */
 struct snapshot_file *snapshot_file_new(struct snapshot *snapshot,
                                         const struct snapshot_origin *origin);
+/* Borrowed from the file. */
+const Brood__SnapshotDescription *snapshot_file_description(const struct snapshot_file *file);
 /* Appends the next part, of about `enough` bytes. Returns false after the last part. */
 bool snapshot_file_write(struct snapshot_file *file, GByteArray *bytes, size_t enough);
 /* Accepts NULL. */

@@ -73,11 +73,4 @@ tests_unit_controlplane_test_peer_credentials_LDADD = $(CONTROLPLANE_LIBS) $(CHE
 check_PROGRAMS += tests/unit/controlplane/test_membership
 tests_unit_controlplane_test_membership_SOURCES = tests/unit/controlplane/test_membership.c
 tests_unit_controlplane_test_membership_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/controlplane/test_backup_files
-tests_unit_controlplane_test_backup_files_SOURCES = tests/unit/controlplane/test_backup_files.c
-tests_unit_controlplane_test_backup_files_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/controlplane/test_backups
-tests_unit_controlplane_test_backups_SOURCES = tests/unit/controlplane/test_backups.c
-tests_unit_controlplane_test_backups_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=new_file_keep
-tests_unit_controlplane_test_backups_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
 endif

@@ -31,7 +31,7 @@ ALLOWED = {
         GET problems""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
     "metrics read operate admin": "GET /metrics",
-    "backup admin": "GET cluster/snapshot",
+    "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
@@ -69,7 +69,7 @@ ALLOWED = {
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
         POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
         GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
-        DELETE blobs/{sha256}, POST secrets/reseal, GET blobs/{sha256}/content""",
+        DELETE blobs/{sha256}, POST secrets/reseal""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
         "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}"

@@ -202,11 +202,14 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
     cluster.put(SLEEP | {"name": "db", "secrets": {"A": "sealed-value"}}, wait=None)
     old = cluster.child("db")["spec"]["secrets"]["A"]["sealed_with"]
     file = os.path.join(cluster.directory, "backup")
-    expect_equal(cluster.run("snapshot", "save", file).returncode, 0, "exit code of snapshot save")
+    saved = cluster.run("snapshot", "save", file)
+    expect(saved.returncode == 0 and f"secrets keys {old}\n" in saved.stdout, f"save: {saved}")
     expect_equal(holders(cluster, "sealed-value"), [], "files with the plain value")
     server = extra_server(cluster, "next", 1, [1])
     agent = Agent(cluster, "m1", os.path.join(cluster.data, "agent-m1"), server.http)
-    expect_equal(restore(cluster, file, server).returncode, 0, "exit code of snapshot restore")
+    restored = restore(cluster, file, server)
+    expect_equal(restored.returncode, 0, "exit code of snapshot restore")
+    expect(old in restored.stdout and "--secrets-key-file" in restored.stdout, f"{restored}")
 
     def resealed():
         status, report = server.api("POST", "/v1/secrets/reseal")

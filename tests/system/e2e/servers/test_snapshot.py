@@ -1,7 +1,10 @@
-"""Snapshot files: saving during writes, inspecting, and rejecting a corrupt file."""
+"""Snapshot files: saving during writes, inspecting, corrupt files, blobs and owners."""
 
+import hashlib
 import json
 import os
+import pathlib
+import shutil
 import signal
 import stat
 import subprocess
@@ -14,6 +17,7 @@ from tests.lib.harness import expect, expect_equal, wait_until
 from tests.system.e2e.servers.test_bootstrap import FirstServers, wait_one_cluster
 from tests.system.e2e.servers.test_disk_failures import SmallDisk
 from tests.system.e2e.servers.test_membership import cluster_of, wait_leader
+from tests.system.e2e.servers.test_restore import restore
 
 NOWHERE = {"command": ["/bin/true"], "placement": {"require": ["planet == mars"]}}
 
@@ -236,3 +240,104 @@ def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluste
             )
         finally:
             disk.unmount()
+
+
+# ---------------------------------------------------------------- blobs and owners
+
+PROGRAM = b"program " * 100_000  # more than one piece of a copy
+
+
+def add_blob(server, content, used=True):
+    blob = hashlib.sha256(content).hexdigest()
+    wait_until("a push", lambda: server.api("PUT", f"/v1/blobs/{blob}", content)[1])
+    if used:
+        spec = dict(NOWHERE, artifacts=[{"blob": blob, "to": "file"}])
+        wait_until("a child uses it", lambda: server.api("PUT", "/v1/children/app", spec)[1])
+    return blob
+
+
+def lose_disk(server):
+    server.end()
+    shutil.rmtree(server.directory)
+
+
+def wait_blob(server, blob, content):
+    wait_until("it has the blob", lambda: server.get(f"/v1/blobs/{blob}/content").body == content)
+
+
+@pytest.mark.cluster(servers=1, agents=0, kind=Cluster)
+def test_a_saved_backup_has_its_blobs_and_an_incomplete_one_is_refused(cluster):
+    server, file = cluster.server(1), path_of(cluster, "kept")
+    blobs = pathlib.Path(file + ".blobs")
+    blob, spare = add_blob(server, PROGRAM), add_blob(server, b"spare", used=False)
+    listed = {each["sha256"]: each["used"] for each in save(cluster, "kept")["blobs"]}
+    expect_equal(listed, {blob: True, spare: False}, "the listed blobs")
+    expect_equal(set(os.listdir(blobs)), {blob, spare}, "the saved blobs")
+    cluster.api("DELETE", f"/v1/blobs/{spare}", None, (204,))
+    (blobs / blob).write_bytes(b"damaged")
+    save(cluster, "kept")
+    expect_equal(os.listdir(blobs), [blob], "the blobs after a second save")
+
+    def expect_refused(done):
+        expect(done.returncode == 1 and blob in done.stderr, f"without the blob: {done}")
+
+    partial = path_of(cluster, "partial")
+    os.unlink(f"{server.directory}/blobs/{blob}")
+    expect_refused(cluster.run("snapshot", "save", partial))
+    expect(not os.path.exists(partial), "an incomplete backup was saved")
+    forced = cluster.run("snapshot", "save", partial, "--allow-missing-blobs")
+    expect(forced.returncode == 0 and "incomplete" in forced.stderr, f"a forced save: {forced}")
+    expect_refused(cluster.run("snapshot", "inspect", partial))
+    lose_disk(server)
+    pathlib.Path(partial + ".blobs", blob).write_bytes(b"damaged")
+    expect_refused(restore(cluster, partial, server))
+    forced = restore(cluster, partial, server, "--allow-missing-blobs")
+    expect_equal(forced.returncode, 0, f"a forced restore: {forced}")
+    expect_equal(os.listdir(f"{server.directory}/blobs"), [], "restored blobs that are damaged")
+
+    lose_disk(server)
+    expect_equal(restore(cluster, file, server).returncode, 0, "exit code of snapshot restore")
+    cluster.start()
+    wait_blob(server, blob, PROGRAM)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
+def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cluster):
+    folder = pathlib.Path(path_of(cluster, "copies"))
+    folder.mkdir()
+
+    def expect_spared(foreign):
+        own = wait_until("it saves a backup", lambda: set(copies_in(folder)) - foreign)
+        wait_until("it prunes that backup", lambda: not own & set(copies_in(folder)))
+        expect(foreign <= set(copies_in(folder)), "foreign backups were deleted")
+        warnings = wait_until("it responds", lambda: cluster_of(server))["warnings"]
+        (detail,) = (each["detail"] for each in warnings if each["code"] == "foreign_backups")
+        expect(f"({len(foreign)}, " in detail, f"the warning counts them: {detail}")
+
+    with FirstServers(cluster, "copied", count=1) as (server,):
+        server.flags = ["--snapshot-dir", str(folder), "--snapshot-every", "1s", "--keep", "2"]
+        blob = add_blob(server.start(), PROGRAM)
+
+        def copies():
+            return [folder / f"{name}.blobs" / blob for name in copies_in(folder)]
+
+        wait_until("backups share the blob", lambda: any(c.stat().st_nlink > 1 for c in copies()))
+        os.unlink(f"{server.directory}/blobs/{blob}")
+        wait_until("the shared copy is damaged", lambda: copies()[-1].write_bytes(b"damaged"))
+        wait_until("an alarm", lambda: blob in alarms_of(server).get("snapshot_failed", ""))
+        wait_until("incomplete backups replace nothing", lambda: len(copies()) > 3)
+        add_blob(server, PROGRAM)
+        wait_until("pruning resumes", lambda: len(copies()) == 2 and not alarms_of(server))
+
+        lose_disk(server)
+        real = copies_in(folder)
+        server.start()
+        expect_spared(set(real))
+
+        lose_disk(server)
+        earlier = set(copies_in(folder))
+        restored = restore(cluster, folder / real[-1], server)
+        expect_equal(restored.returncode, 0, f"snapshot restore: {restored}")
+        wait_blob(server.start(), blob, PROGRAM)
+        expect_spared(earlier)

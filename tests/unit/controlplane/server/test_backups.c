@@ -1,7 +1,7 @@
 /* test_backups.c — the status of backups while their disk hangs or pruning fails. The control
  * plane is a fake. */
-#include "controlplane/backups.h"
 #include "controlplane/controlplane.h"
+#include "controlplane/server/backups.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
@@ -47,7 +47,7 @@ START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
 {
     g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
     const struct backup_options options = {
-        .folder = folder, .every_ms = 1000, .keep = 1, .version = "1"};
+        .folder = folder, .data_dir = folder, .every_ms = 1000, .keep = 1, .version = "1"};
     struct controlplane plane = {0};
     uv_loop_t loop;
     state = state_new();
@@ -60,7 +60,8 @@ START_TEST(a_disk_that_hangs_is_reported_until_a_backup_is_stored)
               strstr(published.error, "' has not responded") != NULL);
     g_mutex_unlock(&disk);
     /* Until the next backup is not due yet, so that no job is left running. */
-    while (published.error[0] != '\0' || clock_wall_ms() - published.newest_ms >= options.every_ms)
+    while (published.error[0] != '\0' ||
+           clock_wall_ms() - published.found.newest_ms >= options.every_ms)
         uv_run(&loop, UV_RUN_ONCE);
     backups_close(backups);
     uv_run(&loop, UV_RUN_DEFAULT);
@@ -74,23 +75,24 @@ END_TEST
 START_TEST(a_failure_to_prune_is_not_a_failed_backup)
 {
     g_autofree char *folder = g_dir_make_tmp("brood-backups-XXXXXX", NULL);
-    g_autofree char *old = g_build_filename(folder, "brood-20200101T000000Z.snapshot", NULL);
+    g_autofree char *old = g_build_filename(folder, "brood--era1-20200101T000000Z.snapshot", NULL);
     const struct backup_options options = {
-        .folder = folder, .every_ms = 3600000, .keep = 1, .version = "1"};
+        .folder = folder, .data_dir = folder, .every_ms = 3600000, .keep = 1, .version = "1"};
     struct controlplane plane = {0};
     uv_loop_t loop;
-    uint64_t stored_ms, start_ms = clock_wall_ms();
+    struct backup_survey stored;
+    uint64_t start_ms = clock_wall_ms();
     state = state_new();
     published = (struct backup_status){0};
     ck_assert_int_eq(g_mkdir(old, 0700), 0); /* unlink fails on a directory, even for root */
     ck_assert_int_eq(uv_loop_init(&loop), 0);
     struct backups *backups = backups_open(&loop, &plane, 1, &options);
-    while (published.newest_ms < start_ms)
+    while (published.found.newest_ms < start_ms)
         uv_run(&loop, UV_RUN_ONCE);
     ck_assert_str_eq(published.error, ""); /* an error here would cause another backup */
     ck_assert(strstr(published.prune_error, old) != NULL);
-    ck_assert(backups_find_newest(folder, &stored_ms, NULL));
-    ck_assert_uint_eq(stored_ms / 1000, published.newest_ms / 1000);
+    ck_assert(backups_survey(folder, "-era1", &stored, NULL)); /* the cluster id is empty */
+    ck_assert_uint_eq(stored.newest_ms / 1000, published.found.newest_ms / 1000);
     backups_close(backups);
     uv_run(&loop, UV_RUN_DEFAULT);
     backups_free(backups);

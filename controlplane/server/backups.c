@@ -1,13 +1,16 @@
-#include "controlplane/backups.h"
+#include "controlplane/server/backups.h"
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/disk_reserve.h"
+#include "controlplane/server/backup_blobs.h"
 #include "lib/base/clock.h"
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/folder.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/threads/job_pool.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
+#include "raft_fsm/store/era.h"
 
 #include <errno.h>
 #include <glib/gstdio.h>
@@ -20,22 +23,22 @@
 #define PIECE_BYTES ((size_t)1024 * 1024)
 #define LEFT_BEHIND_S 3600
 #define POLL_MS 500
-#define RETRY_MS 60000 /* after a backup has failed */
+#define RETRY_MS 60000 /* after a backup has failed, and between checks for foreign backups */
 #define SLOW_MS 60000  /* a disk that takes longer counts as an error */
 
-/* A job may outlive its owner. */
+/* A job may outlive `backups`. */
 struct job {
-    struct backups *owner;
-    gint cancelled; /* atomic */
+    struct backups *backups;
+    gint cancelled, progressed; /* atomic */
     struct backup_options options;
-    char *folder;
-    bool stores;                /* false: only find the newest backup */
+    char *folder, *owner, *server_blobs;
+    bool stores;                /* false: only survey the directory */
     struct snapshot_file *copy; /* the thread frees it: as many records as there are children */
     uint64_t at_ms;
     /* Results, valid once the job has finished: */
-    uint64_t newest_ms;
+    struct backup_survey found;
     GError *error;
-    GError *prune_error; /* the backup was written, but old ones could not be deleted */
+    GError *prune_error; /* the backup was written, but old ones were not deleted */
 };
 
 struct backups {
@@ -44,51 +47,100 @@ struct backups {
     struct backup_options options;
     uv_timer_t timer;
     struct job_pool *pool;
-    struct job *job;               /* in progress, or NULL */
-    uint64_t job_since_ms;         /* by the loop's clock */
-    bool listed;                   /* newest_ms is known for this leadership */
-    uint64_t newest_ms, failed_ms; /* since 1970; 0: never */
+    struct job *job;      /* in progress, or NULL */
+    uint64_t progress_ms; /* when a job last started or made progress, by the loop's clock */
+    bool listed;          /* `found` is known for this leadership */
+    struct backup_survey found;
+    uint64_t failed_ms; /* since 1970; 0: never */
     struct backup_status published;
 };
 
 /* ------------------------------------------------------------------ the files */
 
-static char *name_of(uint64_t at_ms)
+static char *path_of(const char *folder, const char *owner, uint64_t at_ms)
 {
     g_autoptr(GDateTime) at = g_date_time_new_from_unix_utc((gint64)(at_ms / 1000));
-    return g_date_time_format(at, PREFIX "%Y%m%dT%H%M%SZ" SUFFIX);
+    g_autofree char *text = g_date_time_format(at, "%Y%m%dT%H%M%SZ");
+    return g_strdup_printf("%s/" PREFIX "%s-%s" SUFFIX, folder, owner, text);
+}
+
+static bool is_owned(const char *name, const char *owner)
+{
+    g_autofree char *prefix = g_strconcat(PREFIX, owner, "-", NULL);
+    return g_str_has_prefix(name, prefix);
 }
 
 /* Returns 0 if `name` is not the name of a backup. */
 static uint64_t time_of(const char *name)
 {
     if (!g_str_has_prefix(name, PREFIX) || !g_str_has_suffix(name, SUFFIX)) return 0;
-    size_t size = strlen(name) - strlen(PREFIX) - strlen(SUFFIX);
-    g_autofree char *text = g_strndup(name + strlen(PREFIX), size);
+    const char *start = strrchr(name, '-') + 1;
+    g_autofree char *text = g_strndup(start, strlen(start) - strlen(SUFFIX));
     g_autoptr(GDateTime) at = g_date_time_new_from_iso8601(text, NULL);
     return at == NULL ? 0 : (uint64_t)g_date_time_to_unix(at) * 1000;
 }
 
-/* The names of the backups, oldest first; NULL if the directory cannot be read. */
-static GPtrArray *list(const char *folder, GError **error)
+bool backups_survey(const char *folder, const char *owner, struct backup_survey *survey,
+                    GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(folder, 0, error);
-    if (directory == NULL) return NULL;
-    GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
-    const char *name;
-    while ((name = g_dir_read_name(directory)) != NULL)
-        if (time_of(name) != 0) g_ptr_array_add(names, g_strdup(name));
-    g_ptr_array_sort(names, compare_strings);
-    return names;
-}
-
-bool backups_find_newest(const char *folder, uint64_t *at_ms, GError **error)
-{
-    g_autoptr(GPtrArray) names = list(folder, error);
-    if (names == NULL) return false;
-    *at_ms = names->len == 0 ? 0 : time_of(g_ptr_array_index(names, names->len - 1));
+    *survey = (struct backup_survey){0};
+    if (directory == NULL) return false;
+    for (const char *name; (name = g_dir_read_name(directory)) != NULL;) {
+        uint64_t at_ms = time_of(name);
+        if (is_owned(name, owner)) {
+            survey->newest_ms = MAX(survey->newest_ms, at_ms);
+        } else if (at_ms != 0 && g_str_is_ascii(name)) {
+            survey->foreign++;
+            if (at_ms > time_of(survey->newest_foreign))
+                g_strlcpy(survey->newest_foreign, name, sizeof survey->newest_foreign);
+        }
+    }
     return true;
 }
+
+static void remove_if_orphaned(const char *blobs)
+{
+    g_autofree char *snapshot = g_strndup(blobs, strlen(blobs) - strlen(BACKUP_BLOBS_SUFFIX));
+    if (access(snapshot, F_OK) != 0 && errno == ENOENT) folder_remove(blobs, NULL);
+}
+
+/* Deletes a partial snapshot, or blobs without a snapshot, once no server can still be writing. */
+static void remove_if_left_behind(const char *path, const char *name)
+{
+    GStatBuf status;
+    if (g_stat(path, &status) != 0) return;
+    if (ABS(g_get_real_time() / G_USEC_PER_SEC - status.st_mtime) < LEFT_BEHIND_S) return;
+    if (strstr(name, SUFFIX NEW_FILE_MARK) != NULL) unlink(path);
+    if (g_str_has_suffix(name, SUFFIX BACKUP_BLOBS_SUFFIX)) remove_if_orphaned(path);
+}
+
+bool backups_prune(const char *folder, const char *owner, uint64_t at_ms, unsigned keep,
+                   GError **error)
+{
+    g_autofree char *newest = path_of(folder, owner, at_ms);
+    g_autoptr(GPtrArray) paths = g_ptr_array_new_with_free_func(g_free);
+    g_autoptr(GDir) directory = g_dir_open(folder, 0, error);
+    if (directory == NULL) return false;
+    for (const char *name; (name = g_dir_read_name(directory)) != NULL;) {
+        if (!is_owned(name, owner)) continue;
+        g_autofree char *path = g_strconcat(folder, "/", name, NULL);
+        if (time_of(name) != 0) g_ptr_array_add(paths, g_steal_pointer(&path));
+        else remove_if_left_behind(path, name);
+    }
+    g_ptr_array_sort(paths, compare_strings);
+    while (paths->len > keep) {
+        guint last = paths->len - 1;
+        guint next = strcmp(paths->pdata[last], newest) > 0 ? last : 0;
+        g_autofree char *path = g_ptr_array_steal_index(paths, next);
+        g_autofree char *blobs = g_strconcat(path, BACKUP_BLOBS_SUFFIX, NULL);
+        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
+        if (!folder_remove(blobs, error)) return false;
+    }
+    return true;
+}
+
+/* ------------------------------------------------------------------ the job */
 
 /* The server's own log may be on the same disk. */
 static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
@@ -103,73 +155,55 @@ static bool check_room(const char *folder, int64_t disk_reserve, GError **error)
                      (double)free_bytes / 1048576.0, (double)reserve / 1048576.0);
 }
 
-/* Stores the backup for `at_ms`, leaving at least disk_reserve_bytes free. Fails as soon as
- * `*cancelled` is set (atomically). */
-static bool add_file(const char *folder, uint64_t at_ms, struct snapshot_file *copy,
-                     int64_t disk_reserve, const gint *cancelled, GError **error)
+static bool may_continue(void *data, GError **error)
 {
-    g_autofree char *name = name_of(at_ms);
-    g_autofree char *path = g_build_filename(folder, name, NULL);
+    struct job *job = data;
+    g_atomic_int_set(&job->progressed, 1);
+    if (g_atomic_int_get(&job->cancelled))
+        return error_set(error, ERROR_FAILED, "the server is stopping");
+    return check_room(job->folder, job->options.disk_reserve, error);
+}
+
+/* The state is worth saving even without a blob, but such a backup must not replace older ones. */
+static void store_blobs(struct job *job, const char *blobs)
+{
+    g_autofree char *newest = path_of(job->folder, job->owner, job->found.newest_ms);
+    g_autofree char *earlier = g_strconcat(newest, BACKUP_BLOBS_SUFFIX, NULL);
+    struct blob_source source = {
+        .folder = job->server_blobs, .earlier = earlier, .may_continue = may_continue, .data = job};
+    if (!backup_blobs_copy(blobs, snapshot_file_description(job->copy), &source, &job->prune_error))
+        g_prefix_error(&job->prune_error, "the newest backup is incomplete: ");
+}
+
+/* The snapshot gets its name last, so that an interrupted backup is never taken for a whole one. */
+static bool store(struct job *job, GError **error)
+{
+    g_autofree char *path = path_of(job->folder, job->owner, job->at_ms);
+    g_autofree char *blobs = g_strconcat(path, BACKUP_BLOBS_SUFFIX, NULL);
     g_autoptr(GByteArray) piece = g_byte_array_new();
     struct new_file *file = new_file_open(path, error);
     bool good = file != NULL, more = true;
     while (good && more) {
         g_byte_array_set_size(piece, 0);
-        more = snapshot_file_write(copy, piece, PIECE_BYTES);
-        good = check_room(folder, disk_reserve, error) &&
-               new_file_write(file, piece->data, piece->len, error);
-        if (good && g_atomic_int_get(cancelled)) {
-            error_set(error, ERROR_FAILED, "the server is stopping");
-            good = false;
-        }
+        more = snapshot_file_write(job->copy, piece, PIECE_BYTES);
+        good = may_continue(job, error) && new_file_write(file, piece->data, piece->len, error);
     }
-    if (good) return new_file_keep(file, error);
+    if (good) store_blobs(job, blobs);
+    good = good && may_continue(job, error) && new_file_keep(g_steal_pointer(&file), error);
     new_file_drop(file);
-    return false;
+    if (!good) remove_if_orphaned(blobs); /* the next attempt may need the space */
+    return good;
 }
-
-static void remove_left_behind(const char *folder)
-{
-    g_autoptr(GDir) directory = g_dir_open(folder, 0, NULL);
-    gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
-    const char *name;
-    while (directory != NULL && (name = g_dir_read_name(directory)) != NULL) {
-        GStatBuf status;
-        bool part = g_str_has_prefix(name, PREFIX) && strstr(name, SUFFIX NEW_FILE_MARK) != NULL;
-        g_autofree char *path = g_build_filename(folder, name, NULL);
-        if (!part || g_stat(path, &status) != 0) continue;
-        if (ABS(now_s - status.st_mtime) >= LEFT_BEHIND_S) unlink(path);
-    }
-}
-
-bool backups_prune(const char *folder, uint64_t at_ms, unsigned keep, GError **error)
-{
-    g_autofree char *newest = name_of(at_ms);
-    g_autoptr(GPtrArray) names = list(folder, error);
-    if (names == NULL) return false;
-    while (names->len > keep) {
-        guint last = names->len - 1;
-        guint next = strcmp(g_ptr_array_index(names, last), newest) > 0 ? last : 0;
-        g_autofree char *path = g_build_filename(folder, g_ptr_array_index(names, next), NULL);
-        if (unlink(path) != 0 && errno != ENOENT) return fail_errno(error, "remove", path);
-        g_ptr_array_remove_index(names, next);
-    }
-    remove_left_behind(folder);
-    return true;
-}
-
-/* ------------------------------------------------------------------ the job */
 
 static void job_run(void *data)
 {
     struct job *job = data;
-    bool good = backups_find_newest(job->folder, &job->newest_ms, &job->error);
-    if (good && job->stores) {
-        good = add_file(job->folder, job->at_ms, job->copy, job->options.disk_reserve,
-                        &job->cancelled, &job->error);
-        if (good) job->newest_ms = job->at_ms;
-        /* Prune only after the new backup is complete. */
-        if (good) backups_prune(job->folder, job->at_ms, job->options.keep, &job->prune_error);
+    if (backups_survey(job->folder, job->owner, &job->found, &job->error) && job->stores &&
+        store(job, &job->error)) {
+        job->found.newest_ms = job->at_ms;
+        if (job->prune_error == NULL)
+            backups_prune(job->folder, job->owner, job->at_ms, job->options.keep,
+                          &job->prune_error);
     }
     g_clear_pointer(&job->copy, snapshot_file_free);
 }
@@ -178,15 +212,19 @@ static void on_job_done(void *data, bool abandoned);
 
 static void job_start(struct backups *backups, struct snapshot_file *copy)
 {
+    const struct state *state = shared_state_peek(backups->plane->state);
     struct job *job = g_new0(struct job, 1);
-    job->owner = backups;
+    job->backups = backups;
     job->options = backups->options;
     job->folder = g_strdup(backups->options.folder);
+    job->owner = g_strdup_printf("%s-era%" G_GUINT64_FORMAT, state_settings(state).cluster_id,
+                                 state_era(state).number);
+    job->server_blobs = g_build_filename(backups->options.data_dir, "blobs", NULL);
     job->copy = copy;
     job->stores = copy != NULL;
     job->at_ms = clock_wall_ms();
     backups->job = job;
-    backups->job_since_ms = uv_now(backups->timer.loop);
+    backups->progress_ms = uv_now(backups->timer.loop);
     job_pool_submit(backups->pool, job_run, on_job_done, job);
 }
 
@@ -200,7 +238,7 @@ static void publish(struct backups *backups, const char *error)
     else if (error[0] == '\0' && published->error[0] != '\0')
         g_message("backups are being written to '%s' again", backups->options.folder);
     g_strlcpy(published->error, error, sizeof published->error);
-    published->newest_ms = backups->listed ? backups->newest_ms : 0;
+    published->found = backups->listed ? backups->found : (struct backup_survey){0};
     server_status_set_backups(backups->plane->status, published);
 }
 
@@ -225,7 +263,7 @@ static void job_finish(struct backups *backups)
     } else {
         backups->failed_ms = clock_wall_ms();
     }
-    backups->newest_ms = job->newest_ms;
+    backups->found = job->found;
     /* A successful listing does not clear a failure; only a stored backup does. */
     if (job->error != NULL || job->stores || backups->published.error[0] == '\0')
         publish(backups, job->error != NULL ? job->error->message : "");
@@ -242,7 +280,9 @@ static void publish_if_slow(struct backups *backups)
 {
     uint64_t limit_ms = MIN(SLOW_MS, backups->options.every_ms);
     char error[sizeof backups->published.error];
-    if (uv_now(backups->timer.loop) - backups->job_since_ms < limit_ms) return;
+    if (g_atomic_int_compare_and_exchange(&backups->job->progressed, 1, 0))
+        backups->progress_ms = uv_now(backups->timer.loop);
+    if (uv_now(backups->timer.loop) - backups->progress_ms < limit_ms) return;
     g_snprintf(error, sizeof error,
                "the disk of '%s' has not responded for more than %g s; it is hung or too slow",
                backups->options.folder, (double)limit_ms / 1000);
@@ -266,8 +306,7 @@ static void on_tick(uv_timer_t *timer)
         backups->listed = false;
         record_prune_result(backups, NULL);
         backups->failed_ms = 0;
-        if (backups->published.error[0] != '\0' || backups->published.newest_ms != 0)
-            publish(backups, "");
+        publish(backups, "");
         return;
     }
     if (backups->job != NULL) {
@@ -279,8 +318,11 @@ static void on_tick(uv_timer_t *timer)
     if (!backups->listed) {
         job_start(backups, NULL);
     } else if (backups->published.error[0] != '\0' ||
-               is_over(backups->newest_ms, backups->options.every_ms)) {
+               is_over(backups->found.newest_ms, backups->options.every_ms)) {
         job_start(backups, new_snapshot(backups));
+    } else if (backups->found.foreign > 0 &&
+               uv_now(timer->loop) - backups->progress_ms >= RETRY_MS) {
+        job_start(backups, NULL); /* so that the warning ends soon after they are removed */
     }
 }
 
@@ -288,12 +330,14 @@ static void on_job_done(void *data, bool abandoned)
 {
     struct job *job = data;
     if (!abandoned) {
-        job_finish(job->owner);
-        on_tick(&job->owner->timer);
+        job_finish(job->backups);
+        on_tick(&job->backups->timer);
     }
     g_clear_error(&job->error);
     g_clear_error(&job->prune_error);
     g_free(job->folder);
+    g_free(job->owner);
+    g_free(job->server_blobs);
     g_free(job);
 }
 
