@@ -2530,8 +2530,9 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
       responses:
-        "204":
+        "200":
           description: "Removed"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/NodeRemoval"}, "example": {"data_left_behind": "data stays on n1: db"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -4552,6 +4553,11 @@ components:
         labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings. Replaces the agent's labels. On a cluster without tokens, this lasts only until the agent is started with different ones."}
         eligible: {"type": "boolean"}
         weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent's weight. On a cluster without tokens, this lasts only until the agent registers again."}
+    NodeRemoval:
+      type: "object"
+      required: ["data_left_behind"]
+      properties:
+        data_left_behind: {"type": "string", "nullable": true, "description": "A sentence that names the bound data that stays on the node; null if there is none."}
     NodeUsage:
       type: "object"
       description: "The usage of the whole machine."

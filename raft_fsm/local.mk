@@ -66,6 +66,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
 	raft_fsm/store/changes.c raft_fsm/store/changes.h \
 	raft_fsm/store/child_map.c raft_fsm/store/child_map.h \
+	raft_fsm/store/data_claims.c raft_fsm/store/data_claims.h \
 	raft_fsm/store/data_locations.c raft_fsm/store/data_locations.h \
 	raft_fsm/store/defect.h \
 	raft_fsm/store/deployments.c raft_fsm/store/deployments.h \

@@ -2,42 +2,12 @@
 #include "agent/warden/protocol.h"
 #include "lib/base/utc.h"
 #include "lib/model/auth/secrets.h"
-#include "lib/model/manifest/replica.h"
+#include "lib/model/spec/expansion.h"
 #include <stdbool.h>
 #include <string.h>
 
 #define PREFIX "BROOD_"
 #define PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
-/* The value of `name` (of `length` bytes) among "NAME=value" strings, or NULL. */
-static const char *find_value(char *const *variables, size_t count, const char *name, size_t length)
-{
-    for (size_t i = 0; i < count; i++)
-        if (strncmp(variables[i], name, length) == 0 && variables[i][length] == '=')
-            return variables[i] + length + 1;
-    return NULL;
-}
-
-static char *substitute(const char *text, char *const *variables, size_t count)
-{
-    GString *result = g_string_new(NULL);
-    const char *at = text;
-    for (const char *open = strstr(at, "${" PREFIX); open != NULL; open = strstr(at, "${" PREFIX)) {
-        const char *name = open + 2;
-        const char *close = strchr(name, '}');
-        if (close == NULL) break;
-        const char *value = find_value(variables, count, name, (size_t)(close - name));
-        if (value != NULL) {
-            g_string_append_len(result, at, open - at);
-            g_string_append(result, value);
-        } else {
-            g_string_append_len(result, at, close + 1 - at);
-        }
-        at = close + 1;
-    }
-    g_string_append(result, at);
-    return g_string_free(result, FALSE);
-}
 
 G_GNUC_PRINTF(2, 3)
 static void add(GPtrArray *variables, const char *format, ...)
@@ -48,31 +18,14 @@ static void add(GPtrArray *variables, const char *format, ...)
     va_end(arguments);
 }
 
-static void add_port(GPtrArray *variables, const Brood__PortEntry *port)
-{
-    g_autofree char *label = g_ascii_strup(port->key, -1);
-    for (char *at = label; *at != '\0'; at++)
-        if (!g_ascii_isalnum(*at)) *at = '_';
-    add(variables, PREFIX "PORT_%s=%u", label, port->value);
-}
-
-/* A replica is named SERVICE-INDEX or SERVICE-NODE, and its surge replica has a suffix too. */
-static void add_replica(GPtrArray *variables, const Brood__ChildSpec *spec, const char *node)
-{
-    const char *rest = spec->name + MIN(strlen(spec->service) + 1, strlen(spec->name));
-    size_t size = strlen(rest);
-    if (g_str_has_suffix(rest, SURGE_SUFFIX) && strcmp(rest, node) != 0)
-        size -= strlen(SURGE_SUFFIX);
-    add(variables, PREFIX "SERVICE=%s", spec->service);
-    add(variables, PREFIX "REPLICA=%.*s", (int)size, rest);
-}
-
 /* Adds a variable of the spec. BROOD_ names are ignored; a later value replaces an earlier one. */
 static void add_own(GPtrArray *variables, guint given, const Brood__StringEntry *own)
 {
     if (g_str_has_prefix(own->key, PREFIX) || own->key[0] == '\0' || strchr(own->key, '=') != NULL)
         return;
-    g_autofree char *value = substitute(own->value, (char *const *)variables->pdata, given);
+    g_autofree char *value =
+        given > 0 ? expansion_apply(own->value, (char *const *)variables->pdata, given)
+                  : g_strdup(own->value);
     g_autofree char *name = g_strconcat(own->key, "=", NULL);
     for (guint i = 0; i < variables->len; i++) {
         if (g_str_has_prefix(g_ptr_array_index(variables, i), name)) {
@@ -97,7 +50,9 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
     uint64_t fencing_token = facts->epoch * 65536 + facts->incarnation;
-    add(variables, PREFIX "NAME=%s", spec->name);
+    g_auto(GStrv) names = expansion_names(spec, facts->node);
+    for (char **name = names; *name != NULL; name++)
+        add(variables, "%s", *name);
     add(variables, PREFIX "FENCE=%" G_GUINT64_FORMAT, fencing_token);
     add(variables, PREFIX "EPOCH=%" G_GUINT64_FORMAT, facts->epoch);
     add(variables, PREFIX "INCARNATION=%u", facts->incarnation);
@@ -106,7 +61,6 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     if (facts->address != NULL) add(variables, PREFIX "ADDRESS=%s", facts->address);
     add(variables, PREFIX "SUPERVISOR=%s", spec->supervisor);
     add(variables, PREFIX "DATA_DIR=%s", facts->data_dir);
-    if (spec->service != NULL) add_replica(variables, spec, facts->node);
     if (facts->key != NULL) add(variables, PREFIX "KEY=%s", facts->key);
     if (facts->due_at_ms != 0) {
         char due_at[UTC_SIZE];
@@ -118,8 +72,10 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     if (spec->channel) add(variables, PREFIX "CHANNEL_FD=%d", WARDEN_CHANNEL_FD);
     if (facts->channel_socket != NULL)
         add(variables, PREFIX "CHANNEL_SOCKET=%s", facts->channel_socket);
-    for (size_t i = 0; i < facts->port_count; i++)
-        add_port(variables, facts->ports[i]);
+    for (size_t i = 0; i < facts->port_count; i++) {
+        g_autofree char *name = expansion_port_name(facts->ports[i]->key);
+        add(variables, "%s=%u", name, facts->ports[i]->value);
+    }
     guint given = variables->len;
     add(variables, "%s", PATH);
     add(variables, "LANG=C.UTF-8"); /* many programs assume ASCII otherwise */
@@ -147,7 +103,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
 char *environment_directory(const Brood__ChildSpec *spec, char *const *variables)
 {
     if (spec->cwd == NULL) return NULL;
-    return substitute(spec->cwd, variables, g_strv_length((char **)variables));
+    return expansion_apply(spec->cwd, variables, g_strv_length((char **)variables));
 }
 
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)
@@ -155,6 +111,6 @@ char **environment_arguments(const Brood__ChildSpec *spec, char *const *variable
     size_t count = g_strv_length((char **)variables);
     char **arguments = g_new0(char *, spec->n_command + 1);
     for (size_t i = 0; i < spec->n_command; i++)
-        arguments[i] = substitute(spec->command[i], variables, count);
+        arguments[i] = expansion_apply(spec->command[i], variables, count);
     return arguments;
 }

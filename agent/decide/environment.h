@@ -37,8 +37,7 @@ bool environment_is_reserved(const char *name);
 /* The working directory, with ${BROOD_…} replaced. For g_free; NULL if there is none. */
 char *environment_directory(const Brood__ChildSpec *spec, char *const *variables);
 
-/* Returns the command with each ${BROOD_…} replaced by its value in `variables`. Unknown variables
- * are left unchanged. The result is a NULL-terminated vector, for g_strfreev. */
+/* The command, expanded by expansion_apply. A NULL-terminated vector, for g_strfreev. */
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables);
 
 #endif

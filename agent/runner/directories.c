@@ -32,15 +32,20 @@ static const struct {
     [BROOD__DIRECTORY__TYPE__CONFIGURATION] = {"/etc", "CONFIGURATION_DIRECTORY"},
 };
 
-/* An unprivileged agent cannot write to the system's directories. */
-static const char *top_of(const struct exec_context *context)
+/* An unprivileged agent cannot write to the system's directories. Children must still be able to
+ * share a state directory, so those are in the agent's data directory. For g_free. */
+static char *top_of(const struct exec_context *context, Brood__Directory__Type type)
 {
-    return geteuid() == 0 ? "/" : g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+    if (geteuid() == 0) return g_strdup("/");
+    const char *own = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR"); /* …/data/NAME */
+    return type == BROOD__DIRECTORY__TYPE__STATE ? g_canonicalize_filename("../..", own)
+                                                 : g_strdup(own);
 }
 
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory)
 {
-    return g_build_filename(top_of(context), types[directory->type].base, directory->path, NULL);
+    g_autofree char *top = top_of(context, directory->type);
+    return g_build_filename(top, types[directory->type].base, directory->path, NULL);
 }
 
 void directories_export(struct exec_context *context)
@@ -77,7 +82,8 @@ static int open_below(const struct exec_context *context, Brood__Directory__Type
 {
     g_autofree char *relative = g_build_filename(types[type].base + 1, path, NULL);
     g_auto(GStrv) names = g_strsplit(relative, "/", -1);
-    int at = open(top_of(context), DIRECTORY_FLAGS);
+    g_autofree char *top = top_of(context, type);
+    int at = open(top, DIRECTORY_FLAGS);
     for (char **name = names; *name != NULL && at >= 0; name++)
         at = descend(at, *name, creates);
     return at;
@@ -104,7 +110,7 @@ static bool open_locks(struct exec_context *context)
 }
 
 /* Claims the directory and those above it. Waits for a removal that is under way. The children of
- * an unprivileged agent share no directories. */
+ * an unprivileged agent share no runtime directories. */
 static bool claim(struct exec_context *context, const Brood__Directory *directory)
 {
     if (directory->type != BROOD__DIRECTORY__TYPE__RUNTIME || geteuid() != 0) return true;

@@ -75,14 +75,7 @@ static char **list_arguments(const struct exec_context *context, const Brood__Ch
     }
     if (spec_process(spec)->expand_variables)
         return variables_expand(context->variables, spec->command, spec->n_command);
-    const char *main_pid = g_hash_table_lookup(context->variables, "MAINPID");
-    char **arguments = environment_arguments(spec, variables);
-    for (char **argument = arguments; main_pid != NULL && *argument != NULL; argument++) {
-        g_auto(GStrv) parts = g_strsplit(*argument, "${MAINPID}", -1);
-        g_free(*argument);
-        *argument = g_strjoinv(main_pid, parts);
-    }
-    return arguments;
+    return environment_arguments(spec, variables);
 }
 
 /* ---------------------------------------------------------------- attributes */

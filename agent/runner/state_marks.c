@@ -30,9 +30,7 @@ static size_t list_places(const Brood__ChildSpec *spec, struct place *places)
             places[count++] =
                 (struct place){directory, (uint32_t)hash_pair("state", directory->path)};
     }
-    /* With an unprivileged agent, BROOD_DATA_DIR contains the state directories, whose marks then
-     * cover it. */
-    if (count > 0 ? geteuid() == 0 : spec_is_bound(spec))
+    if (count > 0 || spec_is_bound(spec))
         places[count++] = (struct place){NULL, (uint32_t)hash_pair("data", "")};
     return count;
 }

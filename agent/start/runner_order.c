@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
 
 #define CLEANUP_MS 1000 /* to kill what is left, and to remove directories */
@@ -47,7 +48,9 @@ static Brood__RunnerOrder *inner_order_new(const struct launch_order *order,
     inner.gid = start.gid;
     inner.groups = start.groups;
     inner.n_groups = start.group_count;
-    return message_copy(&inner.base);
+    Brood__RunnerOrder *copy = message_copy(&inner.base);
+    expansion_apply_names(copy->spec, g_environ_getenv(order->variables, "BROOD_NODE"));
+    return copy;
 }
 
 /* Replaces the command of `order` by a runner that is given `inner`. */

@@ -83,11 +83,18 @@ static const struct column drain_columns[] = {
     {0},
 };
 
+static void print_data_left_behind(const struct api_response *response)
+{
+    const char *text = json_string(response->json, "data_left_behind");
+    if (text != NULL) fprintf(stderr, "%s\n", text);
+}
+
 static int show_drain_plan(struct api *api, const char *node, const char *body)
 {
     g_auto(api_response) response = {0};
     if (!api_call(api, "POST", "/v1/nodes/{}/drain?dry_run", node, body, &response))
         return api_fail(&response);
+    print_data_left_behind(&response);
     const cJSON *steps = json_member(response.json, "steps");
     if (global_options.output == OUTPUT_JSON) puts(response.body);
     else if (global_options.output != OUTPUT_NAME) show_table(columns_table(drain_columns, steps));
@@ -189,6 +196,7 @@ static int run_nodes_remove(const struct invocation *call)
     g_auto(api_response) response = {0};
     if (!api_call(call->api, "DELETE", "/v1/nodes/{}", name, NULL, &response))
         return api_fail(&response);
+    print_data_left_behind(&response);
     return show_action(name, "delete", "removed");
 }
 

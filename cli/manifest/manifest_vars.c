@@ -4,6 +4,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/nearest.h"
 #include "lib/model/schema/storage.pb-c.h"
+#include "lib/model/spec/expansion.h"
 #include <string.h>
 
 #define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"
@@ -105,34 +106,18 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
 
 /* ---------------------------------------------------------------- what the agent fills in */
 
-/* `spec` may be NULL. */
-static bool agent_sets(const cJSON *spec, const char *name)
+/* The innermost message of a spec around `value`, given that of its parent. NULL outside a spec and
+ * in free text. Elsewhere, brood's own variables are left for expansion_check and the agent. */
+static const ProtobufCMessageDescriptor *scope_of(const cJSON *value,
+                                                  const ProtobufCMessageDescriptor *outer)
 {
-    static const char *const always[] = {
-        "BROOD_NAME", "BROOD_FENCE",      "BROOD_EPOCH",    "BROOD_INCARNATION", "BROOD_REVISION",
-        "BROOD_NODE", "BROOD_SUPERVISOR", "BROOD_DATA_DIR", "MAINPID", "BROOD_ADDRESS", NULL};
-    if (strcmp(name, "BROOD_CHANNEL_FD") == 0 || strcmp(name, "BROOD_CHANNEL_SOCKET") == 0)
-        return json_true(spec, "channel");
-    if (strcmp(name, "BROOD_DUE_AT") == 0) return cJSON_IsObject(json_member(spec, "schedule"));
-    if (strcmp(name, "BROOD_SERVICE") == 0 || strcmp(name, "BROOD_REPLICA") == 0)
-        return json_member(spec, "count") != NULL;
-    if (strcmp(name, "BROOD_ARTIFACTS") == 0)
-        return cJSON_GetArraySize(json_member(spec, "artifacts")) > 0;
-    JSON_EACH (port, json_member(spec, "ports")) {
-        g_autofree char *label = g_strconcat("BROOD_PORT_", port->string, NULL);
-        g_autofree char *variable = g_ascii_strup(g_strdelimit(label, "-", '_'), -1);
-        if (strcmp(variable, name) == 0) return true;
-    }
-    return spec != NULL && g_strv_contains(always, name);
-}
-
-/* The spec whose variables the agent fills into `value`, given that of the value around it. */
-static const cJSON *spec_for(const cJSON *value, const cJSON *outer)
-{
-    if (outer == NULL) return cJSON_IsArray(json_member(value, "command")) ? value : NULL;
-    bool describes =
-        value == json_member(outer, "meta") || value == json_member(outer, "description");
-    return describes ? NULL : outer;
+    if (outer == NULL)
+        return cJSON_IsArray(json_member(value, "command")) ? &brood__child_spec__descriptor : NULL;
+    if (value->string == NULL) return outer;
+    if (expansion_of(outer, value->string) == EXPANDS_FREE_TEXT) return NULL;
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(outer, value->string);
+    return field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE ? field->descriptor : outer;
 }
 
 /* The name after the "${" at `open`, for g_free; "" if the brace is never closed. */
@@ -157,14 +142,14 @@ static bool refuse_unfilled(const struct filling *filling, const char *name,
     if (at->parent != NULL && g_strcmp0(at->parent->key, "secrets") == 0) name = "...";
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
-                          ? "brood does not set it for this field"
+                          ? "brood does not set it for this field; write $${ for a literal ${"
                           : "declare it under 'vars', or write $${ instead of ${ to leave it for a "
                             "shell to expand";
     return json_path_refuse(at, filling->fault, "undefined variable ${%.64s}: %s%s", name, why,
                             hint);
 }
 
-static bool fill_string(struct filling *filling, cJSON *string, const cJSON *spec,
+static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
                         const struct json_path *at)
 {
     g_autoptr(GString) filled = g_string_new(NULL);
@@ -174,7 +159,7 @@ static bool fill_string(struct filling *filling, cJSON *string, const cJSON *spe
         g_string_append_len(filled, rest, open - rest - escaped);
         g_autofree char *name = escaped ? NULL : name_at(open);
         rest = open + 2;
-        if (escaped || agent_sets(spec, name)) {
+        if (escaped || (in_spec && expansion_reference_size(open) > 0)) {
             g_string_append(filled, "${");
             continue;
         }
@@ -220,12 +205,12 @@ static void unquote(cJSON *string)
 /* `type`: of the object, or of the list's objects; may be NULL. `textual`: it is to stay a string.
  */
 static bool fill_value(struct filling *filling, cJSON *value,
-                       const ProtobufCMessageDescriptor *type, bool textual, const cJSON *spec,
-                       const struct json_path *at)
+                       const ProtobufCMessageDescriptor *type, bool textual,
+                       const ProtobufCMessageDescriptor *scope, const struct json_path *at)
 {
-    spec = spec_for(value, spec);
+    scope = scope_of(value, scope);
     if (cJSON_IsString(value) && strstr(value->valuestring, "${") != NULL) {
-        if (!fill_string(filling, value, spec, at)) return false;
+        if (!fill_string(filling, value, scope != NULL, at)) return false;
         if (!textual) unquote(value);
     }
     size_t position = 0;
@@ -241,7 +226,7 @@ static bool fill_value(struct filling *filling, cJSON *value,
                                     : strcmp(item->string, "count") != 0 &&
                                           strcmp(item->string, "start_first") != 0;
         }
-        if (!fill_value(filling, item, inner_type, textual, spec, &inner)) return false;
+        if (!fill_value(filling, item, inner_type, textual, scope, &inner)) return false;
     }
     return true;
 }
@@ -253,17 +238,17 @@ bool manifest_vars_fill(const cJSON *vars, cJSON *manifest, struct fault *fault)
     return fill_value(&filling, manifest, &brood__apply_manifest__descriptor, true, NULL, &root);
 }
 
-static void escape_value(cJSON *value, const cJSON *spec)
+static void escape_value(cJSON *value, const ProtobufCMessageDescriptor *scope)
 {
-    spec = spec_for(value, spec);
+    scope = scope_of(value, scope);
     for (cJSON *item = value->child; item != NULL; item = item->next)
-        escape_value(item, spec);
+        escape_value(item, scope);
     if (!cJSON_IsString(value)) return;
     g_autoptr(GString) escaped = g_string_new(NULL);
     const char *rest = value->valuestring;
     for (const char *open; (open = strstr(rest, "${")) != NULL; rest = open + 2) {
-        g_autofree char *name = name_at(open);
-        bool stays = agent_sets(spec, name) && (open == rest || open[-1] != '$');
+        bool stays = scope != NULL && expansion_reference_size(open) > 0 &&
+                     (open == rest || open[-1] != '$');
         g_string_append_len(escaped, rest, open - rest);
         g_string_append(escaped, stays ? "${" : "$${");
     }

@@ -435,6 +435,28 @@ static struct candidate *choose(struct scheduler *scheduler, const struct fit *f
     return best;
 }
 
+/* Adds the remedy to the reason of a child that the data of others keeps off some nodes. */
+static void add_data_advice(const struct fit *fit, char *reason, size_t size)
+{
+    const struct claims_survey *claims = &fit->claims;
+    const char *bound = child_bound_node(fit->child), *name = fit->child->name;
+    size_t used = strlen(reason);
+    if (claims->homes != NULL && bound == NULL)
+        g_snprintf(reason + used, size - used,
+                   "; the data is on '%s'; for separate data, choose another path or run 'brood "
+                   "move %s NODE --rebind'",
+                   claims->node, name);
+    else if (claims->homes != NULL &&
+             !g_hash_table_contains(claims->homes, state_node(fit->state, bound)))
+        g_snprintf(reason, size,
+                   "it is bound to '%s', but the data of its state directory is on '%s'; run "
+                   "'brood move %s %s --rebind'",
+                   bound, claims->node, name, claims->node);
+    else if (bound == NULL && claims->taken != NULL && g_hash_table_size(claims->taken) > 0)
+        g_strlcat(reason, "; replicas can share a node if the path contains ${BROOD_REPLICA}",
+                  size);
+}
+
 static void release_reservation(struct scheduler *scheduler, const struct child_record *child)
 {
     const char *node = child_reserved_node(child);
@@ -452,6 +474,7 @@ const struct node_record *scheduler_choose(struct scheduler *scheduler,
     scheduler->followers_bytes = state_following(scheduler->state, child).memory_bytes;
     struct candidate *best = choose(scheduler, &fit, reason, reason_size);
     if (best == NULL) {
+        add_data_advice(&fit, reason, reason_size);
         add_unknown_labels(scheduler, fit.rules, reason, reason_size);
         return NULL;
     }

@@ -11,6 +11,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "raft_fsm/child/moves.h"
+#include "raft_fsm/store/data_claims.h"
 
 #include <string.h>
 
@@ -57,11 +58,20 @@ void nodes_get(struct request *request)
 
 /* ------------------------------------------------------------------ writes */
 
+static void respond_removal(struct request *request)
+{
+    message_autofree Brood__NodeRemoval *removal = message_new(&brood__node_removal__descriptor);
+    removal->data_left_behind =
+        claims_describe_node(request_read_lock(request), request->arguments[0]);
+    request_read_unlock(request);
+    response_message(request, MHD_HTTP_OK, &removal->base);
+}
+
 static void change_done(struct request *request, struct apply_result *result)
 {
+    if (request->method == HTTP_DELETE) respond_removal(request);
     /* After a recovery, a witness that has no record in the state can be confirmed dead. */
-    if (request->method == HTTP_DELETE || result->node == NULL)
-        response_empty(request, MHD_HTTP_NO_CONTENT);
+    else if (result->node == NULL) response_empty(request, MHD_HTTP_NO_CONTENT);
     else if (!wait_begin(request, result, MHD_HTTP_OK, NULL)) nodes_get(request);
 }
 
@@ -124,6 +134,7 @@ static void respond_drain_plan(struct request *request, struct apply_result *res
     const struct node_record *node = state_node(state, name);
     message_autofree Brood__DrainPlan *plan =
         node != NULL ? drain_plan(state, node, request->data) : NULL;
+    if (plan != NULL) plan->data_left_behind = claims_describe_node(state, name);
     request_read_unlock(request);
     if (plan == NULL) response_problem(request, FAULT_NOT_FOUND, "", "node '%s' not found", name);
     else response_message(request, MHD_HTTP_OK, &plan->base);

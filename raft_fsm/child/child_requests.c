@@ -63,7 +63,8 @@ static bool check_move(const struct state *state, const struct child_record *chi
                          "cannot rebind '%s': it may still be running on the lost node "
                          "'%s'; " ADVICE_CONFIRM_DEAD " first",
                          child->name, child->node, child->node);
-    bool ends_wait = command->rebind && child_awaits_data(child);
+    bool ends_wait = command->rebind &&
+                     (child_awaits_data(child) || (child->spec->bound && child->no_node_fits));
     if (ends_wait && to != NULL && g_strcmp0(to, child->rare->pinned_node) == 0) return true;
     if (child->rare->pinned_node != NULL) {
         return fault_set(fault, FAULT_CONFLICT, "",
@@ -91,6 +92,7 @@ static bool check_move(const struct state *state, const struct child_record *chi
     g_clear_pointer(&moved->rare->data, message_free);
     STRINGS_CLEAR(moved->rare, tried_nodes);
     g_auto(fit_scope) fit = fit_open(state, child, moved);
+    if (command->rebind && to != NULL) g_clear_pointer(&fit.claims.homes, g_hash_table_unref);
     return check_destination(&fit, to, fault);
 }
 
@@ -197,9 +199,8 @@ static const char *apply_move(struct state *state, const struct child_record *ol
     bool is_there = node != NULL && g_strcmp0(node, old->node) == 0 && !old->want_down &&
                     !state_node(state, node)->draining;
     /* A child that runs on the target node has found its data, so no rebind is needed. */
-    bool rebinds = command->rebind && child_binding(old) != NULL &&
-                   !(is_there && old->state == BROOD__CHILD_STATE__RUNNING);
-    if (next->rare->data != NULL) next->rare->data->rebind = rebinds;
+    bool has_its_data = is_there && old->state == BROOD__CHILD_STATE__RUNNING;
+    bool rebinds = data_set_rebind(state, next, node, command->rebind && !has_its_data);
     if (is_there && !rebinds) {
         bool was_rebound = child_binding(old) != NULL && child_binding(old)->rebind;
         if (!old->rare->move_waits && !was_rebound) return NULL;

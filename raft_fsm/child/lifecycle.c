@@ -13,7 +13,7 @@
 void child_store(struct state *state, struct child_record *next, const char *type)
 {
     runs_follow_child(state, next);
-    if (next->node == NULL && !child_wants_to_run(next)) next->memory_bytes = 0;
+    if (next->node == NULL && !child_keeps_memory(next)) next->memory_bytes = 0;
     bool stays = next->node != NULL && !next->want_down && next->rare->handoff_index == 0;
     if (stays || !child_wants_to_run(next)) string_set(&next->rare->booked_node, NULL);
     if (stays || next->node == NULL) next->rare->falls_asleep = false;

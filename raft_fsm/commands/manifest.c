@@ -378,25 +378,26 @@ static GHashTable *pruned_state_directories(const struct checking *checking)
     return pruned;
 }
 
-/* An entry that has the state directory of a pruned one has probably been renamed. */
-static void warn_of_renames(const struct checking *checking)
+/* A new daemon with the state directory of a pruned one has been renamed. Pruning comes last, so
+ * both would write to that directory. */
+static bool check_renames(const struct checking *checking)
 {
     g_autoptr(GHashTable) pruned = pruned_state_directories(checking);
     for (size_t i = 0; i < checking->command->n_children; i++) {
         const Brood__ChildSpec *spec = checking->command->children[i];
-        Brood__PlanStep *step = checking->result->plan->pdata[i];
-        for (size_t j = 0; j < spec->n_directories && strcmp(step->action, "none") != 0; j++) {
+        const Brood__PlanStep *step = checking->result->plan->pdata[i];
+        if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) continue;
+        for (size_t j = 0; j < spec->n_directories && strcmp(step->action, "create") == 0; j++) {
             const Brood__Directory *directory = spec->directories[j];
             const char *old = g_hash_table_lookup(pruned, directory->path);
             if (old == NULL || directory->type != BROOD__DIRECTORY__TYPE__STATE) continue;
-            step->warnings = g_renew(char *, step->warnings, step->n_warnings + 1);
-            step->warnings[step->n_warnings++] =
-                g_strdup_printf("it may start on a node without the data of '%s' (state directory "
-                                "'%s'); to use that data, remove '%s' first, and specify the node "
-                                "that has the data in placement.require",
-                                old, directory->path, old);
+            return fault_set(&checking->result->fault, FAULT_CONFLICT, "/prune",
+                             "'%s' would start while '%s' still uses the state directory '%.64s'; "
+                             "run 'brood rm %s' first, which keeps the data",
+                             spec->name, old, directory->path, old);
         }
     }
+    return true;
 }
 
 /* --------------------------------------------------------------- supervisor */
@@ -716,9 +717,8 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     g_autoptr(GHashTable) leaving = g_hash_table_new(g_str_hash, g_str_equal);
     struct checking checking = {state, command, result, rules, named, joining, .leaving = leaving};
     if (!check_form(&checking) || !plan_entries(&checking) || !check_predecessors(&checking) ||
-        !plan_pruning(&checking))
+        !plan_pruning(&checking) || !check_renames(&checking))
         return false;
-    warn_of_renames(&checking);
     if (!check_rooms(&checking) || !check_bound_followers(&checking)) return false;
     plan_order(state, command, result);
     return check_plan(state, command, result);

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/data_marks.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -131,11 +132,24 @@ void data_follow_assignment(struct state *state, struct child_record *next)
         note_left_behind(state, next, "its state directory and BROOD_DATA_DIR stay", data_on);
     else note_left_behind(state, next, "its files in BROOD_DATA_DIR stay", next->rare->files_on);
     if (g_strcmp0(next->rare->files_on, next->node) != 0) string_set(&next->rare->files_on, NULL);
-    if (data_is_on(data, node) && !data->rebind) return;
-    if (next->spec->bound || next->spec->has_state)
+    bool is_rebind = data != NULL && data->rebind, moves = is_rebind || !data_is_on(data, node);
+    if (moves && (next->spec->bound || next->spec->has_state))
         locate(next, node, state->revision, data == NULL);
-    else if (data != NULL && is_unbound_on_purpose(next->spec))
+    else if (moves && data != NULL && is_unbound_on_purpose(next->spec))
         g_clear_pointer(&next->rare->data, message_free);
+    claims_record(state, next, is_rebind);
+}
+
+bool data_set_rebind(const struct state *state, struct child_record *next, const char *node,
+                     bool rebinds)
+{
+    rebinds = rebinds && next->spec->bound;
+    const struct node_record *target = node != NULL ? state_node(state, node) : NULL;
+    if (rebinds && next->rare->data == NULL && target != NULL)
+        locate(next, target, state->revision, true);
+    if (next->rare->data == NULL) return false;
+    next->rare->data->rebind = rebinds;
+    return rebinds;
 }
 
 void data_follow_spec(const struct state *state, struct child_record *next)
@@ -201,12 +215,14 @@ void data_apply_end(struct child_record *next, const Brood__ChildStatus *status)
 struct retained_locations {
     GQueue order;        /* Brood__SnapshotDataLocation *, oldest first */
     GHashTable *by_name; /* name → its link in `order` */
+    GTree *claims;
 };
 
-struct retained_locations *retained_locations_new(void)
+struct retained_locations *retained_locations_new(GTree *claims)
 {
     struct retained_locations *retained = g_new0(struct retained_locations, 1);
     retained->by_name = g_hash_table_new(g_str_hash, g_str_equal);
+    retained->claims = claims;
     return retained;
 }
 
@@ -222,6 +238,7 @@ static Brood__SnapshotDataLocation *take_retained(struct retained_locations *ret
 {
     Brood__SnapshotDataLocation *entry = link->data;
     g_hash_table_remove(retained->by_name, entry->name);
+    claims_count(retained->claims, entry->name, NULL, entry->location, false);
     g_queue_delete_link(&retained->order, link);
     return entry;
 }
@@ -231,6 +248,7 @@ static void add_retained(struct retained_locations *retained, Brood__SnapshotDat
 {
     if (retained->order.length == LIMIT_RETAINED_LOCATIONS)
         message_free(take_retained(retained, retained->order.head));
+    claims_count(retained->claims, entry->name, NULL, entry->location, true);
     g_queue_push_tail(&retained->order, entry);
     g_hash_table_insert(retained->by_name, entry->name, retained->order.tail);
 }
@@ -313,6 +331,7 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
         return NULL;
     struct child_record *next = child_copy(child);
     locate(next, record, MIN(live->epoch, state->revision), false);
+    claims_record(state, next, false);
     string_set(&next->rare->move_to, NULL);
     return next;
 }

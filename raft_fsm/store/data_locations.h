@@ -33,6 +33,10 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
 
 /* It has just been assigned to next->node. Adds an event if that leaves data behind. */
 void data_follow_assignment(struct state *state, struct child_record *next);
+/* Requests or cancels a rebind to `node`, which may be NULL. A child without a location
+ * needs one to get a state directory apart from another child's. Returns whether one is pending. */
+bool data_set_rebind(const struct state *state, struct child_record *next, const char *node,
+                     bool rebinds);
 /* Its spec has been replaced, and the stop that this may need has been requested. */
 void data_follow_spec(const struct state *state, struct child_record *next);
 /* Whether the status says something new about the data of the assigned child. */
@@ -49,7 +53,8 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
 
 /* The locations of removed children: at most LIMIT_RETAINED_LOCATIONS, the newest ones. */
 struct retained_locations;
-struct retained_locations *retained_locations_new(void);
+/* Their claims are entered in `claims`, which is borrowed. */
+struct retained_locations *retained_locations_new(GTree *claims);
 void retained_locations_free(struct retained_locations *retained);
 /* The child is being removed. */
 void data_retain(struct state *state, const struct child_record *child);

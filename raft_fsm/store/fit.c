@@ -44,6 +44,7 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
                       .memory_bytes = child->spec->memory_bytes};
     if (child->spec->constrained) fit.rules = spec_unpack(child->spec);
     if (child->spec->apart) fit.apart = state_apart_nodes(state, child->name, fit.rules);
+    fit.claims = claims_survey(state, child, stored->rare->data);
     const struct step *step = state_step(state, child->name);
     if (step != NULL && step->change->deployment->head->halt == HALT(NODES_LOST) &&
         step_is_testing(step, child->spec) && child->rare->pinned_node == NULL)
@@ -54,6 +55,7 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
 void fit_close(struct fit *fit)
 {
     g_clear_pointer(&fit->apart, g_hash_table_unref);
+    claims_survey_clear(&fit->claims);
     g_clear_pointer(&fit->rules, message_free);
 }
 
@@ -80,6 +82,10 @@ struct refusal fit_refusal(const struct fit *fit, struct node_load *load)
     const char *subject, *reason = node_refuses_child(node, child, fit->rules, &subject);
     if (reason != NULL) return refuse(reason, subject);
     if (node_is_too_old(node, child->spec->level)) return refuse(REFUSAL_OLD_AGENT, NULL);
+    subject = fit->claims.taken != NULL ? g_hash_table_lookup(fit->claims.taken, node) : NULL;
+    if (subject != NULL) return refuse(REFUSAL_SHARED, subject);
+    if (fit->claims.homes != NULL && !g_hash_table_contains(fit->claims.homes, node))
+        return refuse(REFUSAL_NO_DATA, fit->claims.path);
     reason = follower_refusal(fit->state, child, node);
     if (reason != NULL)
         return refuse(reason, follower_is_tied(fit->state, child) ? child->spec->follows : NULL);

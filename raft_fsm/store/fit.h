@@ -4,6 +4,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_FIT_H
 #define BROOD_RAFT_FSM_STORE_FIT_H
 
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/memory.h"
 
 /* A node with the placements that a caller has planned, but that are not in the state yet. */
@@ -31,8 +32,9 @@ struct fit {
     const struct child_record *child;  /* as it would be placed */
     Brood__ChildSpec *rules;           /* its spec; NULL if that has no placement rules */
     GHashTable *apart;                 /* see state_apart_nodes; NULL without apart_from */
-    const char *halted_by;             /* the deployment that keeps it off other nodes, or NULL */
-    size_t examined;                   /* the number of nodes that fit_find has tried */
+    struct claims_survey claims;
+    const char *halted_by; /* the deployment that keeps it off other nodes, or NULL */
+    size_t examined;       /* the number of nodes that fit_find has tried */
     /* A caller may raise these to require room for the child's followers too. */
     size_t children;
     uint64_t memory_bytes;

@@ -59,7 +59,7 @@ const char *child_check_invariants(const struct child_record *child)
         return "no_node_fits is set for a child that is not pending";
     if (child->node == NULL) {
         if (child->want_down) return "a child is stopping but has no node";
-        if (child->memory_bytes != 0 && !child_wants_to_run(child))
+        if (child->memory_bytes != 0 && !child_keeps_memory(child))
             return "memory is reserved for a child that should not run";
         if (child->pid != 0) return "a child has a pid but no node";
         if (child->state == BROOD__CHILD_STATE__RUNNING ||

@@ -4,9 +4,16 @@
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
+bool child_keeps_memory(const struct child_record *child)
+{
+    return child_wants_to_run(child) || (child_binding(child) != NULL && !child->is_worker &&
+                                         child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
+                                         child->state != BROOD__CHILD_STATE__COMPLETED);
+}
+
 const char *child_reserved_node(const struct child_record *child)
 {
-    if (child_reserved_bytes(child) == 0 || !child_wants_to_run(child)) return NULL;
+    if (child_reserved_bytes(child) == 0 || !child_keeps_memory(child)) return NULL;
     if (child->rare->booked_node != NULL) return child->rare->booked_node;
     const char *move_to = child->rare->move_to;
     if (child->node != NULL) return g_strcmp0(move_to, child->node) != 0 ? move_to : NULL;

@@ -5,7 +5,7 @@
  * assignments it is `reserved` on the node where the child is expected, so that a restart, a reboot
  * or a move does not lose its place to a pending child. A reservation is no more than the child
  * had, unless a rollout or a drain has booked a node for it. It ends when the child is placed or is
- * not to run any more. */
+ * not to run any more (see child_keeps_memory). */
 #ifndef BROOD_RAFT_FSM_STORE_MEMORY_H
 #define BROOD_RAFT_FSM_STORE_MEMORY_H
 
@@ -21,6 +21,9 @@ struct node_memory {
 /* O(1). */
 struct node_memory state_node_memory(const struct state *state, const struct node_record *node);
 
+/* Whether the child keeps its reservation between assignments. A bound daemon does so even while it
+ * is stopped or has failed, because it can start on no other node. */
+bool child_keeps_memory(const struct child_record *child);
 /* The node on which memory is reserved for the child, or NULL; and how much. */
 const char *child_reserved_node(const struct child_record *child);
 uint64_t child_reserved_bytes(const struct child_record *child);

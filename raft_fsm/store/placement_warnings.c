@@ -1,7 +1,11 @@
 #include "raft_fsm/store/placement_warnings.h"
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/followers.h"
+#include "raft_fsm/store/records.h"
+#include "raft_fsm/store/services.h"
 #include <string.h>
 
 void node_survey_clear(struct node_survey *survey)
@@ -87,6 +91,23 @@ static bool is_planned(const struct node_survey *survey, const char *target)
     return true;
 }
 
+/* A new daemon may have the path of another by accident. */
+static void check_sharing(const struct state *state, const Brood__ChildSpec *spec,
+                          GPtrArray *warnings)
+{
+    if (!spec_has_state_directory(spec) || spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
+        state_child(state, spec->name) != NULL || state_service(state, spec->name) != NULL)
+        return;
+    g_autoptr(child_scope) child = child_record_new(spec->name, spec_new(spec));
+    struct claims_survey claims = claims_survey(state, child, NULL);
+    if (claims.has_owner)
+        g_ptr_array_add(
+            warnings,
+            g_strdup_printf("it will share the state directory '%s' with another child on '%s'",
+                            claims.path, claims.node));
+    claims_survey_clear(&claims);
+}
+
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
                         size_t *count)
 {
@@ -100,6 +121,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
                                         size_text(survey->most_memory_bytes).text));
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
+    check_sharing(survey->state, spec, found);
     *count = found->len;
     *warnings = (char **)g_ptr_array_free(found, found->len == 0);
 }

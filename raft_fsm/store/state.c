@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/format.h"
@@ -90,7 +91,8 @@ struct state *state_new(void)
     state->touched_places = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     state->groups = groups_new();
     state->blobs = blobs_new();
-    state->retained = retained_locations_new();
+    state->claims = claims_new();
+    state->retained = retained_locations_new(state->claims);
     state->services = services_new();
     state->waiting_moves = waiting_moves_new();
     state->deployments = deployments_new();
@@ -122,6 +124,7 @@ void state_free(struct state *state)
     groups_free(state->groups);
     blobs_free(state->blobs);
     retained_locations_free(state->retained);
+    g_tree_unref(state->claims);
     waiting_moves_free(state->waiting_moves);
     deployments_free(state->deployments);
     services_free(state->services);

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
@@ -59,6 +60,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         g_tree_insert(state->followers, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
     memory_sums_count(state->memory, child, one_more);
+    claims_count(state->claims, child->name, child, child_binding(child), one_more);
     schedules_count(state, child, one_more);
     if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
@@ -188,7 +190,7 @@ static void add_child_event(struct state *state, const char *type, const struct 
         .incarnation = shown->incarnation,
         .pid = next != NULL ? next->pid : 0,
         .assignment = next != NULL && next->node != NULL && next->wanted_index == state->revision,
-        .frees_place = memory_reservation_shrinks(old, next),
+        .frees_place = memory_reservation_shrinks(old, next) || claims_have_changed(old, next),
     };
     state_emit(state, &event);
 }

@@ -4,6 +4,7 @@
 #include "controlplane/decide/terms_planner.h"
 #include "controlplane/decide/verdict/judges.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -151,6 +152,8 @@ void judge_drain(struct judgement *judgement)
         judgement_find(judgement, OUTCOME(SUPERSEDED), 0, "the drain of %s was cancelled", name);
     } else {
         bool is_empty = state_node_child_count(judgement->state, name) == 0;
+        g_autofree char *data = claims_describe_node(judgement->state, name);
+        if (data != NULL) judgement_note(judgement, "%s", data);
         review_events(judgement, is_empty);
         if (is_empty)
             EACH_CHILD (child, walk_children(judgement->state, NULL))

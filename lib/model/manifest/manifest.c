@@ -5,6 +5,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
 #include "lib/model/nearest.h"
+#include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
 #include <stdio.h>
 
@@ -307,12 +308,17 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     json_path_format(&path, at, sizeof at);
     struct manifest_entry entry = {
         .object = object, .spec = spec, .update = reading->update, .adopt = reading->adopt};
-    if (!read_count(object, &path, spec, &entry, fault) ||
-        !join_supervisor(spec, object, reading->part, &path, fault) ||
+    if (!read_count(object, &path, spec, &entry, fault)) return false;
+    g_free(spec->service);
+    spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
+    if (!join_supervisor(spec, object, reading->part, &path, fault) ||
         !join_owner(spec, reading->part->owner, &path, fault) || !spec_check(spec, at, fault) ||
         !check_service_name(&entry, &path, fault)) {
         return false;
     }
+    /* spec_check cannot know whether the replicas of a service have keys. */
+    if (entry.is_service && !expansion_check(spec, entry.count == COUNT_ON_DEMAND, &path, fault))
+        return false;
     if (spec->on_demand != NULL && entry.count != COUNT_ON_DEMAND)
         return json_path_refuse_key(&path, "on_demand", fault,
                                     "'on_demand' requires 'count: on_demand'");
@@ -326,8 +332,6 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
         spec->retain_ms = 0;
     }
     spec_canonicalise(spec);
-    g_free(spec->service);
-    spec->service = entry.is_service ? g_strdup(spec->name) : NULL;
     reading->total += (size_t)MAX(entry.count, 1);
     if (reading->total > LIMIT_RELEASE_CHILDREN) {
         return fault_set(

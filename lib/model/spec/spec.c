@@ -9,6 +9,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/constraint.h"
+#include "lib/model/spec/expansion.h"
 #include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/spec_helpers.h"
 #include <glib.h>
@@ -169,11 +170,14 @@ static bool check_process(const Brood__ChildSpec *spec, const struct json_path *
         return false;
     }
     if (!artifacts_check(spec, at, fault)) return false;
-    if (spec->cwd != NULL && spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd)) {
-        return json_path_refuse_key(at, "cwd", fault,
-                                    "'%.64s' is not an absolute path: it must begin with '/', "
-                                    "or with ${BROOD_ARTIFACTS} if the spec has artifacts",
-                                    spec->cwd);
+    if (spec->cwd != NULL && spec->cwd[0] != '/' && !artifacts_hold_path(spec, spec->cwd) &&
+        !g_str_has_prefix(spec->cwd, "${BROOD_DATA_DIR}")) {
+        return json_path_refuse_key(
+            at, "cwd", fault,
+            "'%.64s' is not an absolute path: it must begin with '/', "
+            "with ${BROOD_DATA_DIR}, or with ${BROOD_ARTIFACTS} if the spec "
+            "has artifacts",
+            spec->cwd);
     }
     if (spec->user != NULL) {
         if (spec->user[0] == '\0' || has_control_character(spec->user)) {
@@ -528,7 +532,8 @@ bool spec_check(const Brood__ChildSpec *spec, const char *at, struct fault *faul
         !owner_check(spec->owner, at, fault) || !check_process(spec, &path, fault) ||
         !check_callees(spec, &path, fault) || !check_life(spec, &path, fault) ||
         !check_daemon(spec, &path, fault) || !check_schedule(spec, &path, fault) ||
-        !check_place(spec, &path, fault)) {
+        !check_place(spec, &path, fault) ||
+        !expansion_check(spec, spec->service != NULL, &path, fault)) {
         return false;
     }
     size_t size = brood__child_spec__get_packed_size(spec);

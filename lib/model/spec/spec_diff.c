@@ -135,6 +135,9 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
     if (has_change(child_spec_rules, FIELD_CHANGE_RESTART, &a->base, &b->base)) return true;
     /* A process that was not started as a job may never end, and make every due time overlap. */
     if (b->schedule != NULL && a->restart != BROOD__RESTART_POLICY__TEMPORARY) return true;
+    /* A running process can neither leave the fence nor get a runner that checks its data. */
+    if (b->restart != BROOD__RESTART_POLICY__TEMPORARY && spec_is_bound(b) && !spec_is_bound(a))
+        return true;
     /* A process that was held for its data would never fail over. A job is left to finish. */
     if (b->restart == BROOD__RESTART_POLICY__PERMANENT && spec_is_bound(a) &&
         spec_partition(b) == BROOD__PARTITION_POLICY__AUTO)

@@ -1,8 +1,28 @@
 /* spec_inherit.c — the spec of a one-off job that runs in the environment of another workload. */
 #include "lib/base/message.h"
 #include "lib/model/json/json_internal.h"
+#include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
+
+/* Drops the entries of `env` that need a variable which the job lacks, such as BROOD_REPLICA. */
+static void drop_undefined(Brood__ChildSpec *spec)
+{
+    struct json_path root = json_path_start("");
+    Brood__ChildSpec single = {.base = spec->base,
+                               .n_env = 1,
+                               .ports = spec->ports,
+                               .n_ports = spec->n_ports,
+                               .artifacts = spec->artifacts,
+                               .n_artifacts = spec->n_artifacts};
+    size_t kept = 0;
+    for (size_t i = 0; i < spec->n_env; i++) {
+        single.env = &spec->env[i];
+        if (expansion_check(&single, false, &root, NULL)) spec->env[kept++] = spec->env[i];
+        else message_free(spec->env[i]);
+    }
+    spec->n_env = kept;
+}
 
 /* Lists what is inherited, so that a new field is not. Everything that would interfere with the
  * workload is left out: its groups, directories, hooks, fixed ports and memory reservation. */
@@ -27,6 +47,7 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     MESSAGE_SET(&spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
 
     Brood__ChildSpec *copy = message_copy(&spec.base);
+    drop_undefined(copy);
     for (size_t i = 0; i < copy->n_ports; i++)
         copy->ports[i]->value = 0;
     Brood__Process *process = copy->process;

@@ -257,7 +257,7 @@ START_TEST(a_rebind_needs_the_right_to_deploy)
 }
 END_TEST
 
-START_TEST(unbinding_restarts_a_child_but_binding_does_not)
+START_TEST(binding_and_unbinding_restart_a_child)
 {
     start_on_n1(BOUND(true));
     put(BOUND(false));
@@ -267,8 +267,10 @@ START_TEST(unbinding_restarts_a_child_but_binding_does_not)
     ck_assert_str_eq(place(), "n2");
     runs();
     put(BOUND(true));
-    ck_assert(!db()->want_down);
-    ck_assert_str_eq(child_binding(db())->node, "n2");
+    ck_assert(db()->want_down);
+    ends();
+    ck_assert_str_eq(place(), "n2");
+    ck_assert(db()->held);
 }
 END_TEST
 
@@ -579,16 +581,127 @@ START_TEST(a_rollback_that_would_rename_a_bound_child_is_rejected)
 }
 END_TEST
 
-START_TEST(the_plan_warns_of_a_new_name_for_its_state_directory)
+START_TEST(a_bound_child_is_not_renamed_by_pruning)
 {
     must(manifest("db", "", _i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY "," BOUND(false)));
     Brood__Command *rename = manifest("store", "", STATE_DIRECTORY);
     MESSAGE_SET(rename->apply_manifest->parts[0], prune, true);
-    struct apply_result result = apply(state, rename);
-    const Brood__PlanStep *step = result.plan->pdata[0];
-    ck_assert_uint_eq(step->n_warnings, _i == 0);
-    if (_i == 0) ck_assert_ptr_nonnull(strstr(step->warnings[0], "remove 'db' first"));
+    if (_i == 0) ck_refused(rename, "'brood rm db' first");
+    else must(rename);
+}
+END_TEST
+
+#define PATH(path) "'directories':[{'type':'state','path':'" path "'}]"
+#define JOB "'restart':'temporary',"
+#define ON_N2 ",'placement':{'require':['node == n2']}"
+
+/* The child's node or, without one, its reason. A choice that a claim refutes takes another round.
+ */
+static const char *where(const char *name)
+{
+    for (int i = 0; i < 3; i++)
+        round_at(state_at_ms(state));
+    const struct child_record *child = state_child(state, name);
+    return child->node != NULL ? child->node : child->reason;
+}
+
+static void rebind(const char *name, const char *node)
+{
+    Brood__Command *command = child_request(name, BROOD__CHILD_REQUEST__KIND__MOVE, node);
+    MESSAGE_SET(command->child_request, rebind, true);
+    must(command);
+}
+
+START_TEST(replicas_share_a_node_only_with_different_paths)
+{
+    add_node("n1", "a");
+    must(manifest("db", "'count':2,", _i == 0 ? PATH("db") : PATH("db/${BROOD_REPLICA}")));
+    ck_assert_str_eq(where("db-0"), "n1");
+    if (_i == 0) {
+        ck_assert_ptr_nonnull(
+            strstr(where("db-1"), "another replica has the state directory 'db'"));
+        must(report(state, "db-0", CHILD(STOPPED), true));
+        restore_from_snapshot();
+        must(assign(state, "db-1", "n1"));
+    }
+    add_node("n2", "b");
+    ck_assert_str_eq(where("db-1"), _i == 0 ? "n2" : "n1");
+}
+END_TEST
+
+static const struct {
+    const char *fields, *place;
+} neighbours[] = {
+    {PATH("pg/main"), "n1"},
+    {JOB PATH("pg"), "n1"},
+    {JOB PATH("pg/main/wal"), "n1"},
+    {JOB PATH("pg/main2"), "n2"},
+    {PATH("pg/main") "," BOUND(false), "n2"},
+    {JOB PATH("pg/main") ON_N2, "no node fits"},
+};
+
+START_TEST(a_child_with_the_same_state_directory_runs_where_the_data_is)
+{
+    start_on_n1(PATH("pg/main"));
+    struct apply_result result = apply(state, manifest("other", "", neighbours[_i].fields));
+    ck_assert_uint_eq(((Brood__PlanStep *)result.plan->pdata[0])->n_warnings, _i == 0);
     apply_result_clear(&result);
+    ck_assert_msg(g_str_has_prefix(where("other"), neighbours[_i].place), "%s", where("other"));
+}
+END_TEST
+
+START_TEST(a_guest_does_not_use_the_copy_that_its_owner_has_left)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(manifest("guest", "", STATE_DIRECTORY));
+    ck_assert_str_eq(where("guest"), "n1");
+    rebind("db", "n2");
+    ends();
+    ck_assert_str_eq(place(), "n2");
+    must(report(state, "guest", CHILD(STOPPED), true));
+    ck_assert_ptr_nonnull(strstr(where("guest"), "'brood move guest n2 --rebind'"));
+    rebind("guest", "n2");
+    ck_assert_str_eq(where("guest"), "n2");
+}
+END_TEST
+
+START_TEST(a_rebind_gives_a_child_separate_data_at_the_same_path)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(manifest("other", _i == 0 ? "" : JOB, STATE_DIRECTORY ON_N2));
+    ck_assert_ptr_nonnull(strstr(where("other"), "'brood move other NODE --rebind'"));
+    rebind("other", "n2");
+    ck_assert_str_eq(where("other"), "n2");
+    ck_assert(!state_child(state, "other")->rare->data->guest);
+    ends();
+    ck_assert_str_eq(place(), "n1");
+}
+END_TEST
+
+START_TEST(a_child_whose_directories_are_on_two_nodes_does_not_start)
+{
+    start_on_n1(PATH("a"));
+    must(manifest("other", "", PATH("b")));
+    ck_assert_str_eq(where("other"), "n2");
+    const char *both = "'directories':[{'type':'state','path':'a'},{'type':'state','path':'b'}]";
+    must(manifest("backup", JOB, both));
+    ck_assert(g_str_has_prefix(where("backup"), "no node fits"));
+    put(both);
+    ends();
+    ck_waits("its state directory is on 'n2'");
+}
+END_TEST
+
+START_TEST(a_new_name_finds_the_state_directory_of_a_removed_child)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(REQUEST(REMOVE));
+    ends();
+    restore_from_snapshot();
+    add_node("n0", "c");
+    must(manifest("store", "", _i == 0 ? STATE_DIRECTORY : STATE_DIRECTORY ON_N2));
+    reconciler_rebuild(reconciler, state);
+    ck_assert_str_eq(where("store"), _i == 0 ? "n1" : "n2");
 }
 END_TEST
 
@@ -627,7 +740,7 @@ TCase *data_tests(void)
                         0, 2);
     tcase_add_test(tests, a_rebind_can_be_cancelled_during_its_hand_off);
     tcase_add_test(tests, a_rebind_needs_the_right_to_deploy);
-    tcase_add_test(tests, unbinding_restarts_a_child_but_binding_does_not);
+    tcase_add_test(tests, binding_and_unbinding_restart_a_child);
     tcase_add_test(tests, a_child_does_not_return_to_deliberately_abandoned_data);
     tcase_add_test(tests, a_release_that_ends_a_crash_loop_binds_it_where_it_ran_last);
     tcase_add_test(tests, a_new_constraint_does_not_move_a_bound_child);
@@ -645,7 +758,14 @@ TCase *data_tests(void)
     tcase_add_loop_test(tests, a_recovery_learns_where_a_child_ran_that_the_copy_lacks, 0, 3);
     tcase_add_loop_test(tests, a_count_that_would_rename_a_bound_child_is_rejected, 0, 9);
     tcase_add_test(tests, a_rollback_that_would_rename_a_bound_child_is_rejected);
-    tcase_add_loop_test(tests, the_plan_warns_of_a_new_name_for_its_state_directory, 0, 2);
+    tcase_add_loop_test(tests, a_bound_child_is_not_renamed_by_pruning, 0, 2);
     tcase_add_test(tests, a_follower_is_not_bound_before_its_target_has_a_node);
+    tcase_add_loop_test(tests, replicas_share_a_node_only_with_different_paths, 0, 2);
+    tcase_add_loop_test(tests, a_child_with_the_same_state_directory_runs_where_the_data_is, 0,
+                        G_N_ELEMENTS(neighbours));
+    tcase_add_test(tests, a_guest_does_not_use_the_copy_that_its_owner_has_left);
+    tcase_add_loop_test(tests, a_rebind_gives_a_child_separate_data_at_the_same_path, 0, 2);
+    tcase_add_loop_test(tests, a_new_name_finds_the_state_directory_of_a_removed_child, 0, 2);
+    tcase_add_test(tests, a_child_whose_directories_are_on_two_nodes_does_not_start);
     return tests;
 }

@@ -485,7 +485,7 @@ END_TEST
 
 /* ------------------------------------------------------ with bound children */
 
-START_TEST(a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_stopped)
+START_TEST(a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped)
 {
     boot("n1", 4, "boot");
     deploy(MANIFEST(ENTRY("db", GIB_3 BOUND("")), ENTRY("later", GIB_2)));
@@ -500,10 +500,10 @@ START_TEST(a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_sto
     deploy(child_request("db", REQUEST(STOP), NULL));
     must(MANIFEST(ENTRY("db", GIB_3 BOUND(""))));
     deploy(child_request("db", REQUEST(START), NULL));
-    EXPECT("db:- later:n1");
-    ck_assert_ptr_nonnull(strstr(child("db")->reason, "'n1' has 2 GiB of 4 GiB free"));
-    deploy(child_request("later", REQUEST(STOP), NULL));
     EXPECT("db:n1 later:-");
+    deploy(child_request("db", REQUEST(STOP), NULL));
+    deploy(child_request("db", REQUEST(REMOVE), NULL));
+    EXPECT("later:n1");
 }
 END_TEST
 
@@ -726,8 +726,7 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_follower_that_cannot_be_started_fails_without_trying_other_nodes);
     tcase_add_test(tests, cycles_and_services_are_refused_as_targets);
     tcase_add_test(tests, an_unsatisfiable_placement_gives_a_warning_and_a_reason);
-    tcase_add_test(tests,
-                   a_bound_child_keeps_its_memory_while_it_waits_but_not_while_it_is_stopped);
+    tcase_add_test(tests, a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped);
     tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);
     tcase_add_test(tests, a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside);
     tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_follower);

@@ -405,7 +405,7 @@ def nodes(api):
     )
     for name in ("renewLease", "reportChildren"):
         api(name, 409, name="n2")
-    for name, status in (("confirmNodeDead", 200), ("revokeNode", 204), ("deleteNode", 204)):
+    for name, status in (("confirmNodeDead", 200), ("revokeNode", 204), ("deleteNode", 200)):
         exercise(api, name, status, name="n2")
 
 

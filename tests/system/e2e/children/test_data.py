@@ -124,10 +124,9 @@ def test_a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
         "ready": {"type": "command", "command": ["test", "-s", str(note)]},
     }
     cluster.put(spec)
-    data, pid = pathlib.Path(note.read_text().strip()), cluster.child("db")["pid"]
+    data, unbound = pathlib.Path(note.read_text().strip()), cluster.child("db")
     cluster.put({**spec, "placement": {"bind_to_data": True}})
-    expect_equal(cluster.child("db")["pid"], pid, "its process after it was bound")
-    brood(cluster, "restart", "db")
+    runs_again(cluster, unbound)
     brood(cluster, "stop", "db")
     data.rmdir()  # it has never had files
     brood(cluster, "start", "db")
@@ -146,6 +145,40 @@ def test_a_bound_child_waits_for_the_files_in_its_data_directory(cluster):
     brood(cluster, "start", "db", "--no-wait")
     waits_for_data(cluster, "has been emptied")
     brood(cluster, "move", "db", db["node"], "--rebind")
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_job_finds_the_data_of_a_replica_and_a_drain_names_it(cluster):
+    top = f"brood-test-{os.getpid()}-replicas"
+    service = {
+        "name": "db",
+        "count": 2,
+        "command": ["sh", "-c", 'echo ${BROOD_NAME} >"$STATE_DIRECTORY/rows"; exec sleep 1000'],
+        "cwd": "${BROOD_DATA_DIR}",
+        "directories": [{"type": "state", "path": top + "/${BROOD_REPLICA}"}],
+        "ready": {"type": "command", "command": ["sh", "-c", 'test -s "$STATE_DIRECTORY/rows"']},
+        "placement": {"require": ["node == n2"]},
+    }
+    job = {
+        "restart": "temporary",
+        "command": ["sh", "-c", 'grep -x db-1 "$STATE_DIRECTORY/rows"'],
+        "directories": [{"type": "state", "path": f"{top}/1"}],
+    }
+    manifest = pathlib.Path(cluster.directory, "db.json")
+    manifest.write_text(json.dumps({"update": {"stable_ms": 0}, "children": [service]}))
+    try:
+        brood(cluster, "apply", "-f", str(manifest))
+        cluster.api("PUT", "/v1/children/backup", job, status=201)
+        expect_equal(cluster.wait_state("backup", "completed")["binding"]["node"], "n2", "its node")
+        brood(cluster, "stop", "db")
+        named = f"db-0, state directory '{top}/0'"
+        expect(named in brood(cluster, "drain", "n2", "--dry-run"), "the plan names the data")
+        expect(named in brood(cluster, "drain", "n2"), "the drain names the data")
+        cluster.kill("warden-n2", signal.SIGTERM)
+        wait_until("n2 has left", lambda: cluster.api("GET", "/v1/nodes/n2")["state"] == "left")
+        expect(named in brood(cluster, "nodes", "rm", "n2"), "the removal names the data")
+    finally:
+        shutil.rmtree(f"/var/lib/{top}", ignore_errors=True)
 
 
 @pytest.mark.cluster(servers=1, agents=1)

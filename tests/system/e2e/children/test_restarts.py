@@ -375,6 +375,7 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
     expect_equal(int(variables["BROOD_FENCE"]), child["fence"], "BROOD_FENCE")
     expect_equal(int(variables["BROOD_EPOCH"]), child["epoch"], "BROOD_EPOCH")
     expect_equal(variables["BROOD_NODE"], child["node"], "BROOD_NODE")
+    expect_equal(variables["BROOD_ADDRESS"], child["address"], "BROOD_ADDRESS")
     expect_equal(variables["BROOD_SUPERVISOR"], "default", "BROOD_SUPERVISOR")
     expect_equal(int(variables["BROOD_PORT_HTTP"]), child["ports"]["http"], "BROOD_PORT_HTTP")
     expect_equal(

@@ -51,7 +51,12 @@ def test_a_one_off_job_runs_in_the_environment_of_a_workload(cluster, count):
     web = {
         "name": "web",
         "command": SLEEP,
-        "env": {"A": "inherited", "B": "inherited", "PORT": "${BROOD_PORT_HTTP}"},
+        "env": {
+            "A": "inherited",
+            "B": "inherited",
+            "ID": "${BROOD_REPLICA}" if count else "",
+            "PORT": "${BROOD_PORT_HTTP}",
+        },
         "secrets": {"KEY": "open-sesame"},
         "artifacts": [{"text": script, "to": "task"}],
         "ports": {"http": 18080},

@@ -447,7 +447,7 @@ def test_a_join_token_works_once_and_node_credentials_are_scoped_and_revocable(c
         {child["node"] for child in cluster.wait_all_running(2)}, {"n2"}, "where the children run"
     )
     unauthorized(cluster.get("/v1/agents/n2/assignments", headers=stolen), "unknown token")
-    cluster.api("DELETE", "/v1/nodes/n1", status=204)
+    cluster.api("DELETE", "/v1/nodes/n1", status=200)
     unauthorized(
         send_request(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked"
     )

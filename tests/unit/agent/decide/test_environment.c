@@ -89,7 +89,7 @@ START_TEST(only_brood_variables_are_expanded_in_arguments)
     g_auto(GStrv) arguments = environment_arguments(&spec, given);
     ck_assert_str_eq(arguments[0], "/bin/serve");
     ck_assert_str_eq(arguments[1], "31001");
-    ck_assert_str_eq(arguments[2], "a web-1 ${HOME} ${BROOD_X}");
+    ck_assert_str_eq(arguments[2], "a web-1 ${HOME} ");
     ck_assert_str_eq(arguments[3], "${BROOD_NAME");
     ck_assert_ptr_null(arguments[4]);
 }

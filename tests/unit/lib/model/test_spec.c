@@ -76,10 +76,30 @@ START_TEST(names_are_short_and_plain)
 }
 END_TEST
 
+START_TEST(a_variable_is_refused_where_it_would_not_be_expanded)
+{
+    static const struct refusal refusals[] = {
+        {"'command':['a','${BROOD_VERSION}']", "/command/1", "undefined variable"},
+        {"'command':['${BROOD_PORT_B}'],'ports':{'a':0}", "/command/0", "undefined variable"},
+        {"'command':['${MAINPID}']", "/command/0", "undefined variable"},
+        {"'env':{'A':'${BROOD_REPLICA}'}", "/env/A", "undefined variable"},
+        {"'directories':[{'path':'${HOME}'}]", "/directories/0/path", "this path can use"},
+        {"'service':'w','env_files':['/${BROOD_KEY}']", "/env_files/0", "this path can use"},
+        {"'user':'${BROOD_NAME}'", "/user", "does not expand"},
+        {"'ready':{'type':'http','port':80,'path':'/${BROOD_NAME}'}", "/ready/path",
+         "does not expand"},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
+        expect_refused(&refusals[i]);
+    expect_good("'hooks':{'stop':[{'command':['${MAINPID}','${BROOD_ADDRESS}','${BROOD_X:-x}']}]}");
+    expect_good("'sandbox':{'writable':['/${BROOD_NAME}']},'meta':{'a':'${BROOD_X}'}");
+}
+END_TEST
+
 START_TEST(good_specs_pass)
 {
     expect_good("");
-    expect_good("'command':['sh','-c','echo ${BROOD_PORT_HTTP} ${HOME}',''],"
+    expect_good("'command':['sh','-c','echo ${BROOD_PORT_HTTP} ${HOME}',''],'ports':{'http':0},"
                 "'env':{'PATH':'/bin','P':'${BROOD_NAME}','brood_x':''}");
     expect_good("'cwd':'/','user':'www-data','umask':'7','description':'a\\nb'");
     expect_good("'umask':'0777','shutdown_ms':-1,'stop_signal':'SIGRTMIN+3'");
@@ -364,6 +384,7 @@ Suite *spec_suite(void)
     TCase *cases = tcase_create("spec");
     tcase_add_test(cases, names_are_short_and_plain);
     tcase_add_test(cases, good_specs_pass);
+    tcase_add_test(cases, a_variable_is_refused_where_it_would_not_be_expanded);
     tcase_add_test(cases, invalid_process_settings_are_rejected);
     tcase_add_test(cases, invalid_lifecycle_settings_are_rejected);
     tcase_add_test(cases, invalid_port_placement_and_log_settings_are_rejected);

@@ -1,0 +1,207 @@
+#include "raft_fsm/store/data_claims.h"
+#include "lib/base/compare.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/expansion.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+#define DESCRIBED_MAX 50
+
+/* Each location also has an entry with the empty path, so that all locations can be listed. */
+struct claim {
+    const char *path, *name;
+    const struct child_record *child; /* NULL: removed */
+    const Brood__DataLocation *data;
+};
+
+static int compare_claims(const void *a, const void *b, void *unused)
+{
+    const struct claim *left = a, *right = b;
+    (void)unused;
+    int order = strcmp(left->path, right->path);
+    if (order == 0) order = strcmp(left->name, right->name);
+    return order != 0 ? order : (left->child != NULL) - (right->child != NULL);
+}
+
+GTree *claims_new(void)
+{
+    return g_tree_new_full(compare_claims, NULL, g_free, NULL);
+}
+
+void claims_count(GTree *claims, const char *name, const struct child_record *child,
+                  const Brood__DataLocation *data, bool one_more)
+{
+    for (size_t i = 0; data != NULL && i <= data->n_paths; i++) {
+        struct claim claim = {i < data->n_paths ? data->paths[i] : "", name, child, data};
+        if (one_more) g_tree_replace(claims, g_memdup2(&claim, sizeof claim), NULL);
+        else g_tree_remove(claims, &claim);
+    }
+}
+
+/* Adds the claims on `path` to `found`. A path that ends in '/' stands for all paths below it. */
+static void find_claims(const struct state *state, const char *path, GPtrArray *found)
+{
+    size_t size = strlen(path) + !g_str_has_suffix(path, "/");
+    GTreeNode *at = g_tree_lower_bound(state->claims, &(struct claim){path, .name = ""});
+    for (; at != NULL; at = g_tree_node_next(at)) {
+        struct claim *claim = g_tree_node_key(at);
+        if (strncmp(claim->path, path, size) != 0) return;
+        g_ptr_array_add(found, claim);
+    }
+}
+
+/* The claims on the path, and on those below and above it. For g_ptr_array_unref. */
+static GPtrArray *find_overlapping(const struct state *state, const char *path)
+{
+    GPtrArray *found = g_ptr_array_new();
+    g_autofree char *prefix = g_strconcat(path, "/", NULL);
+    find_claims(state, prefix, found);
+    for (char *slash; (slash = strrchr(prefix, '/')) != NULL;) {
+        *slash = '\0';
+        find_claims(state, prefix, found);
+    }
+    return found;
+}
+
+/* The expanded paths of the child's state directories. For g_ptr_array_unref. */
+static GPtrArray *state_paths(const struct child_record *child)
+{
+    GPtrArray *paths = g_ptr_array_new_with_free_func(g_free);
+    message_autofree Brood__ChildSpec *spec = child_unpack_spec(child, child->spec, NULL);
+    expansion_apply_names(spec, child->rare->pinned_node);
+    for (size_t i = 0; i < spec->n_directories; i++)
+        if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__STATE)
+            g_ptr_array_add(paths, g_strdup(spec->directories[i]->path));
+    return paths;
+}
+
+static bool is_owner(const Brood__DataLocation *data)
+{
+    return data != NULL && data->n_paths > 0 && !data->guest;
+}
+
+/* How reliably a claim shows where the current data is. Only those of the highest rank count. */
+enum rank { RANK_NONE, RANK_GUEST, RANK_REMOVED_OWNER, RANK_OWNER };
+
+/* A claim without an existing owner only guides a first placement. For a daemon, it also yields to
+ * the spec's own placement, because nothing else could ever withdraw it. */
+static enum rank rank_of(const struct claim *claim, const struct node_record *node,
+                         const struct child_record *child)
+{
+    if (claim->child != NULL && is_owner(claim->data)) return RANK_OWNER;
+    if (child->rare->data != NULL || child->rare->pinned_node != NULL) return RANK_NONE;
+    /* The directory of a backup job must not draw all replicas below it to one node. */
+    if (child->spec->service != NULL && !is_owner(claim->data)) return RANK_NONE;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    if (!spec_is_job(child->spec) &&
+        (node == NULL || child->spec->follows != NULL || node_unmet_constraint(node, spec) != NULL))
+        return RANK_NONE;
+    return is_owner(claim->data) ? RANK_REMOVED_OWNER : RANK_GUEST;
+}
+
+/* Narrows the survey by one of the child's paths. `is_free`: it need not join the data of others.
+ */
+static void survey_path(struct claims_survey *survey, const struct state *state,
+                        const struct child_record *child, const char *path, bool is_free)
+{
+    g_autoptr(GPtrArray) claims = find_overlapping(state, path);
+    g_autoptr(GHashTable) homes = g_hash_table_new(NULL, NULL);
+    const struct claim *example = NULL;
+    enum rank best = RANK_NONE;
+    for (guint i = 0; i < claims->len; i++) {
+        const struct claim *claim = claims->pdata[i];
+        if (strcmp(claim->name, child->name) == 0) continue;
+        const struct node_record *node = state_node(state, claim->data->node);
+        if (!data_is_on(claim->data, node)) node = NULL; /* removed or reinstalled */
+        if (claim->child != NULL && child->spec->service != NULL &&
+            g_strcmp0(claim->child->spec->service, child->spec->service) == 0) {
+            g_hash_table_insert(survey->taken, (void *)node, (char *)claim->path);
+            is_free = is_free || is_owner(claim->data); /* each replica has data of its own */
+            if (is_free && child->rare->pinned_node != NULL) return; /* none is on its node */
+            continue;
+        }
+        enum rank rank = rank_of(claim, node, child);
+        if (rank > best) {
+            best = rank;
+            example = claim;
+            g_hash_table_remove_all(homes);
+        }
+        if (rank == best && (survey->homes == NULL || g_hash_table_contains(survey->homes, node)))
+            g_hash_table_add(homes, (void *)node);
+    }
+    if (is_free || example == NULL) return;
+    g_clear_pointer(&survey->homes, g_hash_table_unref);
+    survey->homes = g_steal_pointer(&homes);
+    survey->path = example->path;
+    survey->node = example->data->node;
+    survey->has_owner = survey->has_owner || best == RANK_OWNER;
+}
+
+struct claims_survey claims_survey(const struct state *state, const struct child_record *child,
+                                   const Brood__DataLocation *own)
+{
+    if (!child->spec->bound || !child->spec->has_state) return (struct claims_survey){0};
+    struct claims_survey survey = {.taken = g_hash_table_new(NULL, NULL)};
+    g_autoptr(GPtrArray) paths = state_paths(child);
+    bool is_rebind = own != NULL && own->rebind && child->rare->move_to != NULL;
+    for (guint i = 0; i < paths->len; i++) {
+        bool owns = is_owner(own) && strings_contain(own->paths, own->n_paths, paths->pdata[i]);
+        survey_path(&survey, state, child, paths->pdata[i], owns || is_rebind);
+    }
+    return survey;
+}
+
+void claims_survey_clear(struct claims_survey *survey)
+{
+    g_clear_pointer(&survey->taken, g_hash_table_unref);
+    g_clear_pointer(&survey->homes, g_hash_table_unref);
+}
+
+void claims_record(const struct state *state, struct child_record *next, bool is_rebind)
+{
+    Brood__DataLocation *data = next->rare->data;
+    if (!next->spec->bound || !next->spec->has_state) return;
+    if (!is_owner(data)) {
+        struct claims_survey survey = claims_survey(state, next, NULL);
+        bool joins =
+            survey.has_owner && g_hash_table_contains(survey.homes, state_node(state, data->node));
+        bool is_own_choice = is_rebind && survey.has_owner;
+        MESSAGE_SET(data, guest, joins || (spec_is_job(next->spec) && !is_own_choice));
+        claims_survey_clear(&survey);
+    }
+    g_autoptr(GPtrArray) paths = state_paths(next);
+    STRINGS_SET(data, paths, (char **)paths->pdata, paths->len);
+}
+
+bool claims_have_changed(const struct child_record *old, const struct child_record *next)
+{
+    const Brood__DataLocation *before = old != NULL ? child_binding(old) : NULL;
+    const Brood__DataLocation *after = next != NULL ? child_binding(next) : NULL;
+    if (before == NULL || after == NULL) return before != after;
+    return after->n_paths > 0 && old->epoch != next->epoch; /* an assignment records the paths */
+}
+
+char *claims_describe_node(const struct state *state, const char *node)
+{
+    g_autoptr(GPtrArray) claims = g_ptr_array_new();
+    g_autoptr(GString) text = g_string_new(NULL);
+    unsigned count = 0;
+    find_claims(state, "", claims);
+    for (guint i = 0; i < claims->len; i++) {
+        const struct claim *claim = claims->pdata[i];
+        const Brood__DataLocation *data = claim->data;
+        bool is_removed = claim->child == NULL;
+        if (strcmp(data->node, node) != 0 || (is_removed && (data->guest || data->provisional)) ||
+            ++count > DESCRIBED_MAX)
+            continue;
+        g_string_append_printf(text, "%s%s%s", count > 1 ? "; " : "", claim->name,
+                               is_removed ? " (removed)" : "");
+        for (size_t j = 0; j < data->n_paths; j++)
+            g_string_append_printf(text, "%s '%s'", j == 0 ? ", state directory" : " and",
+                                   data->paths[j]);
+    }
+    if (count > DESCRIBED_MAX) g_string_append_printf(text, "; and %u more", count - DESCRIBED_MAX);
+    return count > 0 ? g_strdup_printf("data stays on %s: %s", node, text->str) : NULL;
+}
