@@ -1673,6 +1673,31 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/names:
+    get:
+      operationId: listNames
+      tags: ["names"]
+      summary: "List the locations of all registered names and children, except sleeping workers"
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/consistent"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+      responses:
+        "200":
+          description: "Sorted by name"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/NameList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/names/{name}:
     get:
       operationId: lookUpName
@@ -1780,7 +1805,7 @@ paths:
       operationId: listNameMembers
       tags: ["names"]
       summary: "List the locations that a name resolves to"
-      description: "DNS and templates resolve names this way. A registered name or a child resolves to itself. The exception is a child that is not a replica and is not ready: if its surge replica is ready, the name resolves to the surge replica. A service resolves to the group with the same name, which includes its replicas."
+      description: "DNS and templates resolve names this way. A registered name or a child resolves to itself. The exception is a child that is not a replica and is not ready: if its surge replica is ready, the name resolves to the surge replica. A service resolves to the group with the same name, which includes its replicas. A bound child without a node has the address of the node with its data."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/stale"}

@@ -249,7 +249,7 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message.name = child->name;
     message.service = child->spec->service;
     message.node = (char *)child->node;
-    message.address = child->node != NULL && node != NULL ? node->registration->address : NULL;
+    message.address = node != NULL ? node->registration->address : NULL;
     message.n_ports = child->port_count;
     message.ports = pointers;
     SET_NONZERO(&message, epoch, child->epoch);
@@ -260,6 +260,9 @@ char *render_name_text(const struct child_record *child, const struct node_recor
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     message.n_meta = spec->n_meta;
     message.meta = spec->meta;
+    g_autoptr(GPtrArray) groups = child_groups(child);
+    message.n_groups = groups->len;
+    message.groups = (char **)groups->pdata;
     return json_encode_text(&message.base, NULL);
 }
 

@@ -42,6 +42,9 @@
         .right = RIGHT_##RIGHT, .scope = SCOPE_##SCOPE, .handle = __VA_ARGS__)
 
 const struct route routes[] = {
+    ROUTE(GET, "/v1/names", READ, EACH, names_list, WATCHES(EVENTS),
+          .topics = 1u << BROOD__EVENT__TOPIC__CHILD | 1u << BROOD__EVENT__TOPIC__NAME,
+          .parameters = {PAGES}),
     ROUTE(GET, NAME, READ, CHILD, names_get, WATCHES(CHILD), WAITS_STABLE(READY)),
     ROUTE(PUT, NAME, DEPLOY, CHILD, names_put),
     ROUTE(DELETE, NAME, DEPLOY, CHILD, names_delete),

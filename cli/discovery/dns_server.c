@@ -277,6 +277,7 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     server->open_handles = 3;
     uv_timer_start(&server->tick, on_tick, TICK_MS, TICK_MS);
     servers.idle_ms = VIEW_IDLE_MS;
+    servers.keeps_directory = true;
     servers.updated = on_updated;
     servers.data = server;
     server->view = view_open(&servers);

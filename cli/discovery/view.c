@@ -1,4 +1,5 @@
 #include "cli/discovery/view.h"
+#include "cli/discovery/decide/directory.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
@@ -21,10 +22,15 @@
  * the servers. */
 #define UNPROVEN_SHARE (LIMIT_WATCHES / 8)
 #define TENURE_MS 1000
+/* The pause between two copies of all names grows with their number, so that the load on the
+ * servers does not. The pages are small enough for a slow link. */
+#define DIRECTORY_PAUSE_MS 1000
+#define DIRECTORY_PAUSE_PER_NAME_MS 20
+#define DIRECTORY_PAGE_SIZE 200
 #define NAME_PATH "/v1/names/%s/members"
 #define GROUPS "/v1/groups/"
 
-enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_SERVICES, WATCH_CLUSTER };
+enum watch_kind { WATCH_NAME, WATCH_GROUP, WATCH_SERVICES, WATCH_CLUSTER, WATCH_DIRECTORY };
 
 struct watch {
     struct view *view;
@@ -50,7 +56,9 @@ struct view {
     struct view_options options;
     GHashTable *watches; /* path → struct watch */
     struct watch *cluster;
-    GQueue waiting; /* struct watch, for a turn; the most recently used first */
+    struct watch *all_names;     /* NULL without keeps_directory */
+    struct directory *directory; /* an index of all_names->ready; NULL until it is needed */
+    GQueue waiting;              /* struct watch, for a turn; the most recently used first */
     unsigned connecting;
     int64_t lease_ms;
     uint64_t retry_ms;        /* after a failure, no query is repeated before this */
@@ -126,9 +134,8 @@ static void watch_close(void *data)
 
 /* ---------------------------------------------------------------- responses */
 
-static bool is_stopping_namesake(const struct watch *watch, const Brood__Name *member)
+static bool is_namesake(const struct watch *watch, const Brood__Name *member)
 {
-    if (member->state != BROOD__CHILD_STATE__STOPPING) return false;
     g_autofree char *path = g_strdup_printf(NAME_PATH, member->name);
     return strcmp(path, watch->path) == 0;
 }
@@ -137,10 +144,8 @@ static bool is_stopping_namesake(const struct watch *watch, const Brood__Name *m
 static bool add_member(struct watch *watch, Brood__Name *member, bool is_alone)
 {
     bool valid = member != NULL && member->name != NULL;
-    /* On a silent node a child is `unknown`, long before the lease ends. */
-    if (valid && member->address != NULL &&
-        ((member->state == BROOD__CHILD_STATE__RUNNING && member->ready) ||
-         (is_alone && is_stopping_namesake(watch, member))))
+    if (valid && (watch->kind == WATCH_DIRECTORY || member_is_ready(member) ||
+                  (is_alone && member->address != NULL && is_namesake(watch, member))))
         g_ptr_array_add(watch->gathered, member);
     else message_free(member);
     return valid;
@@ -167,7 +172,8 @@ static bool read_page(struct watch *watch, const struct call_response *response)
 {
     g_autoptr(cJSON) page = json_parse(response->body, response->size, NULL);
     bool has_services = watch->kind == WATCH_SERVICES;
-    const cJSON *members = json_member(page, has_services ? "items" : "members");
+    const cJSON *members =
+        json_member(page, has_services || watch->kind == WATCH_DIRECTORY ? "items" : "members");
     const char *cursor = json_string(page, "next_cursor");
     if (!cJSON_IsArray(members)) return false;
     bool is_alone = cJSON_GetArraySize(members) == 1 && cursor == NULL && watch->gathered->len == 0;
@@ -250,6 +256,7 @@ static void publish(struct watch *watch, unsigned status)
     if (status == 200) prove(watch);
     else g_ptr_array_set_size(watch->gathered, 0);
     if (status == 403) watch->index = 0;
+    if (watch == view->all_names) g_clear_pointer(&view->directory, directory_free);
     g_ptr_array_unref(watch->ready);
     watch->ready = watch->gathered;
     watch->gathered = g_ptr_array_new_with_free_func(message_free);
@@ -258,13 +265,14 @@ static void publish(struct watch *watch, unsigned status)
                                                                  : MEMBERS_DENIED,
                                       .ready = (Brood__Name *const *)watch->ready->pdata,
                                       .count = watch->ready->len};
-    if (watch->members.count == 1 &&
-        watch->members.ready[0]->state == BROOD__CHILD_STATE__STOPPING) {
-        watch->members.stopping = watch->members.ready[0];
-        watch->members.count = 0;
+    if (watch->members.count == 1 && is_namesake(watch, watch->members.ready[0])) {
+        watch->members.own = watch->members.ready[0];
+        watch->members.count = member_is_ready(watch->members.own);
     }
     /* After a first query the next is sent at once, before another watch reuses the connection. */
     uint64_t pause_ms = watch->turn == TURN_HELD ? 0 : PAUSE_MS;
+    if (watch == view->all_names)
+        pause_ms = DIRECTORY_PAUSE_MS + (uint64_t)watch->ready->len * DIRECTORY_PAUSE_PER_NAME_MS;
     uv_timer_start(&watch->timer, send_query, status == 403 ? DENIED_PAUSE_MS : pause_ms, 0);
     if (watch->kind != WATCH_CLUSTER) view->options.updated(view->options.data);
 }
@@ -302,8 +310,8 @@ static bool is_replaceable(const struct watch *watch)
 static bool is_idle(const struct watch *watch)
 {
     const struct view_options *options = &watch->view->options;
-    return watch->kind != WATCH_CLUSTER && options->idle_ms != 0 &&
-           uv_now(options->loop) - watch->used_ms > options->idle_ms;
+    return watch->kind != WATCH_CLUSTER && watch->kind != WATCH_DIRECTORY &&
+           options->idle_ms != 0 && uv_now(options->loop) - watch->used_ms > options->idle_ms;
 }
 
 static void send_query(uv_timer_t *timer)
@@ -324,8 +332,11 @@ static void send_query(uv_timer_t *timer)
     g_string_append_printf(path, "?index=%" PRIu64 "&wait_ms=%d", index, WAIT_MS);
     /* The first response comes from the leader. From its index on, any server can wait for
      * changes. */
-    if (index != 0) g_string_append(path, "&stale");
-    if (watch->kind != WATCH_CLUSTER) g_string_append_printf(path, "&limit=%d", LIMIT_LIST_MAX);
+    if (watch->index != 0) g_string_append(path, "&stale");
+    if (watch->kind != WATCH_CLUSTER)
+        g_string_append_printf(path, "&limit=%d",
+                               watch->kind == WATCH_DIRECTORY ? DIRECTORY_PAGE_SIZE
+                                                              : LIMIT_LIST_MAX);
     if (watch->cursor != NULL) g_string_append_printf(path, "&cursor=%s", watch->cursor);
     /* A page of members is not in the schema: see read_page. */
     const ProtobufCMessageDescriptor *type =
@@ -375,6 +386,18 @@ static bool is_too_stale(const struct watch *watch)
            uv_now(options->loop) - watch->failing_since_ms >= options->max_stale_ms;
 }
 
+/* For a name without a watch, or whose watch has had no response yet. The directory is older than a
+ * response would be, so it is used only after a query has failed. */
+static struct members find_in_directory(struct view *view, enum members_of kind, const char *name,
+                                        bool has_failed)
+{
+    if (view->all_names == NULL || !(has_failed || view->cluster->failing) ||
+        is_too_stale(view->cluster) || is_too_stale(view->all_names))
+        return (struct members){.outcome = MEMBERS_UNKNOWN};
+    if (view->directory == NULL) view->directory = directory_new(view->all_names->ready);
+    return directory_find(view->directory, kind, name);
+}
+
 static struct members find(enum members_of kind, const char *name, void *data)
 {
     struct view *view = data;
@@ -386,11 +409,13 @@ static struct members find(enum members_of kind, const char *name, void *data)
                                                        : g_strdup("/v1/services");
     struct watch *watch = g_hash_table_lookup(view->watches, path);
     if (watch == NULL) {
-        if (!make_room(view)) return (struct members){.outcome = MEMBERS_UNKNOWN};
+        if (!make_room(view)) return find_in_directory(view, kind, name, false);
         watch = watch_open(view, kinds[kind], path);
         g_hash_table_insert(view->watches, watch->path, watch);
     }
     watch->used_ms = uv_now(view->options.loop);
+    if (watch->members.outcome == MEMBERS_UNKNOWN)
+        return find_in_directory(view, kind, name, watch->failing);
     return is_too_stale(watch) ? (struct members){.outcome = MEMBERS_UNKNOWN} : watch->members;
 }
 
@@ -412,12 +437,15 @@ struct view *view_open(const struct view_options *options)
     client_keep_connections(options->client, LIMIT_WATCHES + CONNECTING_MAX);
     view->cluster = watch_open(view, WATCH_CLUSTER, "/v1/cluster");
     view->cluster->used_ms = UINT64_MAX;
+    if (options->keeps_directory) view->all_names = watch_open(view, WATCH_DIRECTORY, "/v1/names");
     return view;
 }
 
 void view_close(struct view *view)
 {
     watch_close(view->cluster);
+    g_clear_pointer(&view->directory, directory_free);
+    g_clear_pointer(&view->all_names, watch_close);
     g_hash_table_destroy(view->watches);
     g_free(view);
 }

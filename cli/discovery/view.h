@@ -16,6 +16,9 @@ struct view_options {
     struct endpoints *endpoints; /* the cluster's other servers are added */
     uint64_t idle_ms;            /* a watch that is unused for this long is dropped; 0: never */
     uint64_t max_stale_ms;       /* unconfirmed members become unknown after this; 0: never */
+    /* Also keeps a copy of all names, which is refreshed less often. It answers the look-ups for
+     * which no watch can be started because the servers are unavailable. */
+    bool keeps_directory;
     /* Called from the loop after each response about members, even if they have not changed. */
     void (*updated)(void *data);
     void *data;

@@ -6,6 +6,7 @@
 #include "http/reading.h"
 #include "http/render.h"
 #include "http/response.h"
+#include "raft_fsm/store/data_locations.h"
 
 #include <string.h>
 
@@ -54,6 +55,12 @@ static bool scan_member(const struct child_record *child, struct scan *scan)
     if (scan->wanted >= 0 && (int)child->state != scan->wanted) return true;
     if (!access_child(scan->token, BROOD__RULE__RIGHT__READ, child, NULL)) return true;
     struct child_view member = child_view_acquire(scan->state, child);
+    /* A bound child keeps its address while it has no assignment, because it can run nowhere else.
+     */
+    if (member.node == NULL && child_bound_node(child) != NULL) {
+        const struct node_record *node = state_node(scan->state, child_bound_node(child));
+        if (node != NULL) member.node = node_ref(node);
+    }
     g_array_append_val(scan->found, member);
     return scan->found->len < scan->room;
 }
@@ -173,6 +180,39 @@ void names_members(struct request *request)
         list_clear(&list);
         names_respond_not_found(request);
     }
+}
+
+void names_list(struct request *request)
+{
+    g_autoptr(GArray) found = child_views_new();
+    g_autoptr(GPtrArray) registered = g_ptr_array_new_with_free_func((GDestroyNotify)name_unref);
+    struct scan scan = {.token = request->caller.rules, .found = found, .wanted = -1};
+    struct list list;
+    if (!list_open(&list, request)) return;
+    scan.room = list.limit + 1;
+    scan.state = request_read_lock(request);
+    EACH_CHILD (child, walk_children(scan.state, list.after))
+        if (!child_is_asleep(child) && !scan_member(child, &scan)) break;
+    for (const struct name_record *name = state_name_after(scan.state, list.after);
+         name != NULL && registered->len < scan.room;
+         name = state_name_after(scan.state, name->name))
+        if (access_registered(scan.token, BROOD__RULE__RIGHT__READ, name->name, NULL))
+            g_ptr_array_add(registered, name_ref(name));
+    request_read_unlock(request);
+    /* Merges the two sorted arrays. */
+    const struct child_view *views = (void *)found->data;
+    struct name_record *const *names = (void *)registered->pdata;
+    for (guint i = 0, j = 0; (i < found->len || j < registered->len) && list_has_room(&list);) {
+        if (j == registered->len ||
+            (i < found->len && strcmp(views[i].child->name, names[j]->name) < 0)) {
+            list_add(&list, views[i].child->name, render_name_text(views[i].child, views[i].node));
+            i++;
+        } else {
+            list_add(&list, names[j]->name, render_external_name(names[j]));
+            j++;
+        }
+    }
+    list_respond(&list);
 }
 
 /* ------------------------------------------------------------------ join, leave */

@@ -9,7 +9,7 @@ typedef void route_handler(struct request *request);
 typedef bool route_interest(struct request *request, struct waiter_interest *interest);
 
 /* groups.c */
-route_handler groups_list, groups_get, names_members, groups_change;
+route_handler groups_list, groups_get, names_list, names_members, groups_change;
 route_interest group_interest, name_members_interest;
 
 /* supervisors.c */

@@ -82,6 +82,13 @@ const struct name_record *state_name(const struct state *state, const char *name
     return slot != NULL ? slot->record : NULL;
 }
 
+const struct name_record *state_name_after(const struct state *state, const char *after)
+{
+    struct record_walk walk = walk_tree(state->external->by_name, after, walk_next_value);
+    const struct name_refresh *slot = walk.next(&walk);
+    return slot != NULL ? slot->record : NULL;
+}
+
 size_t state_name_count(const struct state *state)
 {
     return (size_t)g_tree_nnodes(state->external->by_name);

@@ -38,6 +38,7 @@ struct spec {
     bool constrained : 1; /* it has placement rules */
     bool apart : 1;       /* placement.apart_from is not empty */
     bool channel : 1;
+    bool has_stop_before : 1;
     bool scheduled : 1;                          /* it has a schedule: see schedules.h */
     bool bound : 1;                              /* to its data: see data_locations.h */
     bool has_state : 1;                          /* it has a state directory */
@@ -276,6 +277,8 @@ bool child_is_held(const struct state *state, const struct child_record *child);
 /* A registered name. It is never also the name of a child. */
 const struct name_record *state_name(const struct state *state, const char *name);
 size_t state_name_count(const struct state *state);
+/* The first registered name that sorts after `after` (NULL: any), or NULL. */
+const struct name_record *state_name_after(const struct state *state, const char *after);
 /* A registered name with the revision of its last refresh, on which an expiry is decided. */
 struct name_refresh {
     struct name_record *record;

@@ -134,13 +134,19 @@ static struct members find_members(struct response *response, const char *text)
         g_autofree char *name = g_strdup(text);
         if (!cut_suffix(name, readings[i].suffix) || !name_is_valid(name)) continue;
         struct members members = source->find(readings[i].kind, name, source->data);
-        if (strcmp(readings[i].suffix, ".name") != 0) members.stopping = NULL;
-        if (members.outcome == MEMBERS_UNKNOWN)
-            response->is_incomplete = response->should_wait = true;
-        if (members.outcome == MEMBERS_UNKNOWN || members.outcome == MEMBERS_FOUND) return members;
-        if (members.outcome == MEMBERS_DENIED) none = members;
+        if (members.own != NULL) members.count = 1;
+        if (members.outcome == MEMBERS_FOUND) return members;
+        if (members.outcome != MEMBERS_ABSENT && none.outcome != MEMBERS_UNKNOWN) none = members;
+        if (members.outcome == MEMBERS_UNKNOWN && !members.is_unlisted) break;
     }
+    if (none.outcome == MEMBERS_UNKNOWN) response->is_incomplete = response->should_wait = true;
     return none;
+}
+
+/* For a result of find_members. Only services and groups filter by readiness. */
+static const Brood__Name *member_at(const struct members *members, size_t i)
+{
+    return members->own != NULL ? members->own : members->ready[i];
 }
 
 /* ---------------------------------------------------------------- addresses */
@@ -187,7 +193,7 @@ static void collect(struct response *response, struct address_set *set, const ch
         if (depth == ALIAS_DEPTH_MAX) return;
         struct members members = find_members(response, name);
         for (size_t i = 0; i < members.count; i++)
-            collect(response, set, members.ready[i]->address, depth + 1);
+            collect(response, set, member_at(&members, i)->address, depth + 1);
         return;
     }
     const struct hosts_source *hosts = &response->sources->hosts;
@@ -230,14 +236,12 @@ static void add_members(struct response *response, const struct subject *subject
     ldns_rr_type type = response->type;
     if (type == LDNS_RR_TYPE_SRV && (subject->label != NULL || !subject->has_protocol)) {
         for (size_t i = 0; i < members->count && !is_full(response, LDNS_SECTION_ANSWER); i++)
-            add_service(response, members->ready[i], subject->label);
+            add_service(response, member_at(members, i), subject->label);
     } else if (!subject->has_protocol &&
                (type == LDNS_RR_TYPE_A || type == LDNS_RR_TYPE_AAAA || type == LDNS_RR_TYPE_ANY)) {
         struct address_set set = address_set_new();
         for (size_t i = 0; i < members->count; i++)
-            collect(response, &set, members->ready[i]->address, 0);
-        /* Clients that have cached an SRV record resolve its target during the stop delay. */
-        if (members->stopping != NULL) collect(response, &set, members->stopping->address, 0);
+            collect(response, &set, member_at(members, i)->address, 0);
         add_addresses(response, LDNS_SECTION_ANSWER, response->owner, type, set.numeric);
         address_set_clear(&set);
     }
@@ -254,8 +258,8 @@ static ldns_pkt_rcode answer_subject(struct response *response, const struct sub
         strcmp(subject->name, "group") == 0)
         return LDNS_RCODE_NOERROR;
     if (members.outcome == MEMBERS_DENIED) return LDNS_RCODE_REFUSED;
-    /* Only a copy of all names could tell whether "shop" is the parent of some "api.shop". That
-     * matters to iterative resolvers, which ask for each label in turn (RFC 9156). They are
+    /* Only a current copy of all names could tell whether "shop" is the parent of some "api.shop".
+     * That matters to iterative resolvers, which ask for each label in turn (RFC 9156). They are
      * recognised by not requesting recursion. */
     return ldns_pkt_rd(response->packet) ? LDNS_RCODE_NXDOMAIN : LDNS_RCODE_NOERROR;
 }

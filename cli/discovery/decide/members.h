@@ -23,8 +23,11 @@ struct members {
     /* The ready members, sorted by name. Each has a name and an address. */
     Brood__Name *const *ready;
     size_t count;
-    /* If the name is that of a child that is stopping: that child, with its address. Or NULL. */
-    const Brood__Name *stopping;
+    /* If the name resolves to the child or registered name itself: that one, whether it is ready or
+     * not. NULL otherwise, or if it has no address. */
+    const Brood__Name *own;
+    /* With MEMBERS_UNKNOWN: it did not exist when the servers last listed all names. */
+    bool is_unlisted;
 };
 
 struct members_source {
@@ -33,6 +36,12 @@ struct members_source {
     struct members (*find)(enum members_of kind, const char *name, void *data);
     void *data;
 };
+
+/* On a silent node a child is `unknown`, and so not ready, long before the lease ends. */
+static inline bool member_is_ready(const Brood__Name *member)
+{
+    return member->address != NULL && member->state == BROOD__CHILD_STATE__RUNNING && member->ready;
+}
 
 /* 0: it has no such port. */
 static inline uint16_t member_port(const Brood__Name *member, const char *label)

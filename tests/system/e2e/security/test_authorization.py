@@ -25,7 +25,7 @@ ALLOWED = {
     " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
     " ".join(CALLERS[1:]): "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
-        GET usage, GET export,
+        GET usage, GET export, GET names,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
         GET problems""",
@@ -339,6 +339,7 @@ def check_reads(cluster, shop):
         "a cursor past what it may see",
     )
     expect_equal(listed("/v1/supervisors"), ["shop"], "its supervisors")
+    expect_equal(listed("/v1/names"), listed("/v1/children"), "its names")
     expect_equal(listed("/v1/groups"), ["both", "front"], "its groups")
     expect_equal(listed("/v1/groups/both", "members"), ["web"], "its members of a shared group")
     cluster.api("DELETE", "/v1/children/teller?wait", status=200)

@@ -49,8 +49,7 @@ static struct members find(enum members_of kind, const char *name, void *data)
 {
     static const Brood__Name leaving = {.name = "leaving", .address = "192.0.2.8"};
     (void)data;
-    if (g_strcmp0(name, "leaving") == 0)
-        return (struct members){MEMBERS_FOUND, .stopping = &leaving};
+    if (g_strcmp0(name, "leaving") == 0) return (struct members){MEMBERS_FOUND, .own = &leaving};
     if (g_strcmp0(name, "unknown") == 0) return (struct members){.outcome = MEMBERS_UNKNOWN};
     if (g_strcmp0(name, "private") == 0 && kind == MEMBERS_OF_NAME)
         return (struct members){.outcome = MEMBERS_DENIED};
@@ -166,7 +165,7 @@ static const struct {
     {"soon.brood", LDNS_RR_TYPE_A, "NOERROR 192.0.2.1", .is_late = true},
     {"second.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR 192.0.2.1 192.0.2.7"},
     {"leaving.name.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR 192.0.2.8"},
-    {"leaving.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR"},
+    {"leaving.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR 192.0.2.8"},
     {"cycle.brood", LDNS_RR_TYPE_A, .wanted = "NOERROR"},
     {"early.brood", LDNS_RR_TYPE_A, .wanted = "waits"},
     {"early.brood", LDNS_RR_TYPE_A, "SERVFAIL", .is_late = true},
