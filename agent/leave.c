@@ -29,6 +29,9 @@ void agent_on_left(bool reported, void *data)
 
 void agent_leave_check(struct agent *agent)
 {
+    /* Without a sign of progress, the warden would stop the waiting children itself. */
+    if (supervisor_awaits_dependents(agent->supervisor))
+        warden_link_delay_leave(agent->link, 0, NULL);
     if (!agent->stops_all || agent->finished || agent->reporting_leave ||
         supervisor_any_alive(agent->supervisor) || cleanups_are_running(agent->cleanups))
         return;
@@ -83,7 +86,8 @@ void agent_stop_all(void *data)
 void agent_on_leave_limit(void *data)
 {
     struct agent *agent = data;
-    if (cleanups_are_running(agent->cleanups)) { /* they have time limits of their own */
+    /* Both have time limits of their own. */
+    if (cleanups_are_running(agent->cleanups) || supervisor_awaits_dependents(agent->supervisor)) {
         deadline_set(&agent->leave_limit, clock_boot_ms() + LEAVE_SLACK_MS);
         return;
     }

@@ -47,6 +47,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/supervisor/supervisor_decisions.c \
 	agent/decide/supervisor/supervisor_effects.c \
 	agent/decide/supervisor/supervisor_handoff.c \
+	agent/decide/supervisor/supervisor_order.c \
 	agent/decide/supervisor/supervisor_internal.h \
 	agent/decide/supervisor/supervisor_life.c agent/decide/supervisor/supervisor_life.h \
 	agent/decide/supervisor/supervisor_processes.c \

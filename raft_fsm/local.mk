@@ -6,6 +6,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/budget.c raft_fsm/child/budget.h \
 	raft_fsm/child/child_requests.c raft_fsm/child/child_requests.h \
 	raft_fsm/child/child_specs.c raft_fsm/child/child_specs.h \
+	raft_fsm/child/drain_order.c raft_fsm/child/drain_order.h \
 	raft_fsm/child/due_runs.c raft_fsm/child/due_runs.h \
 	raft_fsm/child/lifecycle.c raft_fsm/child/lifecycle.h \
 	raft_fsm/child/misplaced.c raft_fsm/child/misplaced.h \

@@ -3,6 +3,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -12,6 +13,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
 {
     const struct node_record *node = state_node(state, name);
     collected->known = node != NULL;
+    collected->empties = node != NULL && (node->draining || node->leaving);
     collected->session = node != NULL ? node->session : 0;
     collected->revision = state_revision(state);
     collected->after = index;
@@ -35,7 +37,18 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
     MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
 }
 
-static Brood__Assignment *assignment_of(const struct child_record *child)
+static void add_order(Brood__Assignment *assignment, const struct child_record *child,
+                      bool node_empties)
+{
+    if (child->want_down && node_empties) MESSAGE_SET(assignment, stops_in_order, true);
+    if (child->rare->pinned_node != NULL) MESSAGE_SET(assignment, per_node, true);
+    if (!child->ordered) return;
+    MESSAGE_SET(assignment, ordered, true);
+    MESSAGE_SET(assignment, order_index, child_order_index(child));
+    MESSAGE_SET(assignment, order_place, child->place);
+}
+
+static Brood__Assignment *assignment_of(const struct child_record *child, bool node_empties)
 {
     Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
     assignment->spec = child_unpack_spec(child, child_assigned_spec(child), NULL);
@@ -56,7 +69,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child)
     assignment->has_stop_within_ms = child->rare->stop_within_ms >= 0;
     assignment->stop_within_ms = child->rare->stop_within_ms;
     MESSAGE_SET(assignment, restarts, child->restarts);
-    if (child->ordered) MESSAGE_SET(assignment, ordered, child->ordered);
+    add_order(assignment, child, node_empties);
     if (child->rare->streak > 0) MESSAGE_SET(assignment, streak, child->rare->streak);
     if (child->rare->ends > 0) MESSAGE_SET(assignment, ends, child->rare->ends);
     if (child->incarnation > 0) MESSAGE_SET(assignment, incarnation, child->incarnation);
@@ -95,7 +108,7 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     response->assignments = g_new0(Brood__Assignment *, count + 1);
     response->n_assignments = count;
     for (guint i = 0; i < count; i++)
-        response->assignments[i] = assignment_of(collected->children->pdata[i]);
+        response->assignments[i] = assignment_of(collected->children->pdata[i], collected->empties);
     return response;
 }
 

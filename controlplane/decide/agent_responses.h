@@ -7,7 +7,8 @@
 /* A node's assignments that changed after `index` (0: all). Collect them under the state's lock;
  * they are references, so the response can be built without it. */
 struct agent_assignments {
-    bool known; /* there is such a node */
+    bool known;   /* there is such a node */
+    bool empties; /* it is draining or leaving */
     uint64_t session, revision, after;
     GPtrArray *children; /* struct child_record * */
 };

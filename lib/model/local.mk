@@ -9,6 +9,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/message_check.c lib/model/message_check.h \
 	lib/model/nearest.c lib/model/nearest.h \
 	lib/model/outcome.c lib/model/outcome.h \
+	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/auth/secret_sealing.c lib/model/auth/secret_sealing.h \
 	lib/model/auth/secrets.c lib/model/auth/secrets.h \
 	lib/model/auth/secrets_merge.c \

@@ -74,6 +74,11 @@ void child_settle(const struct state *state, struct child_record *next)
         shared_string_set(&next->reason, reason);
     } else if (next->rare->move_waits && child_is_left_to_finish(next)) {
         shared_string_set(&next->reason, MOVE_REASON_DRAIN ", but the job is allowed to finish");
+    } else if (next->rare->move_after != NULL) {
+        g_autofree char *reason =
+            g_strdup_printf(MOVE_REASON_DRAIN "; waiting for '%s', which depends on it, to leave",
+                            next->rare->move_after);
+        shared_string_set(&next->reason, reason);
     } else if (next->rare->move_unplaced) {
         shared_string_set(&next->reason,
                           MOVE_REASON_DRAIN ", but it keeps running because no other node fits");

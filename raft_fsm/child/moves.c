@@ -1,6 +1,7 @@
 #include "raft_fsm/child/moves.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/budget.h"
+#include "raft_fsm/child/drain_order.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_handoff.h"
@@ -25,6 +26,7 @@ void child_end_move_wait(struct child_record *next)
 {
     next->rare->move_waits = next->rare->move_unplaced = false;
     string_set(&next->rare->move_waits_for, NULL);
+    string_set(&next->rare->move_after, NULL);
 }
 
 void child_cancel_move(const struct state *state, struct child_record *next)
@@ -71,13 +73,15 @@ struct clearance {
     bool waits;
     bool unplaced;                         /* it waits because no other node fits */
     const char *peer;                      /* the peer that it waits for, or NULL */
+    const char *dependent;                 /* the child that has to leave the node first, or NULL */
     const struct node_record *destination; /* the node to book, or NULL */
 };
 
 /* Unless the result says to wait, the caller must begin the move. A replica on a silent node may
  * still be serving, and if it did not wait, all replicas on the node would stop together when the
- * node reconnects. */
-static struct clearance ask_to_move(struct budget *budget, const struct child_record *child)
+ * node reconnects. `order` is from drain_order_new, or NULL. */
+static struct clearance ask_to_move(struct budget *budget, const struct child_record *child,
+                                    GHashTable *order)
 {
     const struct state *state = budget->state;
     uint32_t limit = budget_limit(state, child);
@@ -90,7 +94,10 @@ static struct clearance ask_to_move(struct budget *budget, const struct child_re
         clearance.destination = find_destination(state, child, NULL);
         clearance.unplaced = clearance.destination == NULL;
     }
-    clearance.waits = clearance.unplaced;
+    if (order != NULL && !clearance.unplaced &&
+        child->reported_state != BROOD__CHILD_STATE__BACKOFF)
+        clearance.dependent = g_hash_table_lookup(order, child->name);
+    clearance.waits = clearance.unplaced || clearance.dependent != NULL;
     if (!clearance.waits) budget_take(budget, child, limit);
     return clearance;
 }
@@ -121,6 +128,7 @@ static void move_or_wait(struct state *state, struct child_record *next, struct 
     next->rare->move_waits = true;
     next->rare->move_unplaced = clearance.unplaced;
     string_set(&next->rare->move_waits_for, clearance.peer);
+    string_set(&next->rare->move_after, clearance.dependent);
     child_settle(state, next);
 }
 
@@ -133,14 +141,30 @@ void child_request_move(struct state *state, const struct child_record *old,
         return;
     }
     budget_open(&budget, state, NULL, NULL);
-    move_or_wait(state, next, ask_to_move(&budget, old));
+    move_or_wait(state, next, ask_to_move(&budget, old, NULL));
     budget_close(&budget);
+}
+
+/* A cache of drain_order_new for one pass over the children of several nodes. */
+static GHashTable *orders_new(void)
+{
+    return g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_hash_table_unref);
+}
+
+/* NULL if the node is not draining. */
+static GHashTable *orders_get(GHashTable *orders, const struct state *state,
+                              const struct node_record *node)
+{
+    if (node->draining && !g_hash_table_contains(orders, node))
+        g_hash_table_insert(orders, (void *)node, drain_order_new(state, node->name, NULL));
+    return g_hash_table_lookup(orders, node);
 }
 
 void moves_advance(struct state *state)
 {
     if (!waiting_moves_are_touched(state->waiting_moves)) return;
     g_autoptr(GPtrArray) children = waiting_moves_take_touched(state->waiting_moves);
+    g_autoptr(GHashTable) orders = orders_new();
     struct budget budget;
     budget_open(&budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++) {
@@ -148,9 +172,11 @@ void moves_advance(struct state *state)
         const struct node_record *node = state_node(state, child->node);
         /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
-        struct clearance clearance = ask_to_move(&budget, child);
+        struct clearance clearance = ask_to_move(&budget, child, orders_get(orders, state, node));
         bool is_news = !clearance.waits || clearance.unplaced != child->rare->move_unplaced;
-        if (!is_news && g_strcmp0(clearance.peer, child->rare->move_waits_for) == 0) continue;
+        if (!is_news && g_strcmp0(clearance.peer, child->rare->move_waits_for) == 0 &&
+            g_strcmp0(clearance.dependent, child->rare->move_after) == 0)
+            continue;
         struct child_record *next = child_copy(child);
         move_or_wait(state, next, clearance);
         /* With an event for each change of the peer, n replicas would cause n² of them. */
@@ -181,7 +207,7 @@ static void review_follower(struct state *state, struct budget *budget,
         place_touch(state, child->node, PLACE_TERMS);
     if (leaves == child->rare->move_waits) return;
     struct child_record *next = child_copy(child);
-    if (leaves) move_or_wait(state, next, ask_to_move(budget, child));
+    if (leaves) move_or_wait(state, next, ask_to_move(budget, child, NULL));
     else child_cancel_move(state, next);
     child_store(state, next, !leaves ? "state" : node->draining ? "drain" : "move");
 }
@@ -214,6 +240,7 @@ void followers_advance(struct state *state)
 struct drain {
     struct budget budget;
     const struct node_record *node;
+    GHashTable *order; /* from drain_order_new */
     bool force;
     unsigned overridden; /* replicas that are stopped against their budget */
     GString *names;      /* of the first of them */
@@ -226,11 +253,12 @@ static const char *override_cause(const struct drain *drain)
 
 static void drain_child(struct state *state, struct drain *drain, const struct child_record *child)
 {
-    struct clearance clearance = ask_to_move(&drain->budget, child);
+    struct clearance clearance = ask_to_move(&drain->budget, child, drain->order);
     bool overrides =
         clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->stamp_ms);
     struct child_record *next = child_copy(child);
-    if (overrides && (clearance.unplaced || child_is_left_to_finish(child))) {
+    if (overrides &&
+        (clearance.unplaced || clearance.dependent != NULL || child_is_left_to_finish(child))) {
         budget_take(&drain->budget, child, budget_limit(state, child));
         begin_move(state, next, NULL);
     } else if (overrides) {
@@ -279,7 +307,9 @@ void drain_children(struct state *state, const char *node, bool force)
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     g_ptr_array_sort(children, compare_for_drain);
     g_autoptr(GString) names = g_string_new(NULL);
-    struct drain drain = {.node = state_node(state, node), .force = force, .names = names};
+    g_autoptr(GHashTable) order = drain_order_new(state, node, NULL);
+    struct drain drain = {
+        .node = state_node(state, node), .order = order, .force = force, .names = names};
     budget_open(&drain.budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++)
         if (is_undecided(children->pdata[i]) &&
@@ -331,6 +361,7 @@ void node_undrain(struct state *state, struct node_record *next)
         child_settle(state, staying);
         child_store(state, staying, "state");
     }
+    waiting_moves_touch(state->waiting_moves, next->name);
 }
 
 /* ---------------------------------------------------------------- dry runs */
@@ -384,6 +415,24 @@ static enum absence judge_for_plan(const struct child_record *peer, void *data)
                                                                            : ABSENCE_IGNORED;
 }
 
+/* A child stays for as long as a blocked child depends on it. */
+static void block_dependencies(const struct state *state, const char *node, Brood__DrainPlan *plan)
+{
+    g_autoptr(GHashTable) blocked = g_hash_table_new(g_str_hash, g_str_equal);
+    for (size_t i = 0; i < plan->n_steps; i++)
+        if (plan->steps[i]->action == DRAIN(BLOCKED))
+            g_hash_table_add(blocked, plan->steps[i]->name);
+    g_autoptr(GHashTable) order = drain_order_new(state, node, blocked);
+    for (size_t i = 0; i < plan->n_steps; i++) {
+        Brood__DrainStep *step = plan->steps[i];
+        const char *dependent = g_hash_table_lookup(order, step->name);
+        if (dependent == NULL || (step->action != DRAIN(MOVE) && step->action != DRAIN(STOP)))
+            continue;
+        step->action = DRAIN(BLOCKED);
+        step->reason = g_strdup_printf("'%s' depends on it", dependent);
+    }
+}
+
 Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record *node,
                              const Brood__DrainRequest *request)
 {
@@ -413,10 +462,12 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
         g_hash_table_insert(steps, step->name, step);
     }
     budget_close(&budget);
+    if (!overrides) block_dependencies(state, node->name, plan);
     for (guint i = 0; i < children->len; i++)
         if (plan->steps[i]->action == DRAIN(MOVE))
             plan->steps[i]->action = inherit_action(state, children->pdata[i], steps);
     for (guint i = 0; i < children->len; i++)
-        plan->steps[i]->reason = g_strdup(step_reason(children->pdata[i], plan->steps[i]));
+        if (plan->steps[i]->reason == NULL)
+            plan->steps[i]->reason = g_strdup(step_reason(children->pdata[i], plan->steps[i]));
     return plan;
 }

@@ -56,6 +56,7 @@ void siblings_set_order(struct state *state, char *const *names)
         struct child_record *next = child_copy(given->child);
         next->rare->order_index = child_order_index(had[i].child);
         next->place = had[i].child->place;
+        if (next->node != NULL) next->wanted_index = state_revision(state);
         g_ptr_array_add(changed, next);
     }
     for (guint i = 0; i < changed->len; i++) /* last, because storing frees the old records */

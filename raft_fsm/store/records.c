@@ -77,6 +77,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->retries = message->retries;
     spec->keep_runs = message->keep_runs;
     spec->channel = message->channel;
+    spec->has_stop_before = message->n_stop_before > 0;
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
     spec->bound = spec_is_bound(message);
@@ -491,6 +492,7 @@ Brood__Child__WaitingFor child_waiting_for(const struct child_record *child)
         return WAITING_FOR(SCHEDULE);
     if (rare->move_waits || child->prefetch != NULL) {
         if (child_is_left_to_finish(child)) return WAITING_FOR(RUN_END);
+        if (rare->move_after != NULL) return WAITING_FOR(DEPENDENTS);
         bool fetches = child->prefetch != NULL && !child->prefetch->done;
         return fetches ? WAITING_FOR(ARTIFACTS) : WAITING_FOR(BUDGET);
     }

@@ -9,8 +9,8 @@
 /* The time allowed for a child with no stop timeout, as when its node shuts down. */
 #define UNLIMITED_STOP_MS (10 * 60 * 1000)
 
-/* A service and a group of the same name share their entry, which at worst causes a review that
- * changes nothing. */
+/* A service, a group and a node of the same name share their entry, which at worst causes a review
+ * that changes nothing. */
 struct waiting_moves {
     GTree *all;           /* name → record */
     GHashTable *by_peers; /* service or group → a tree like `all`; its order is never used */
@@ -35,13 +35,17 @@ void waiting_moves_free(struct waiting_moves *moves)
     g_free(moves);
 }
 
-/* The names of the child's groups and of its service, borrowed from it; and UNPLACED_MOVES. */
+/* The names of the child's groups and of its service, borrowed from it; and UNPLACED_MOVES or
+ * its node, if it waits for room or for a dependent. */
 static GPtrArray *peer_sets(const struct child_record *child)
 {
     GPtrArray *sets = child_groups(child);
     const char *service = child->spec->service;
     if (service != NULL && !child_in_group(child, service)) g_ptr_array_add(sets, (char *)service);
     if (child->rare->move_unplaced) g_ptr_array_add(sets, (char *)UNPLACED_MOVES);
+    if (child->rare->move_after != NULL &&
+        !g_ptr_array_find_with_equal_func(sets, child->node, g_str_equal, NULL))
+        g_ptr_array_add(sets, (char *)child->node);
     return sets;
 }
 
@@ -91,10 +95,19 @@ static bool is_same_to_peers(const struct child_record *a, const struct child_re
            a->rare->n_joined == b->rare->n_joined;
 }
 
+/* Whether the two records are the same to drain_order_new. */
+static bool is_same_in_order(const struct child_record *a, const struct child_record *b)
+{
+    return g_strcmp0(a->node, b->node) == 0 && a->wanted_index == b->wanted_index &&
+           child_is_left_to_finish(a) == child_is_left_to_finish(b);
+}
+
 void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
                               const struct child_record *next)
 {
     if (g_tree_nnodes(moves->all) == 0) return;
+    if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))
+        waiting_moves_touch(moves, old->node);
     if (old != NULL && next != NULL) {
         if (next->rare->move_waits && child_is_left_to_finish(old) &&
             !child_is_left_to_finish(next))

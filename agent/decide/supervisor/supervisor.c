@@ -30,6 +30,7 @@ struct supervisor *supervisor_new(void)
     supervisor->waiting = g_tree_new_full(compare_keys, NULL, NULL, NULL);
     supervisor->ended_epochs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     supervisor->gone = g_ptr_array_new_with_free_func((GDestroyNotify)child_free);
+    supervisor->order_review_ms = NO_DEADLINE;
     return supervisor;
 }
 
@@ -114,6 +115,10 @@ static void end_delay(struct supervisor *supervisor, struct child *child)
 static void step_timer(struct supervisor *supervisor)
 {
     while (supervisor_deadline_ms(supervisor) <= supervisor->now_ms) {
+        if (supervisor->order_review_ms <= supervisor->now_ms) {
+            supervisor_review_order(supervisor);
+            continue;
+        }
         struct child *child = g_tree_node_value(g_tree_node_first(supervisor->deadlines));
         if (child->state == CHILD_BACKOFF)
             supervisor_enter(supervisor, child, supervisor_decide_start(supervisor, child));
@@ -186,8 +191,8 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
 uint64_t supervisor_deadline_ms(const struct supervisor *supervisor)
 {
     GTreeNode *first = g_tree_node_first(supervisor->deadlines);
-    return first != NULL ? ((const struct child *)g_tree_node_value(first))->deadline_ms
-                         : NO_DEADLINE;
+    const struct child *child = first != NULL ? g_tree_node_value(first) : NULL;
+    return MIN(child != NULL ? child->deadline_ms : NO_DEADLINE, supervisor->order_review_ms);
 }
 
 const Brood__Assignment *supervisor_assignment(const struct supervisor *supervisor,

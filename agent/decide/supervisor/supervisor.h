@@ -182,6 +182,9 @@ struct supervisor_child_view {
 bool supervisor_next(const struct supervisor *supervisor, struct supervisor_child_view *view);
 /* Whether any process is alive or being started. */
 bool supervisor_any_alive(const struct supervisor *supervisor);
+/* Whether a stop waits for other children to exit. No EFFECT_DELAY announces such a wait, because
+ * its length is unknown; instead, supervisor_deadline_ms is at most a second away. */
+bool supervisor_awaits_dependents(const struct supervisor *supervisor);
 /* Whether a process of this epoch is alive or being started. */
 bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch);
 size_t supervisor_count(const struct supervisor *supervisor);

@@ -73,6 +73,8 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     if (!child_wants_up(child) &&
         (was_up || sooner || other_signal || child->state == CHILD_DELAYING ||
          child_state_is_final(child->state))) {
+        if (now->stops_in_order && child->state == CHILD_RUNNING)
+            supervisor_await_dependents(supervisor, child);
         supervisor_stop(supervisor, child);
     } else {
         supervisor_enter(supervisor, child, LIFE_CHANGED);
@@ -104,6 +106,7 @@ static void override_for_leave(const struct supervisor *supervisor, Brood__Assig
         MESSAGE_SET(assignment, handoff_cause, BROOD__PLANNED_STOP__CAUSE__SHUTDOWN);
     }
     MESSAGE_SET(assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
+    MESSAGE_SET(assignment, stops_in_order, true);
     int64_t limit_ms = assignment_stop_ms(assignment);
     if (limit_ms < 0 || limit_ms > supervisor->leave_limit_ms)
         MESSAGE_SET(assignment, stop_within_ms, supervisor->leave_limit_ms);
@@ -185,7 +188,7 @@ bool supervisor_step_acknowledged(struct supervisor *supervisor,
     return true;
 }
 
-static gboolean leave_one(gpointer key, gpointer value, gpointer data)
+static gboolean override_one(gpointer key, gpointer value, gpointer data)
 {
     struct supervisor *supervisor = data;
     struct child *child = value;
@@ -196,7 +199,16 @@ static gboolean leave_one(gpointer key, gpointer value, gpointer data)
         return FALSE;
     }
     override_for_leave(supervisor, child->assignment);
-    supervisor_stop(supervisor, child);
+    if (child->state == CHILD_RUNNING) supervisor_await_dependents(supervisor, child);
+    return FALSE;
+}
+
+static gboolean stop_one(gpointer key, gpointer value, gpointer supervisor)
+{
+    struct child *child = value;
+    (void)key;
+    if (!child_state_is_final(child->state) && child->state != CHILD_DISOWNED)
+        supervisor_stop(supervisor, child);
     return FALSE;
 }
 
@@ -205,5 +217,7 @@ void supervisor_step_leave(struct supervisor *supervisor, int64_t limit_ms)
     supervisor->leaving = supervisor->stops_all = true;
     supervisor->leave_limit_ms = limit_ms;
     supervisor->leave_end_ms = supervisor->now_ms + (uint64_t)limit_ms;
-    g_tree_foreach(supervisor->children, leave_one, supervisor);
+    g_tree_foreach(supervisor->children, override_one, supervisor);
+    supervisor_review_order(supervisor);
+    g_tree_foreach(supervisor->children, stop_one, supervisor);
 }

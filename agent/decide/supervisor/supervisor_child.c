@@ -76,8 +76,8 @@ uint64_t child_delay_end_ms(const struct child *child)
 {
     uint64_t available_ms = child_signal_by_ms(child) - child->delay_began_ms;
     available_ms -= MIN(child_handoff_ms(child), available_ms / 2);
-    return child->delay_began_ms +
-           MIN((uint64_t)child->assignment->spec->stop_delay_ms, available_ms);
+    uint64_t delay_ms = MAX((uint64_t)child->assignment->spec->stop_delay_ms, child->dependents_ms);
+    return child->delay_began_ms + MIN(delay_ms, available_ms);
 }
 
 uint64_t child_time_limit_end_ms(const struct child *child)
@@ -566,7 +566,9 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
     case CHILD_RUNNING: show_running(child); break;
     case CHILD_DELAYING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
-        set_reason(child, child->assignment->handoff != 0
+        set_reason(child, child->dependents_ms == NO_DEADLINE
+                              ? "waiting for the children that depend on it"
+                          : child->assignment->handoff != 0
                               ? "waiting for stop_delay_ms and the hand-off"
                           : child->assignment->spec->stop_delay_ms == 0
                               ? "waiting for the calls in progress"

@@ -29,10 +29,11 @@ struct child {
     bool had_ended;      /* its record was written between two starts */
     uint64_t started_ms, ended_ms, retry_ms;
     uint64_t deadline_ms;
-    uint64_t delay_began_ms;    /* when a stop with a delay or a hand-off found it ready, or 0 */
-    uint64_t stop_by_ms;        /* the deadline for that delay and the stop together */
-    uint64_t signal_seen;       /* last signal_index that was delivered or skipped */
-    uint64_t reload_requested;  /* the reload_index that was sent to its runner */
+    uint64_t delay_began_ms;   /* when a stop with a delay or a hand-off found it ready, or 0 */
+    uint64_t dependents_ms;    /* how long that stop waited for others; NO_DEADLINE while it does */
+    uint64_t stop_by_ms;       /* the deadline for that delay and the stop together */
+    uint64_t signal_seen;      /* last signal_index that was delivered or skipped */
+    uint64_t reload_requested; /* the reload_index that was sent to its runner */
     uint64_t handoff_requested; /* the Assignment.handoff whose response is awaited, or 0 */
     uint64_t handoff_sent;      /* index of the state that was or is being delivered */
     uint64_t handoff_read;      /* index of the state that its process has read */
@@ -65,8 +66,8 @@ uint64_t child_signal_by_ms(const struct child *child);
 /* The longest time that its pending hand-off can take: for the calls in progress, and then for the
  * response. 0 if none is pending. */
 uint64_t child_handoff_ms(const struct child *child);
-/* Returns when the stop delay ends. Under a deadline, a hand-off keeps its time, or half of the
- * time before the signal if that is less. */
+/* Returns when the stop delay and the wait for dependents end. Under a deadline, a hand-off keeps
+ * its time, or half of the time before the signal if that is less. */
 uint64_t child_delay_end_ms(const struct child *child);
 /* Returns when the running program reaches its time limit, or NO_DEADLINE. */
 uint64_t child_time_limit_end_ms(const struct child *child);

@@ -28,6 +28,7 @@ struct supervisor {
     bool stops_all;           /* the leave has begun to stop the children */
     int64_t leave_limit_ms;   /* how long a child may take to stop then */
     uint64_t leave_end_ms;    /* no extension goes beyond this */
+    uint64_t order_review_ms; /* when supervisor_review_order is due; NO_DEADLINE: nobody waits */
     uint64_t now_ms, wall_ms; /* of the current step */
     struct supervisor_effects *effects;
     bool (*has_calls)(const char *name, void *data); /* may be NULL */
@@ -79,6 +80,13 @@ void supervisor_await_ready(struct supervisor *supervisor, struct child *child);
 void supervisor_deliver_signal(struct supervisor *supervisor, struct child *child);
 /* Records that the child's epoch has ended on this node. */
 void supervisor_note_ended_epoch(struct supervisor *supervisor, const struct child *child);
+
+/* supervisor_order.c */
+/* Makes the stop of a ready child, which the caller then begins, wait until the next review at
+ * least. Its dependents may be told to stop later in the same batch of assignments. */
+void supervisor_await_dependents(struct supervisor *supervisor, struct child *child);
+/* Lets the stops proceed that no longer have to wait. */
+void supervisor_review_order(struct supervisor *supervisor);
 
 /* supervisor_decisions.c: each chooses the event to look up in the table. */
 enum life_event supervisor_decide_start(const struct supervisor *supervisor,

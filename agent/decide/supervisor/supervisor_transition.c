@@ -6,6 +6,7 @@
 
 #define ENDED_EPOCHS_MAX 16384u
 #define UNHEALTHY_STOP_MS 30000
+#define ORDER_REVIEW_DELAY_MS 10 /* so that a burst of exits causes one review */
 
 struct child *supervisor_add_child(struct supervisor *supervisor, const char *name)
 {
@@ -70,6 +71,7 @@ static void add_stop(struct supervisor *supervisor, const struct child *child)
 
 static void add_delay(struct supervisor *supervisor, const struct child *child)
 {
+    if (child->dependents_ms == NO_DEADLINE) return;
     uint64_t delay_ms = time_until(supervisor, child_delay_end_ms(child)) +
                         child_handoff_ms(child) + supervisor_calls_ms(supervisor, child);
     delay_ms = MIN(delay_ms, time_until(supervisor, child_signal_by_ms(child)));
@@ -133,6 +135,10 @@ void supervisor_enter(struct supervisor *supervisor, struct child *child, enum l
     if (child->state == CHILD_WAITING) g_tree_remove(supervisor->waiting, child->name);
     child->state = rule->next;
     if (child_state_is_alive(child->state)) supervisor->alive += 1;
+    else if (supervisor->order_review_ms != NO_DEADLINE)
+        supervisor->order_review_ms =
+            MIN(supervisor->order_review_ms, supervisor->now_ms + ORDER_REVIEW_DELAY_MS);
+    if (child->state != CHILD_DELAYING) child->dependents_ms = 0;
     if (child->state == CHILD_WAITING) g_tree_insert(supervisor->waiting, child->name, child);
     if (child->state == CHILD_BACKOFF) supervisor_set_deadline(supervisor, child, child->retry_ms);
     else if (child->state != CHILD_STARTING || (rule->actions & ACTION_START) != 0)
@@ -157,7 +163,8 @@ void supervisor_stop(struct supervisor *supervisor, struct child *child)
 {
     const Brood__Assignment *assignment = child->assignment;
     /* If the servers have accepted a response, the delay is over. */
-    bool waits = assignment->handoff != 0 || supervisor_awaits_calls(supervisor, child) ||
+    bool waits = assignment->handoff != 0 || child->dependents_ms != 0 ||
+                 supervisor_awaits_calls(supervisor, child) ||
                  (assignment->spec->stop_delay_ms > 0 && child->status->handoff == NULL);
     if (child->state == CHILD_RUNNING && waits) {
         if (child->delay_began_ms == 0) child->delay_began_ms = supervisor->now_ms;

@@ -1,4 +1,5 @@
 #include "lib/model/manifest/manifest_rollout.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json_internal.h"
 #include "lib/model/json/json_tree.h"
@@ -218,6 +219,34 @@ static bool read_predecessor(struct reading *reading, size_t position, const cJS
     return read_entry(reading, other);
 }
 
+static void add_stop_before(Brood__ChildSpec *spec, const char *name)
+{
+    if (spec->n_stop_before == LIMIT_AFTER || strcmp(name, spec->name) == 0 ||
+        strings_contain(spec->stop_before, spec->n_stop_before, name))
+        return;
+    spec->stop_before = g_renew(char *, spec->stop_before, spec->n_stop_before + 1);
+    spec->stop_before[spec->n_stop_before++] = g_strdup(name);
+}
+
+/* Includes indirect dependencies as far as there is room, because the entry in between may have
+ * completed, or run on another node. */
+static void derive_stop_before(const struct reading *reading, size_t position)
+{
+    const struct manifest_entry *entry = &reading->entries[position];
+    const Brood__EntryRule *rule = reading->rules[position];
+    if (rule == NULL || cJSON_IsArray(json_member(entry->object, "stop_before"))) return;
+    for (size_t i = 0; i < rule->n_after; i++)
+        if (!rule->after[i]->completed) add_stop_before(entry->spec, rule->after[i]->name);
+    for (size_t i = 0; i < rule->n_after; i++) {
+        size_t other =
+            GPOINTER_TO_SIZE(g_hash_table_lookup(reading->positions, rule->after[i]->name));
+        const Brood__ChildSpec *needed = reading->entries[other - 1].spec;
+        for (size_t j = 0; j < needed->n_stop_before; j++)
+            add_stop_before(entry->spec, needed->stop_before[j]);
+    }
+    spec_canonicalise(entry->spec);
+}
+
 static bool read_entry(struct reading *reading, size_t position)
 {
     if (reading->visits[position] == READ) return true;
@@ -237,6 +266,7 @@ static bool read_entry(struct reading *reading, size_t position)
         if (!read_predecessor(reading, position, item, &path)) return false;
     reading->depth -= 1;
     reading->visits[position] = READ;
+    derive_stop_before(reading, position);
     if (reading->entries[position].is_service)
         MESSAGE_SET(rule_of(reading, position), count, reading->entries[position].count);
     if (reading->entries[position].adopt) MESSAGE_SET(rule_of(reading, position), adopt, true);

@@ -7,7 +7,7 @@
 /* An item of "children". */
 struct manifest_entry {
     const struct cJSON *object;
-    const Brood__ChildSpec *spec;
+    Brood__ChildSpec *spec;
     const Brood__UpdatePolicy *update; /* of its manifest; or NULL */
     bool adopt, is_service;
     int32_t count; /* of a service, or COUNT_PER_NODE; else 0 */
@@ -20,7 +20,8 @@ bool release_check(const Brood__Release *release, struct fault *fault);
  * both are, so is the result. */
 Brood__UpdatePolicy *update_policy_merge(const Brood__UpdatePolicy *base,
                                          const Brood__UpdatePolicy *over);
-/* Puts the count, "after", "adopt" and the update policy of each entry into manifest->rules. */
+/* Puts the count, "after", "adopt" and the update policy of each entry into manifest->rules, and
+ * derives the default of its spec's stop_before from "after". */
 bool manifest_read_rules(struct manifest *manifest, const struct manifest_entry *entries,
                          size_t count, struct fault *fault);
 

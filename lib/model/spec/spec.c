@@ -390,13 +390,13 @@ static bool check_ports(const Brood__ChildSpec *spec, const struct json_path *at
     return true;
 }
 
-static bool check_groups(const Brood__ChildSpec *spec, const struct json_path *at,
-                         struct fault *fault)
+static bool check_name_list(char *const *names, size_t count, const char *key,
+                            const struct json_path *at, struct fault *fault)
 {
-    struct json_path groups = json_path_key(at, "groups");
-    for (size_t i = 0; i < spec->n_groups; i++) {
-        struct json_path item = json_path_index(&groups, i);
-        if (!check_name(spec->groups[i], &item, fault)) return false;
+    struct json_path list = json_path_key(at, key);
+    for (size_t i = 0; i < count; i++) {
+        struct json_path item = json_path_index(&list, i);
+        if (!check_name(names[i], &item, fault)) return false;
     }
     return true;
 }
@@ -491,7 +491,9 @@ static bool check_same_node_as(const Brood__ChildSpec *spec, const struct json_p
 static bool check_place(const Brood__ChildSpec *spec, const struct json_path *at,
                         struct fault *fault)
 {
-    if (!check_ports(spec, at, fault) || !check_groups(spec, at, fault) ||
+    if (!check_ports(spec, at, fault) ||
+        !check_name_list(spec->groups, spec->n_groups, "groups", at, fault) ||
+        !check_name_list(spec->stop_before, spec->n_stop_before, "stop_before", at, fault) ||
         !check_meta(spec, at, fault)) {
         return false;
     }

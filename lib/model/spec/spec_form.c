@@ -116,6 +116,7 @@ void spec_canonicalise(Brood__ChildSpec *spec)
 {
     if (spec->schedule != NULL) MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
     sort_names(spec->groups, &spec->n_groups);
+    sort_names(spec->stop_before, &spec->n_stop_before);
     sort_names(spec->success_signals, &spec->n_success_signals);
     sort_exit_codes(spec);
     write_umask(spec);

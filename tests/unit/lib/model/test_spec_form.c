@@ -206,6 +206,7 @@ static const struct decision {
     {"schedule.missed_deadline_ms", "'schedule':{'cron':'@daily'}",
      "'schedule':{'cron':'@daily','missed_deadline_ms':1000}", false},
     {"channel", "", "'channel':true", true},
+    {"stop_before", "'stop_before':['a']", "'stop_before':['b']", false},
     {"may_call", "'channel':true", "'channel':true,'may_call':['a']", false},
     {"handoff_timeout_ms", "'channel':true", "'channel':true,'handoff_timeout_ms':1", false},
     {"limits.memory_bytes", "", "'limits':{'memory_bytes':1048576}", true},

@@ -1,0 +1,65 @@
+/* supervisor_order.c — when the node is drained or shuts down, extends a child's stop delay until
+ * the stopping children that depend on it have exited. */
+#include "agent/decide/supervisor/supervisor_internal.h"
+#include "lib/model/stop_order.h"
+
+/* Besides, every exit causes a review. */
+#define REVIEW_INTERVAL_MS 1000
+
+static gboolean add_item(gpointer name, gpointer value, gpointer data)
+{
+    const struct child *child = value;
+    if (!child_state_is_alive(child->state) || child->state == CHILD_DISOWNED ||
+        child->unkillable || child_wants_up(child))
+        return FALSE;
+    const Brood__Assignment *assignment = child->assignment;
+    const Brood__ChildSpec *spec = assignment->spec;
+    struct stop_item item = {.name = name,
+                             .service = spec->service,
+                             .stop_before = spec->stop_before,
+                             .stop_before_count = spec->n_stop_before,
+                             .follows =
+                                 spec->placement != NULL ? spec->placement->same_node_as : NULL,
+                             .ordered_by = assignment->ordered ? spec->supervisor : NULL,
+                             .order_index = assignment->order_index,
+                             .order_place = assignment->order_place,
+                             .per_node = assignment->per_node};
+    g_array_append_val(data, item);
+    return FALSE;
+}
+
+void supervisor_await_dependents(struct supervisor *supervisor, struct child *child)
+{
+    child->dependents_ms = NO_DEADLINE;
+    supervisor->order_review_ms = supervisor->now_ms;
+}
+
+void supervisor_review_order(struct supervisor *supervisor)
+{
+    supervisor->order_review_ms = supervisor->now_ms + REVIEW_INTERVAL_MS;
+    /* In both cases, some of the dependents are not known to be stopping yet. */
+    if (!supervisor->listed || (supervisor->leaving && !supervisor->stops_all)) return;
+    g_autoptr(GArray) items = g_array_new(FALSE, FALSE, sizeof(struct stop_item));
+    g_tree_foreach(supervisor->children, add_item, items);
+    stop_order_resolve((void *)items->data, items->len);
+    bool any_waits = false;
+    for (guint i = 0; i < items->len; i++) {
+        const struct stop_item *item = &g_array_index(items, struct stop_item, i);
+        struct child *child = g_tree_lookup(supervisor->children, item->name);
+        if (child->dependents_ms != NO_DEADLINE) continue;
+        if (item->waits_for != NULL) {
+            any_waits = true;
+        } else if (child->state == CHILD_DELAYING) {
+            child->dependents_ms = supervisor->now_ms - child->delay_began_ms;
+            supervisor_enter(supervisor, child, LIFE_DELAY_STOP);
+        } else {
+            child->dependents_ms = 0;
+        }
+    }
+    if (!any_waits) supervisor->order_review_ms = NO_DEADLINE;
+}
+
+bool supervisor_awaits_dependents(const struct supervisor *supervisor)
+{
+    return supervisor->order_review_ms != NO_DEADLINE;
+}
