@@ -11,6 +11,8 @@ packages_format="clang-format-19"
 packages_format_python="black"
 packages_web="chromium chromium-driver"
 packages_openapi="nodejs npm"
+# For the tests of examples/recipes.
+packages_recipes="gunicorn haproxy postgresql python3-psycopg2"
 # For `make analyze`, and for tests/coverage.
 packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"

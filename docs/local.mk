@@ -6,7 +6,7 @@ EXTRA_DIST += docs $(top_pages)
 nobase_doc_DATA = $(top_pages) $(pages_in_docs) $(linked_examples)
 pages_in_docs = $(shell cd $(srcdir) && find docs -type f | grep -E '\.(md|png|svg|json|yaml)$$' | LC_ALL=C sort)
 linked_examples = $(dist_examples_DATA) $(dist_recipes_DATA) $(dist_examplesci_DATA) $(dist_examplesci_SCRIPTS) \
-	$(dist_examplesdeploy_DATA) $(dist_prometheus_DATA)
+	$(dist_examplesdeploy_DATA) $(dist_stacks_DATA) $(dist_prometheus_DATA)
 
 # libraft is linked statically, so its licence notice accompanies the program.
 libraft_noticedir = $(docdir)/licenses/libraft-dev

@@ -256,7 +256,11 @@ static void publish(struct watch *watch, unsigned status)
     if (status == 200) prove(watch);
     else g_ptr_array_set_size(watch->gathered, 0);
     if (status == 403) watch->index = 0;
-    if (watch == view->all_names) g_clear_pointer(&view->directory, directory_free);
+    if (watch == view->all_names) {
+        g_clear_pointer(&view->directory, directory_free);
+        if (watch->members.outcome == MEMBERS_UNKNOWN)
+            g_message("copied %u names for use during an outage", watch->gathered->len);
+    }
     g_ptr_array_unref(watch->ready);
     watch->ready = watch->gathered;
     watch->gathered = g_ptr_array_new_with_free_func(message_free);

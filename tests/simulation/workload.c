@@ -312,9 +312,9 @@ static void submit_supervisors(void)
     }
 }
 
-/* The fields "limits" and "placement", for g_free. Limits and targets are only for supervisors
- * without an order, in which a pending child holds up no other. A target has a lower number, so
- * there is no cycle. */
+/* The fields "limits", "stop_before" and "placement", for g_free. Limits and targets are only for
+ * supervisors without an order, in which a pending child holds up no other. A target has a lower
+ * number, so there is no cycle. */
 static char *draw_placement(const char *name, const char *supervisor)
 {
     GString *text = g_string_new(NULL);
@@ -324,6 +324,9 @@ static char *draw_placement(const char *name, const char *supervisor)
     if (may_wait && name_hash / 307 % 2 == 0)
         g_string_append_printf(text, "\"limits\":{\"memory_bytes\":%" G_GUINT64_FORMAT "},",
                                random_between(RANDOM_WORKLOAD, 1, 3) << 30);
+    if (name_hash / 601 % 2 == 0) /* these may form cycles */
+        g_string_append_printf(text, "\"stop_before\":[\"web-%u\"],",
+                               (unsigned)(name_hash / 701 % 4));
     g_string_append_printf(text, "\"placement\":{\"bind_to_data\":%s",
                            name_hash / 1009 % 4 == 0 ? "true" : "false");
     if (may_wait && name_hash / 401 % 3 == 0 && number > 0)

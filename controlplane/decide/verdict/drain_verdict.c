@@ -71,7 +71,11 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
         char *peer = child->rare->move_unplaced ? (char *)"" : child->rare->move_waits_for;
         note_if_bound(judgement, child);
         moves = moves || is_on_its_way(child);
-        if (child->rare->move_after != NULL) continue; /* the outcome is that of its dependent */
+        if (child->rare->move_after != NULL) { /* the outcome is that of its dependent */
+            judgement_note(judgement, "%s is waiting for %s, which depends on it", child->name,
+                           child->rare->move_after);
+            continue;
+        }
         if (!child->rare->move_waits || (peer != NULL && !g_hash_table_add(peers, peer))) continue;
         bool is_stuck;
         g_autofree char *wait = describe_wait(judgement->state, child, &is_stuck);

@@ -634,6 +634,45 @@ START_TEST(a_drain_stops_only_what_fits_elsewhere_as_its_plan_says)
 }
 END_TEST
 
+#define NEEDS(name) ",'stop_before':['" name "']"
+
+START_TEST(a_drain_keeps_a_child_until_its_dependents_have_left)
+{
+    boot("n1", 8, "boot");
+    deploy(MANIFEST(ENTRY("db", BOUND("")), ENTRY("web", NEEDS("db"))));
+    expect_drain_plan(false, "db:blocked web:blocked");
+    deploy(node_change("n1", NODE(DRAIN)));
+    ck_assert_int_eq(child_waiting_for(child("db")), WAITING_FOR(DEPENDENTS));
+    boot("n2", 4, "boot");
+    EXPECT("db:n1? web:n1!");
+    if (_i == 0) end("web");
+    else must(_i == 1 ? node_change("n1", NODE(UNDRAIN)) : forced_drain("n1"));
+    static const char *const ends[] = {"db:n1! web:-", "db:n1 web:n1!", "db:n1! web:n1!"};
+    EXPECT(ends[_i]);
+}
+END_TEST
+
+START_TEST(a_drain_keeps_the_target_of_a_running_job)
+{
+    boot("n1", 8, "boot");
+    deploy(MANIFEST(ENTRY("db", BOUND("")), ENTRY("dump", ",'restart':'temporary'" FOLLOWS("db"))));
+    deploy(node_change("n1", NODE(DRAIN)));
+    EXPECT("db:n1? dump:n1");
+    must(report(state, "dump", BROOD__CHILD_STATE__COMPLETED, true));
+    EXPECT("db:n1! dump:-");
+}
+END_TEST
+
+START_TEST(a_cycle_of_dependencies_does_not_hold_up_a_drain)
+{
+    boot("n1", 8, "boot");
+    deploy(MANIFEST(ENTRY("a", NEEDS("b")), ENTRY("b", ""), ENTRY("c", NEEDS("a") FOLLOWS("b"))));
+    boot("n2", 4, "boot");
+    deploy(node_change("n1", NODE(DRAIN)));
+    EXPECT("a:n2 b:n2 c:n2");
+}
+END_TEST
+
 START_TEST(two_drains_do_not_rely_on_one_node_for_children_that_keep_apart)
 {
     boot("n1", 4, "boot");
@@ -734,6 +773,9 @@ TCase *placement_tests(void)
     tcase_add_test(tests, a_rollout_waits_for_a_node_without_stopping_the_child);
     tcase_add_test(tests, two_replacements_do_not_rely_on_the_same_memory);
     tcase_add_loop_test(tests, a_drain_stops_only_what_fits_elsewhere_as_its_plan_says, 0, 3);
+    tcase_add_loop_test(tests, a_drain_keeps_a_child_until_its_dependents_have_left, 0, 3);
+    tcase_add_test(tests, a_drain_keeps_the_target_of_a_running_job);
+    tcase_add_test(tests, a_cycle_of_dependencies_does_not_hold_up_a_drain);
     tcase_add_test(tests, two_drains_do_not_rely_on_one_node_for_children_that_keep_apart);
     tcase_add_loop_test(
         tests, a_new_revision_that_has_lost_two_nodes_gets_no_third_until_it_is_resumed, 0, 2);

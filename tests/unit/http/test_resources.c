@@ -186,6 +186,14 @@ START_TEST(children_join_groups_and_leave_them)
     ck_assert_ptr_null(text_of(response->json, "next_cursor"));
     response = expect(200, "GET", "/v1/groups/red?state=running", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "members")), 0);
+    expect(201, "PUT", "/v1/names/aa", "{\"address\":\"192.0.2.1\",\"ttl_ms\":600000}");
+    response = expect(200, "GET", "/v1/names?limit=2", NULL);
+    ck_assert_str_eq(text_of(cJSON_GetObjectItem(response->json, "items")->child->next, "name"),
+                     "aa");
+    g_autofree char *rest =
+        g_strconcat("/v1/names?cursor=", text_of(response->json, "next_cursor"), NULL);
+    response = expect(200, "GET", rest, NULL);
+    ck_assert_str_eq(text_of(cJSON_GetObjectItem(response->json, "items")->child, "name"), "b");
     response = expect(200, "GET", "/v1/groups", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 2);
     response = expect(200, "GET", "/v1/children?group=red&limit=1000", NULL);

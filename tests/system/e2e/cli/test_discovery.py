@@ -157,7 +157,7 @@ def test_dns_resolves_ready_children_and_serves_its_cache_during_an_outage(clust
         ("WeB.bRood", r"flags: qr aa.*\nWeB.bRood.\s+15\s+IN\s+A"),
         ("web.brood SRV", r"ADDITIONAL SECTION.*web-1.name.brood."),
         ("web.brood AAAA", empty),
-        ("slow-0.brood", empty),
+        ("slow.brood", empty),
         ("_tcp.web.brood", empty),
         ("group.brood", empty),
         ("_no._tcp.web.brood SRV", empty),
@@ -275,6 +275,29 @@ def test_dns_has_no_gap_while_a_child_or_a_single_replica_is_replaced_with_start
     expect_equal(gaps, [], "names that had no address for a moment")
 
 
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
+def test_a_child_has_its_name_without_being_ready_and_in_an_outage(cluster):
+    cluster.put({"name": "db", "command": ["sleep", "600"], "placement": {"bind_to_data": True}})
+    cluster.api("POST", "/v1/children/db/stop?wait")
+    cluster.api("PUT", "/v1/names/user.name", {"address": "127.0.0.1", "ttl_ms": 600000}, 201)
+    cluster.apply([replicas("web", 1, groups=["front"])])
+    cluster.apply([replicas("peer", 1, ready={"type": "notify", "timeout_ms": 600000})])
+    cluster.wait_all_running(1)
+    cluster.wait_state("peer-0", "starting")
+    asked, unasked = (Resolver(cluster, cluster.port + offset) for offset in (53, 54))
+
+    def check(resolver):
+        for name in ("db", "peer-0", "web", "front", "user.name"):
+            expect_equal(resolver.records(f"{name}.brood"), ["127.0.0.1"], name)
+        resolver.expect("peer.brood", "NOERROR.*ANSWER: 0")
+
+    check(asked)
+    wait_until("it has all names", lambda: "copied 4 names" in unasked.program.log_text())
+    cluster.server(1).end()
+    check(unasked)
+
+
 ANNOUNCER = """
 import os, signal, socket
 def notify(text):
@@ -288,7 +311,7 @@ for text in (b"READY=1", b"STOPPING=1"):
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1, lease_ms=30000)
-def test_a_child_that_announces_its_stop_leaves_dns_and_its_srv_target_stays(cluster):
+def test_a_child_that_announces_its_stop_leaves_its_service_and_keeps_its_own_name(cluster):
     command = [sys.executable, "-c", ANNOUNCER]
     cluster.apply([replicas("web", 1, command=command, ready={"type": "notify"})])
     pid = cluster.wait_all_running(1)[0]["pid"]
@@ -297,7 +320,7 @@ def test_a_child_that_announces_its_stop_leaves_dns_and_its_srv_target_stays(clu
     os.kill(pid, signal.SIGUSR1)
     wait_until("it has left", lambda: not resolver.records("web.brood"))
     expect("STOPPING=1" in cluster.wait_state("web-0", "stopping")["reason"], "its reason")
-    expect_equal(resolver.records("web-0.brood"), [], "its own name")
+    expect_equal(resolver.records("web-0.brood"), ["127.0.0.1"], "its own name")
     expect_equal(resolver.records("web-0.name.brood"), ["127.0.0.1"], "the target")
     os.kill(pid, signal.SIGUSR1)
     wait_until("its successor is there", lambda: resolver.records("web.brood"))

@@ -18,7 +18,7 @@ START_TEST(unset_fields_show_their_default_or_null)
     Brood__Name name = BROOD__NAME__INIT;
     expect_text(&name.base, "{'name':null,'node':null,'address':null,'ports':{},'epoch':null,"
                             "'fence':null,'pid':null,'state':null,'ready':null,'meta':{},'ttl_ms':"
-                            "null,'external':false,'service':null}");
+                            "null,'external':false,'service':null,'groups':[]}");
     Brood__LastExit last_exit = BROOD__LAST_EXIT__INIT;
     expect_text(&last_exit.base, "{'code':null,'signal':null,'oom':false,'at':null}");
 }
@@ -44,7 +44,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'artifacts':[],'secrets':{},'env_files':[],'directories':[],'process':null,"
         "'sandbox':null,'hooks':null,'reload':null,'stop_mode':'main','service':null,"
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"
-        "'schedule':null,'on_demand':null,'may_call':[]}");
+        "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[]}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST

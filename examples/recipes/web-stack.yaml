@@ -1,0 +1,83 @@
+# PostgreSQL, a migration, gunicorn and HAProxy. Needs dns.yaml. See docs/guides/stateful.md.
+supervisor: guestbook
+vars:
+  build: null    # what `brood push guestbook.py` prints
+  version: "15"  # of PostgreSQL; Debian 13 has 17
+  dns: "127.0.0.1:53"
+update: {stable_ms: 2000}
+children:
+  - name: db
+    user: postgres
+    command: ["/usr/lib/postgresql/${version}/bin/postgres", -h, "*", -k, ""]
+    directories: [{type: state, path: guestbook, mode: "0700"}]  # binds the child to its data
+    env: {PGDATA: /var/lib/guestbook/data}
+    secrets: &password {PGPASSWORD: {from_env: PGPASSWORD}}
+    hooks:
+      before_start:
+        # The rename comes last, so that an interrupted first start is repeated from the beginning.
+        - command:
+            - /bin/bash
+            - -ec
+            - |
+              cd /var/lib/guestbook
+              [ -d data ] && exit
+              rm -rf new
+              /usr/lib/postgresql/${version}/bin/initdb -E UTF8 -A scram-sha-256 --pwfile <(printenv PGPASSWORD) new
+              echo "host all all all scram-sha-256" >>new/pg_hba.conf
+              mv new data
+              sync -f data
+    ports: {sql: 5432}
+    ready: {type: notify, timeout_ms: 3600000}  # crash recovery must not be interrupted
+    stop_signal: SIGINT  # SIGTERM waits until every client has disconnected
+    shutdown_ms: 600000
+
+  - name: migrate
+    restart: temporary
+    after: {db: ready}
+    user: www-data
+    artifacts: &program [{blob: "${build}", to: guestbook.py}]
+    command: [/usr/bin/python3, "${BROOD_ARTIFACTS}/guestbook.py"]
+    env: &database {PGHOST: db.brood, PGUSER: postgres, PGCONNECT_TIMEOUT: "10"}
+    secrets: *password
+
+  - name: web
+    count: 2
+    after: {migrate: completed}  # so it also stops before db
+    user: www-data
+    artifacts: *program
+    command: [/usr/bin/gunicorn, --bind, "${BROOD_ADDRESS}:${BROOD_PORT_HTTP}", --chdir, "${BROOD_ARTIFACTS}", guestbook]
+    env: *database
+    secrets: *password
+    ports: {http: 0}
+    ready: {type: http, port: http}
+    stop_delay_ms: 5000  # until HAProxy has noticed
+    shutdown_ms: 45000   # gunicorn gives a request 30 s
+
+  - name: lb
+    count: per_node
+    command: [/usr/sbin/haproxy, -Ws, -f, "${BROOD_ARTIFACTS}/haproxy.cfg"]
+    artifacts:
+      - to: haproxy.cfg
+        text: |
+          global
+              user haproxy
+              group haproxy
+              maxconn 200
+          defaults
+              mode http
+              timeout connect 1s
+              timeout client 30s
+              timeout server 30s
+              option redispatch 1
+          resolvers brood
+              nameserver local ${dns}
+              accepted_payload_size 4096
+              hold obsolete 0s
+          listen web
+              bind :80
+              server-template web 8 _http._tcp.web.brood resolvers brood init-addr none
+    ports: {http: 80}
+    ready: {type: notify}
+    stop_signal: SIGUSR1  # finishes the open requests
+    shutdown_ms: 45000
+    stop_before: [dns]
