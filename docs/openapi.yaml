@@ -4527,6 +4527,12 @@ components:
         external: {"type": "boolean", "description": "The name is registered for a program that brood does not run."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+    NameList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Name"}}
+        next_cursor: {"type": "string", "nullable": true}
     NameSpec:
       type: "object"
       description: "An external name (for something that brood does not run): the body of PUT /v1/names/{name}."
