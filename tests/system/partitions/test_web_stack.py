@@ -68,7 +68,7 @@ def visitors(address, responses):
 
 
 @pytest.mark.extended
-@pytest.mark.needs(POSTGRESQL, "/usr/bin/gunicorn", "/usr/sbin/haproxy")
+@pytest.mark.needs("/usr/bin/pg_ctlcluster", "/usr/bin/gunicorn", "/usr/sbin/haproxy")
 @pytest.mark.timeout(600)
 @pytest.mark.cluster(kind=Nodes, servers=1, agents=2, lease_ms=None, census_every=0.5)
 def test_the_web_stack_loses_nothing_in_releases_a_drain_and_a_power_cut(cluster):
