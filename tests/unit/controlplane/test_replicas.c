@@ -345,9 +345,11 @@ START_TEST(a_waiting_replica_stops_at_its_turn_in_a_restart_of_its_siblings)
     run_on("web-0", "n1"), run_on("web-1", "n1"), run_on("x", "n2"), run_on("y", "n2");
     drain(false, -1);
     must(report_spent(state, "y"));
-    ck_web("n1! n1?");
+    ck_web("n1? n1!");
+    end("web-1");
+    ck_assert(!child("web-0")->want_down);
     end("x");
-    ck_web("n1! n1!");
+    ck_assert(child("web-0")->want_down);
 }
 END_TEST
 
