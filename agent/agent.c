@@ -1,5 +1,6 @@
 #include "agent/agent_internal.h"
 #include "agent/decide/local_status.h"
+#include "agent/start/notify_path.h"
 #include "agent/start/runner_order.h"
 #include "agent/stop_signal.h"
 #include "agent/warden/kernel/node_memory.h"
@@ -454,6 +455,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->supervisor, report_child, agent);
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
+    notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir);
     if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);

@@ -78,6 +78,7 @@ agent_libagent_a_SOURCES = \
 	agent/start/account.c agent/start/account.h \
 	agent/start/cleanups.c agent/start/cleanups.h \
 	agent/start/launch.c agent/start/launch.h \
+	agent/start/notify_path.c agent/start/notify_path.h \
 	agent/start/owner_change.c agent/start/owner_change.h \
 	agent/start/port_owner.c agent/start/port_owner.h \
 	agent/start/runner_order.c agent/start/runner_order.h \
@@ -88,7 +89,7 @@ agent_libagent_a_SOURCES = \
 	agent/usage/sampler.c agent/usage/sampler.h \
 	agent/usage/usage.c agent/usage/usage.h
 # A health command starts as its child does.
-agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c
+agent_libagent_a_SOURCES += agent/warden/kernel/spawn.c agent/warden/kernel/process_tag.c agent/warden/kernel/notify_bind.c
 # The agent and the runner read the kernel's files as the warden does.
 agent_libagent_a_SOURCES += agent/warden/kernel/kernel_files.c agent/warden/kernel/node_memory.c agent/warden/kernel/own_cgroup.c
 AGENT_LIBS = agent/libagent.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(NETTLE_LIBS)

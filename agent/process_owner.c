@@ -1,4 +1,6 @@
 #include "agent/process_owner.h"
+#include "agent/warden/kernel/own_cgroup.h"
+#include "agent/warden/kernel/process_tag.h"
 #include <glib.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -35,17 +37,6 @@ bool process_owner_has_cgroup(const struct process_owner *owner, const char *pat
     return g_str_has_suffix(owner->cgroup, before);
 }
 
-static bool has_by_cgroup(const struct process_owner *owner, pid_t pid)
-{
-    g_autofree char *file = g_strdup_printf("/proc/%d/cgroup", (int)pid);
-    g_autofree char *text = NULL;
-    if (!g_file_get_contents(file, &text, NULL, NULL)) return false;
-    g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
-    for (char **line = lines; *line != NULL; line++)
-        if (g_str_has_prefix(*line, "0::")) return process_owner_has_cgroup(owner, *line + 3);
-    return false;
-}
-
 /* Returns 0 if the process has exited or its parent is not visible. */
 static pid_t parent_of(pid_t pid)
 {
@@ -55,6 +46,27 @@ static pid_t parent_of(pid_t pid)
     const char *name_end = strrchr(text, ')'); /* the name may contain any character */
     int parent = 0;
     return name_end != NULL && sscanf(name_end, ") %*c %d", &parent) == 1 ? parent : 0;
+}
+
+/* Anyone can copy a tag. So the process must also descend from the warden, and must not be in the
+ * cgroup of another child. `path` is its cgroup. */
+static bool has_escaped(const struct process_owner *owner, pid_t pid, const char *path)
+{
+    uint64_t tag = owner->pid > 0 ? process_tag_get(owner->pid) : 0;
+    if (tag == 0 || process_tag_get(pid) != tag) return false;
+    g_autofree char *base = g_path_get_basename(owner->cgroup);
+    if (strstr(path, base) != NULL) return false;
+    pid_t warden = parent_of(owner->pid);
+    for (unsigned i = 0; i < ANCESTORS_MAX && pid > 1 && pid != warden; i++)
+        pid = parent_of(pid);
+    return warden > 0 && pid == warden;
+}
+
+static bool has_by_cgroup(const struct process_owner *owner, pid_t pid)
+{
+    char path[PATH_MAX];
+    return own_cgroup_read(pid, NULL, path) &&
+           (process_owner_has_cgroup(owner, path) || has_escaped(owner, pid, path));
 }
 
 static bool is_of_session(const struct process_owner *owner, pid_t pid)
@@ -110,20 +122,28 @@ static void remove_duplicates(GArray *pids)
             g_array_remove_index(pids, i - 1);
 }
 
-GArray *process_owner_pids(const struct process_owner *owner)
+GArray *process_owner_search(const struct process_owner *owner)
 {
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
-    g_autofree char *cgroup = process_owner_cgroup(owner);
-    if (cgroup != NULL) {
-        add_cgroup(cgroup, pids);
-        remove_duplicates(pids);
-        return pids;
-    }
     g_autoptr(GDir) processes = g_dir_open("/proc", 0, NULL);
+    uint64_t tag = process_tag_get(owner->pid);
     const char *name;
     while (owner->pid > 0 && processes != NULL && (name = g_dir_read_name(processes)) != NULL) {
         pid_t pid = (pid_t)atoi(name);
-        if (pid > 0 && is_of_session(owner, pid)) g_array_append_val(pids, pid);
+        if (pid <= 0) continue;
+        if (owner->cgroup != NULL ? process_tag_get(pid) == tag && has_by_cgroup(owner, pid)
+                                  : is_of_session(owner, pid))
+            g_array_append_val(pids, pid);
     }
+    return pids;
+}
+
+GArray *process_owner_pids(const struct process_owner *owner)
+{
+    g_autofree char *cgroup = process_owner_cgroup(owner);
+    if (cgroup == NULL) return process_owner_search(owner);
+    GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
+    add_cgroup(cgroup, pids);
+    remove_duplicates(pids);
     return pids;
 }

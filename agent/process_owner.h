@@ -1,5 +1,5 @@
-/* process_owner.h — whether a process belongs to a child: by its cgroup or, without cgroups, by its
- * session and ancestors. */
+/* process_owner.h — whether a process belongs to a child: by its cgroup or tag or, without cgroups,
+ * by its session and ancestors. */
 #ifndef BROOD_AGENT_PROCESS_OWNER_H
 #define BROOD_AGENT_PROCESS_OWNER_H
 
@@ -19,9 +19,11 @@ struct process_owner {
 
 /* Whether `pid` belongs to this particular start of the child. False if it has already exited. */
 bool process_owner_has(const struct process_owner *owner, pid_t pid);
-/* Returns the pid_t of all the child's current processes, for g_array_unref. Without cgroups,
- * processes that have started their own session are omitted. */
+/* Returns the pid_t of all the child's current processes, for g_array_unref. Those that have left
+ * its cgroup or, without cgroups, its session are omitted. */
 GArray *process_owner_pids(const struct process_owner *owner);
+/* The same by a slower search of all processes, which also finds those that left the cgroup. */
+GArray *process_owner_search(const struct process_owner *owner);
 /* Whether `path` (from a line "0::PATH" of /proc/PID/cgroup) is the child's cgroup or below it. */
 bool process_owner_has_cgroup(const struct process_owner *owner, const char *path);
 /* The directory of its cgroup, newly allocated; NULL where there are none. */

@@ -50,6 +50,7 @@ struct launch_order {
     char **variables;    /* "NAME=value", NULL-terminated; nothing is added */
     char *directory;     /* NULL: "/" */
     uint32_t cleanup_ms; /* not 0: it starts a runner; see WARDEN_START_RUNNER */
+    uint64_t tag;        /* for a check command: the child's process tag, or 0 */
 };
 /* While the socket is full, these messages are queued in order. A lease skips the queue, so that a
  * warden that is busy with starts does not fence. They return false with an error if the message is

@@ -1,5 +1,6 @@
 #include "agent/checks/check_command.h"
 #include "agent/decide/last_words.h"
+#include "agent/warden/kernel/process_tag.h"
 #include "agent/warden/kernel/spawn.h"
 #include "lib/base/deadline.h"
 #include "lib/model/spec/signals.h"
@@ -271,6 +272,7 @@ static pid_t spawn(const struct launch_order *order, const char *cgroup, int out
     pid_t agent = getpid(), pid = fork();
     if (pid == 0) {
         setsid();
+        process_tag_set(order->tag);
         set_descriptors(output);
         if (cgroup != NULL) enter_cgroup(cgroup);
         become_command(order, agent);

@@ -7,6 +7,7 @@
 #include "agent/decide/secret_mask.h"
 #include "agent/decide/supervisor/supervisor_child.h"
 #include "agent/start/runner_order.h"
+#include "agent/warden/kernel/process_tag.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
@@ -417,8 +418,10 @@ static void run_command(const struct launch_order *order, const char *failure, v
         return;
     }
     g_autofree char *cgroup = process_owner_cgroup(&subject->process_owner);
+    struct launch_order tagged = *order;
+    tagged.tag = process_tag_get(subject->process_owner.pid);
     subject->command =
-        check_command_begin(subject->checks->loop, order, subject->order->program, cgroup,
+        check_command_begin(subject->checks->loop, &tagged, subject->order->program, cgroup,
                             subject->policy.probe_limit_ms, on_probe_done, subject);
 }
 

@@ -129,6 +129,16 @@ static enum listener search_descriptors(pid_t pid, const GArray *inodes)
     return LISTENER_FOREIGN;
 }
 
+static enum listener search_processes(const GArray *pids, const GArray *inodes)
+{
+    enum listener found = LISTENER_FOREIGN;
+    for (guint i = 0; i < pids->len && found != LISTENER_OWN; i++) {
+        enum listener one = search_descriptors(g_array_index(pids, pid_t, i), inodes);
+        if (one != LISTENER_FOREIGN) found = one;
+    }
+    return found;
+}
+
 enum listener listener_of(const struct sockaddr_storage *address,
                           const struct process_owner *process_owner, unsigned long *inode)
 {
@@ -136,10 +146,8 @@ enum listener listener_of(const struct sockaddr_storage *address,
     if (inodes->len == 0) return LISTENER_UNKNOWN;
     *inode = g_array_index(inodes, unsigned long, 0);
     g_autoptr(GArray) pids = process_owner_pids(process_owner);
-    enum listener found = LISTENER_FOREIGN;
-    for (guint i = 0; i < pids->len && found != LISTENER_OWN; i++) {
-        enum listener one = search_descriptors(g_array_index(pids, pid_t, i), inodes);
-        if (one != LISTENER_FOREIGN) found = one;
-    }
-    return found;
+    enum listener found = search_processes(pids, inodes);
+    if (found != LISTENER_FOREIGN || process_owner->cgroup == NULL) return found;
+    g_autoptr(GArray) with_escaped = process_owner_search(process_owner);
+    return search_processes(with_escaped, inodes);
 }

@@ -3,28 +3,19 @@
  * right after its message, and the agent may be down at the time. */
 #include "agent/runner/descendants.h"
 #include "agent/runner/runner.h"
+#include "agent/warden/kernel/notify_bind.h"
 #include "lib/base/message.h"
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #define DATAGRAMS_PER_TURN 1024 /* more than a socket queues, but a flood cannot delay a stop */
 
 bool notify_relay_open(struct runner *runner)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    socklen_t size = sizeof address;
-    int on = 1;
-    runner->relay = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    /* For an address without a path, the kernel chooses a free abstract name. */
-    if (runner->relay < 0 ||
-        setsockopt(runner->relay, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) != 0 ||
-        bind(runner->relay, (struct sockaddr *)&address, sizeof address.sun_family) != 0 ||
-        getsockname(runner->relay, (struct sockaddr *)&address, &size) != 0)
-        return false;
-    g_hash_table_replace(runner->context.variables, g_strdup("NOTIFY_SOCKET"),
-                         g_strconcat("@", address.sun_path + 1, NULL));
-    return true;
+    char *path = g_strconcat(g_getenv("NOTIFY_SOCKET"), NOTIFY_RELAY_SUFFIX, NULL);
+    g_hash_table_replace(runner->context.variables, g_strdup("NOTIFY_SOCKET"), path);
+    runner->relay = notify_bind(path);
+    return runner->relay >= 0;
 }
 
 /* The size of the next datagram, or -1. `sender` is 0 if the kernel does not name it. */

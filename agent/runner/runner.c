@@ -196,10 +196,8 @@ bool runner_connect(struct runner *runner)
     const char *name = g_getenv("NOTIFY_SOCKET");
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     g_strlcpy(address.sun_path, name != NULL ? name : "", sizeof address.sun_path);
-    socklen_t size = (socklen_t)SUN_LEN(&address);
-    address.sun_path[0] = '\0'; /* for the '@' of an abstract name */
     runner->socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    return connect(runner->socket, (struct sockaddr *)&address, size) == 0 &&
+    return connect(runner->socket, (struct sockaddr *)&address, sizeof address) == 0 &&
            (!spec_process(runner->context.spec)->accept_main_pid || notify_relay_open(runner));
 }
 

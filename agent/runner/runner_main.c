@@ -382,7 +382,7 @@ static void stop_main(struct runner *runner, struct stop *stop)
     g_autoptr(GArray) present = descendants_of(getpid());
     while (runner->main.pid > 0 && !runner->kill) {
         signal_once(stop, runner->main.pid, runner->stop_signal);
-        if (all || runner->last_call) signal_all(stop, present, runner->stop_signal);
+        if (all) signal_all(stop, present, runner->stop_signal);
         runner_wait(runner, RUNNER_FOREVER);
     }
 }

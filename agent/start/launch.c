@@ -4,6 +4,7 @@
 #include "agent/decide/restart_policy.h"
 #include "agent/decide/supervisor/supervisor.h"
 #include "agent/start/account.h"
+#include "agent/start/notify_path.h"
 #include "agent/start/port_owner.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
@@ -169,15 +170,6 @@ static gboolean is_of_name(gpointer number, gpointer owner, gpointer name)
 void launch_release(struct launch *launch, const char *name)
 {
     g_hash_table_foreach_remove(launch->ports, is_of_name, (gpointer)(uintptr_t)name);
-}
-
-/* ---------------------------------------------------------------- the order */
-
-/* An abstract socket needs no clean-up. The name is random so that nobody can bind it first. */
-char *launch_name_notify_socket(void)
-{
-    return g_strdup_printf("@brood-notify/%08x%08x%08x%08x", g_random_int(), g_random_int(),
-                           g_random_int(), g_random_int());
 }
 
 /* ---------------------------------------------------------------- a child's BROOD_DATA_DIR */
@@ -418,7 +410,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     if (account == NULL) account = own_account(launch, failure);
     if (account == NULL) return false;
     g_autofree char *data_dir = launch_data_directory(launch, spec->name);
-    g_autofree char *notify_socket = spec_uses_notify(spec) ? launch_name_notify_socket() : NULL;
+    g_autofree char *notify_socket = spec_uses_notify(spec) ? notify_path_new() : NULL;
     g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
     g_autofree char *artifacts =
         folder != NULL ? g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, folder, NULL)

@@ -55,8 +55,6 @@ void launch_look_up_own(struct launch *launch);
 /* Whether the agent's own user has been looked up. Never blocks. */
 bool launch_knows_own(struct launch *launch);
 void launch_order_clear(struct launch_order *order);
-/* A new value for NOTIFY_SOCKET, for g_free. Any thread. */
-char *launch_name_notify_socket(void);
 
 /* Describes a limit that this node cannot grant, such as a limits.nofile above fs.nr_open. For
  * g_free; NULL if no cause is found. Accepts NULL. Reads a file; any thread. */

@@ -1,6 +1,7 @@
 #include "agent/start/runner_order.h"
 #include "agent/decide/formats/runner_program.h"
 #include "agent/start/launch.h"
+#include "agent/start/notify_path.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
@@ -89,7 +90,7 @@ void runner_order_of_child(struct launch_order *order, const Brood__ChildSpec *s
     /* Sharing the program's socket keeps its notifications and the runner's reports in order. */
     g_autofree char *socket = start->notify
                                   ? g_strdup(g_environ_getenv(order->variables, "NOTIFY_SOCKET"))
-                                  : launch_name_notify_socket();
+                                  : notify_path_new();
     DATA_MARKS_COPY(inner, status);
     wrap_for_warden(order, inner, weak, cleanup_file);
     order->variables = g_environ_setenv(order->variables, "NOTIFY_SOCKET", socket, TRUE);

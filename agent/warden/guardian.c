@@ -1,5 +1,6 @@
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/memory_lock.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/process_table.h"
@@ -92,6 +93,22 @@ static void ping_warden(int warden, struct liveness *liveness)
     syscall(SYS_pidfd_send_signal, warden, SIGKILL, NULL, 0);
 }
 
+/* A warden that has received a new lease is running, and may have started new processes. */
+static bool is_overdue(enum warden_fence policy, const void *data)
+{
+    (void)data;
+    return clock_boot_ms() >= atomic_load(&shared->deadline_ms) &&
+           (policy == WARDEN_FENCE_ALWAYS ||
+            (policy == WARDEN_FENCE_UNLESS_SUSPENDED && !atomic_load(&shared->fence_suspended)));
+}
+
+/* The next warden uses the same tags, but removes our base before it starts anything. */
+static bool has_no_successor(enum warden_fence policy, const void *base)
+{
+    (void)policy;
+    return faccessat(*(const int *)base, "cgroup.kill", F_OK, 0) == 0;
+}
+
 /* A cgroup that is made during the search needs no kill: its process refuses to execute the program
  * after the lease (spawn_run). */
 static void fence(const int descriptors[static KEPT])
@@ -105,6 +122,7 @@ static void fence(const int descriptors[static KEPT])
     else if (late)
         log_warning("guardian: killed the remaining processes that had to be fenced, because the "
                     "warden did not fence in time");
+    escaped_sweep(is_overdue, NULL);
 }
 
 /* Fences on behalf of a warden that is paused or blocked. */
@@ -180,6 +198,7 @@ static _Noreturn void guard(pid_t warden)
         log_error("warden %d has died; killed its children and all their processes", warden);
     else if (errno != ENODEV)
         log_warning("cannot kill the children of warden %d: %s", warden, log_why(errno));
+    escaped_sweep(has_no_successor, &descriptors[KEPT_BASE]);
     _exit(0);
 }
 

@@ -3,7 +3,7 @@
  *
  * The parent-death signal reaches only the warden's direct children. Their descendants could still
  * run when the leader moves the child. So the guardian waits for the warden's end and kills the
- * whole base cgroup. Without cgroups there is no guardian.
+ * whole base cgroup, and the processes that have left it. Without cgroups there is no guardian.
  *
  * It also kills a warden that misses the fence and stays unresponsive for some seconds. The agent,
  * which may still hold the lease, then becomes a new warden and restarts the children. */

@@ -23,11 +23,14 @@ WARDEN_SOURCES = lib/base/log/log_format.c lib/base/log/trace.c lib/libbrood/not
 	agent/warden/watchdog.c agent/warden/watchdog.h \
 	agent/warden/worker.c agent/warden/worker.h \
 	agent/warden/kernel/cgroup.c agent/warden/kernel/cgroup.h \
+	agent/warden/kernel/escaped.c agent/warden/kernel/escaped.h \
 	agent/warden/kernel/kernel_files.c agent/warden/kernel/kernel_files.h \
 	agent/warden/kernel/limits.c agent/warden/kernel/limits.h \
 	agent/warden/kernel/members.c agent/warden/kernel/members.h \
 	agent/warden/kernel/memory_lock.c agent/warden/kernel/memory_lock.h \
 	agent/warden/kernel/node_memory.c agent/warden/kernel/node_memory.h \
+	agent/warden/kernel/notify_bind.c agent/warden/kernel/notify_bind.h \
 	agent/warden/kernel/own_cgroup.c agent/warden/kernel/own_cgroup.h \
+	agent/warden/kernel/process_tag.c agent/warden/kernel/process_tag.h \
 	agent/warden/kernel/spawn.c agent/warden/kernel/spawn.h
 brood_warden_LDFLAGS = $(AM_LDFLAGS) $(STATIC_LDFLAGS)

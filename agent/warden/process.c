@@ -1,6 +1,8 @@
 #include "agent/warden/process.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
+#include "agent/warden/kernel/notify_bind.h"
 #include "agent/warden/link.h"
 #include "agent/warden/loop.h"
 #include "agent/warden/output_drain.h"
@@ -14,7 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define SESSION_POLL_MS 10 /* how often a session without a cgroup is polled until it is empty */
+#define EMPTY_POLL_MS 10 /* how often processes outside a cgroup are polled until they exit */
 #define OUTPUT_POLL_MS 1000
 #define UNKILLABLE_MS 5000 /* a process that survives SIGKILL this long is reported */
 
@@ -43,6 +45,7 @@ static void report_unread(int peer)
 static void close_sockets(struct process *process)
 {
     if (process->channel_peer >= 0 && process->connection < 0) report_unread(process->channel_peer);
+    if (process->notify >= 0) notify_unlink(process->notify);
     process_close_one(&process->notify);
     process_close_one(&process->channel);
     process_close_one(&process->channel_peer);
@@ -121,10 +124,8 @@ static bool session_is_empty(const struct process *process)
     return kill(-process->pid, 0) != 0 && errno == ESRCH;
 }
 
-/* After the main process has ended: have all the others? Removes the cgroup if so. */
-static bool has_emptied(struct process *process)
+static bool remove_cgroup_if_empty(const struct process *process)
 {
-    if (cgroup_is_weak()) return session_is_empty(process);
     if (process->events >= 0 && cgroup_is_populated(process->events)) return false;
     if (cgroup_remove(process)) return true;
     if (process->events < 0) return false; /* the tick polls again */
@@ -134,6 +135,18 @@ static bool has_emptied(struct process *process)
     return true;
 }
 
+/* After the main process has ended: have all the others? */
+static bool has_emptied(struct process *process)
+{
+    if (cgroup_is_weak()) return session_is_empty(process);
+    if (!process->cgroup_emptied && !remove_cgroup_if_empty(process)) return false;
+    process->cgroup_emptied = true;
+    process_close_one(&process->events);
+    if (!escaped_may_remain(process)) return true;
+    loop_wake_at(clock_boot_ms() + EMPTY_POLL_MS);
+    return false;
+}
+
 static void watch(struct process *process)
 {
     if (!cgroup_is_weak()) process->events = cgroup_watch(process);
@@ -141,11 +154,10 @@ static void watch(struct process *process)
         !loop_add(process->events, EPOLLPRI | EPOLLERR, SOURCE_EVENTS, process->identity.slot)) {
         process_close_one(&process->events);
     }
-    if (process->events < 0) loop_wake_at(clock_boot_ms() + SESSION_POLL_MS);
+    if (process->events < 0) loop_wake_at(clock_boot_ms() + EMPTY_POLL_MS);
 }
 
-/* The main process was reaped. Usually nothing is left, which one rmdir proves; otherwise stop the
- * rest. */
+/* The main process was reaped. Usually nothing is left; otherwise stop the rest. */
 static void settle(struct process *process)
 {
     bool empty = has_emptied(process);
@@ -202,6 +214,7 @@ static void close_drained(struct process *process)
 void process_on_tick(uint64_t now_ms)
 {
     TABLE_EACH (process) {
+        if (process->kill_sent && process_is_live(process)) escaped_kill(process);
         if (process->kill_sent && process->state != PROCESS_ENDED && !process->unkillable) {
             if (now_ms >= process->end->killed_ms + UNKILLABLE_MS)
                 process_report_unkillable(process);
@@ -210,7 +223,7 @@ void process_on_tick(uint64_t now_ms)
         if (process->state == PROCESS_ENDED && process->output[0] >= 0) {
             close_drained(process);
         } else if (process->state == PROCESS_EXITED && process->events < 0) {
-            loop_wake_at(now_ms + SESSION_POLL_MS);
+            loop_wake_at(now_ms + EMPTY_POLL_MS);
             process_on_events(process);
         }
     }
@@ -232,7 +245,8 @@ void process_kill(struct process *process)
     warden_assert(process_is_live(process) && process->pid > 0);
     if (!process->kill_sent) process->end->killed_ms = clock_boot_ms();
     process->kill_sent = true;
-    loop_wake_at(process->end->killed_ms + UNKILLABLE_MS);
+    /* The tick kills the escaped processes, so that the search delays no other kill of a fence. */
+    loop_wake_at(clock_boot_ms());
     /* The main process first: just after the clone it may not be in its cgroup
      * (spawn_enter_cgroup_late) or session yet. */
     if (process->state < PROCESS_EXITED) kill(process->pid, SIGKILL);

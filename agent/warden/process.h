@@ -18,7 +18,8 @@ void process_on_events(struct process *process);
 /* A process was reaped: the main process of a child (true), or another one. `code` is -1 when a
  * signal ended it. */
 bool process_on_end(pid_t pid, int code, int signal);
-/* Polls sessions that have no cgroup, closes drained pipes, and reports unkillable processes. */
+/* Kills and polls processes that are outside a cgroup, closes drained pipes, and reports unkillable
+ * processes. */
 void process_on_tick(uint64_t now_ms);
 
 /* Kills all processes of it. */

@@ -12,7 +12,7 @@ enum process_state {
     PROCESS_FREE,     /* the place is free */
     PROCESS_STARTING, /* cloned; whether exec happens is not known yet */
     PROCESS_RUNNING,
-    PROCESS_EXITED, /* its main process is gone, its cgroup not yet empty */
+    PROCESS_EXITED, /* its main process is gone, but others may be left */
     PROCESS_ENDED,  /* all processes have exited; kept for the agent */
 };
 
@@ -38,7 +38,6 @@ struct process_end {
     uint64_t kill_ms;   /* once `sent_signal`: when the stop turns into a kill, or NEVER_MS */
     uint64_t killed_ms; /* when the kill was first sent */
     uint64_t ended_ms;
-    pid_t stop_last_pid; /* members_last_pid at stop_ms */
     int32_t failed_error;
     /* The rest is as in struct warden_exited. */
     int32_t sent_signal, code, signal;
@@ -67,7 +66,8 @@ struct process {
     bool outlived_lease : 1;  /* it should have ended with a lease, and lived at its end */
     bool stopping : 1, exec_done : 1, kill_sent : 1, unkillable : 1;
     bool is_runner : 1;               /* its main process is a runner */
-    bool rest_signalled : 1;          /* the other processes got the stop signal too */
+    bool last_call_sent : 1;          /* its runner got RUNNER_LAST_CALL */
+    bool cgroup_emptied : 1;          /* only escaped processes can be left */
     uint8_t failed_step;              /* enum warden_step, or 0 */
     uint8_t limits[WARDEN_RESOURCES]; /* enum warden_force */
     uint8_t stop_signal;

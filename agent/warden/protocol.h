@@ -129,7 +129,7 @@ enum runner_request {
     RUNNER_READY,     /* the program has passed its readiness check */
     RUNNER_RELOAD,    /* run the reload commands, once for each `value` */
     RUNNER_STOP,      /* with the signal `value` */
-    RUNNER_LAST_CALL, /* the other processes are to get that signal too */
+    RUNNER_LAST_CALL, /* stop waiting for the stop hooks, and send that signal */
     RUNNER_KILL,      /* the stop timeout has expired */
     RUNNER_REQUESTS
 };
@@ -201,7 +201,7 @@ struct warden_start {
     uint32_t has_nofile; /* 0: at most 1024, the usual limit */
     uint64_t nofile;
     uint64_t limits[WARDEN_RESOURCES]; /* bytes, thousandths of a processor, processes; 0: none */
-    uint32_t notify;  /* 1: make the abstract socket that its variable NOTIFY_SOCKET names ("@…") */
+    uint32_t notify;  /* 1: bind a socket to the path in its variable NOTIFY_SOCKET */
     uint32_t channel; /* 1: it gets a stream socket as descriptor WARDEN_CHANNEL_FD */
 };
 
@@ -225,8 +225,8 @@ struct warden_delay_leave {
     uint32_t delay_ms;
 };
 
-/* The signal goes to the main process first. The others get it when that has ended, or shortly
- * before the kill. A second stop may shorten `kill_after_ms`, but does not repeat the same signal:
+/* The signal goes to the main process first. The others get it when that has ended.
+ * A second stop may shorten `kill_after_ms`, but does not repeat the same signal:
  * many programs take that as an order to exit at once. */
 struct warden_stop {
     struct warden_header header;

@@ -1,7 +1,9 @@
 #include "agent/warden/start.h"
 #include "agent/warden/fence.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
+#include "agent/warden/kernel/notify_bind.h"
 #include "agent/warden/kernel/spawn.h"
 #include "agent/warden/link.h"
 #include "agent/warden/loop.h"
@@ -12,10 +14,9 @@
 #include <stddef.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-#define NOTIFY_PREFIX "NOTIFY_SOCKET=@"
+#define NOTIFY_PREFIX "NOTIFY_SOCKET="
 
 _Static_assert(SPAWN_LOW_DESCRIPTORS - 1 <= UINT8_MAX, "process.given has a byte for each");
 
@@ -70,37 +71,12 @@ static struct process *admit(const struct warden_start *start)
     return process;
 }
 
-static const char *find_notify_name(char *const *variables)
+static const char *find_notify_path(char *const *variables)
 {
     for (; *variables != NULL; variables++)
         if (strncmp(*variables, NOTIFY_PREFIX, sizeof NOTIFY_PREFIX - 1) == 0)
             return *variables + sizeof NOTIFY_PREFIX - 1;
     return "";
-}
-
-/* Binds the abstract socket that NOTIFY_SOCKET=@… names (sd_notify(3)), with SO_PASSCRED. The
- * warden holds it and never reads it. -1 with errno; EINVAL without that variable. */
-static int notify_open(char *const *variables)
-{
-    const char *name = find_notify_name(variables);
-    struct sockaddr_un address = {.sun_family = AF_UNIX}; /* its path begins with a zero */
-    size_t size = strlen(name);
-    if (size == 0 || size >= sizeof address.sun_path) {
-        errno = EINVAL;
-        return -1;
-    }
-    memcpy(address.sun_path + 1, name, size);
-    int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (descriptor < 0) return -1;
-    socklen_t length = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + size);
-    if (setsockopt(descriptor, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0 ||
-        bind(descriptor, (struct sockaddr *)&address, length) != 0) {
-        int saved = errno;
-        close(descriptor);
-        errno = saved;
-        return -1;
-    }
-    return descriptor;
 }
 
 static void close_pair(int pair[2])
@@ -175,6 +151,7 @@ static pid_t clone_process(struct process *process, const struct warden_start *s
         .start = start,
         .strings = strings,
         .warden = warden,
+        .tag = escaped_tag(process),
         .input = null_input,
         .output = pipes->output[1],
         .error = pipes->error[1],
@@ -215,7 +192,8 @@ void start_child(const struct warden_start *start, const struct request_strings 
     pid_t pid = -1;
     process->ends_with_lease = start->ends_with_lease != WARDEN_FENCE_NEVER;
     process->suspendable = start->ends_with_lease == WARDEN_FENCE_UNLESS_SUSPENDED;
-    if (start->notify && (process->notify = raised(notify_open(strings->variables))) < 0) {
+    if (start->notify &&
+        (process->notify = raised(notify_bind(find_notify_path(strings->variables)))) < 0) {
         process_fail(process, WARDEN_STEP_NOTIFY, errno);
         return;
     }

@@ -9,7 +9,8 @@
 #include <signal.h>
 #include <unistd.h>
 
-/* All processes get the stop signal this long before the kill, or at half time if that is later. */
+/* A runner stops waiting for its stop hooks this long before the kill, or at half time if that is
+ * later. */
 #define LAST_CALL_MS 10000
 #define LEAVE_MAX_MS 600000 /* replaces an unlimited shutdown_ms when the node leaves */
 
@@ -41,23 +42,16 @@ static bool has_no_time_to_scan(const struct process *process)
     return cgroup_is_weak() && fence_is_due(process);
 }
 
-/* While the main process lives, spares what it started after the stop signal: that may be saving
- * its work. */
-static void signal_rest(struct process *process)
+/* Only after the main process has exited. Until then, it manages its subprocesses itself. */
+static void signal_rest(const struct process *process)
 {
-    uint64_t before_ms = process->state == PROCESS_EXITED ? NEVER_MS : process->end->stop_ms;
-    process->rest_signalled = true;
-    if (has_runner(process)) {
-        send_to_runner(process, RUNNER_LAST_CALL, 0);
-        return;
-    }
     if (has_no_time_to_scan(process)) {
         kill(-process->pid, process->end->sent_signal);
         kill(-process->pid, SIGCONT);
         return;
     }
-    members_signal(process, process->end->sent_signal, before_ms);
-    members_signal(process, SIGCONT, before_ms);
+    members_signal(process, process->end->sent_signal);
+    members_signal(process, SIGCONT);
 }
 
 static uint64_t last_call_ms(const struct process *process)
@@ -73,8 +67,7 @@ void stop_begin(struct process *process, int number, uint64_t now_ms, uint64_t k
     if (process->end->sent_signal != number) {
         process->end->sent_signal = number;
         process->end->stop_ms = now_ms;
-        process->end->stop_last_pid = members_last_pid();
-        process->rest_signalled = false;
+        process->last_call_sent = false;
         if (has_runner(process)) send_to_runner(process, RUNNER_STOP, number);
         else send_signal(process, number);
         send_signal(process, SIGCONT); /* a stopped process cannot handle the signal */
@@ -114,7 +107,7 @@ void stop_rest(struct process *process)
         log_info("%s: the main process exited and left %u other process(es) running: %s",
                  process->identity.name, process->end->left, process->end->left_names);
     if (process->end->sent_signal != 0) {
-        if (!process->rest_signalled) signal_rest(process);
+        signal_rest(process);
         return;
     }
     stop_within(process, warden_rest_ms(process->shutdown_ms, process->end->code));
@@ -160,7 +153,7 @@ void stop_signal(const struct warden_signal *message)
     if (process == NULL) return;
     if (has_runner(process)) send_to_runner(process, RUNNER_SIGNAL, message->signal);
     else if (process->state < PROCESS_EXITED) send_signal(process, message->signal);
-    else members_signal(process, message->signal, NEVER_MS); /* the main process is gone */
+    else members_signal(process, message->signal); /* the main process is gone */
 }
 
 void stop_forward_runner_request(const struct warden_runner_request *message)
@@ -207,10 +200,12 @@ static void on_limit(struct process *process, uint64_t now_ms)
         loop_wake_at(cleaned_ms);
     } else if (now_ms >= process->end->kill_ms) {
         kill_late(process);
-    } else if (!process->rest_signalled && now_ms < last_call_ms(process)) {
+    } else if (now_ms < last_call_ms(process)) {
         loop_wake_at(last_call_ms(process));
     } else {
-        if (!process->rest_signalled) signal_rest(process);
+        if (has_runner(process) && !process->last_call_sent)
+            send_to_runner(process, RUNNER_LAST_CALL, 0);
+        process->last_call_sent = true;
         loop_wake_at(process->end->kill_ms);
     }
 }

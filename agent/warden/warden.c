@@ -9,7 +9,8 @@
  * - It runs the agent, and restarts it when it dies (worker.c). They talk over a socket
  *   (protocol.h, dispatch.c, link.c).
  * - It starts each child in a new cgroup (start.c, spawn.c) and stops it (stop.c). A
- * child has ended when its cgroup is empty (process.c).
+ * child has ended when its cgroup is empty (process.c) and no process that left it lives
+ * (escaped.c).
  * - It holds the children's pipes and sockets, and passes copies to each new agent
  * (output_drain.c).
  * - It kills what must not outlive the lease, whether the agent runs, hangs or is dead (fence.c).
@@ -25,6 +26,7 @@
 #include "agent/warden/files.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/kernel/memory_lock.h"
 #include "agent/warden/lease_clock.h"
@@ -55,6 +57,8 @@
 #define EXTEND_EVERY_MS 5000
 #define EXTEND_NOTICE "EXTEND_TIMEOUT_USEC=30000000"
 #define LEAVE_AGENT_MS 15000 /* for the agent to begin the stops, and again to exit after them */
+#define REAPS_PER_BATCH 64
+#define LEFTOVER_WARNING_POLLS 5
 #define MESSAGES_PER_TURN 16 /* then signals and the timer have their turn again */
 
 enum { EXIT_OK = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_LOCKED = 3 };
@@ -209,19 +213,32 @@ static void on_end(const siginfo_t *ended)
     if (process_on_end(ended->si_pid, code, signal)) return;
     if (guardian_on_end(ended->si_pid) || output_on_end(ended->si_pid)) return;
     if (reload_on_end(ended->si_pid, code, signal)) return;
-    if (!worker_is(ended->si_pid)) return; /* an orphan of a child */
+    if (!worker_is(ended->si_pid)) {
+        loop_wake_at(clock_boot_ms()); /* an orphan, which may have been a child's last process */
+        return;
+    }
     if (link_is_open()) link_flush();
     receive(UINT32_MAX); /* WARDEN_SHUTDOWN may still be unread */
     if (!worker_on_end(code, signal)) reload_on_agent_end(code, signal);
     if (warden.leaving && !warden.agent_agreed) leave_without_agent();
 }
 
+/* In batches, each of which needs only one search for orphans. */
 static void reap(void)
 {
-    for (;;) {
-        siginfo_t ended = {.si_pid = 0};
-        if (waitid(P_ALL, 0, &ended, WEXITED | WNOHANG) != 0 || ended.si_pid == 0) return;
-        on_end(&ended);
+    siginfo_t batch[REAPS_PER_BATCH];
+    for (bool more = true; more;) {
+        size_t count = 0;
+        while (count < REAPS_PER_BATCH) {
+            batch[count].si_pid = 0;
+            more =
+                waitid(P_ALL, 0, &batch[count], WEXITED | WNOHANG) == 0 && batch[count].si_pid != 0;
+            /* The agent ends a batch: its last requests must not signal a pid that is reaped. */
+            if (!more || worker_is(batch[count++].si_pid)) break;
+        }
+        escaped_invalidate();
+        for (size_t i = 0; i < count; i++)
+            on_end(&batch[i]);
     }
 }
 
@@ -396,9 +413,13 @@ static void open_descriptors(void)
 }
 
 /* The lease of a former warden is unknown, and nothing renews it during this wait. */
-static void on_wait_for_leftovers(bool has_fenced)
+static void on_wait_for_leftovers(bool has_fenced, unsigned polls)
 {
     watchdog_on_tick(clock_boot_ms(), has_fenced);
+    if (polls == 0 || polls % LEFTOVER_WARNING_POLLS != 0) return;
+    log_warning("still waiting for the processes of a previous warden to exit");
+    /* Otherwise systemd would time the start out, again and again. */
+    brood_notify("READY=1\nSTATUS=Waiting for unkillable processes of the previous run");
 }
 
 /* Nothing may be started until the processes of a previous warden are gone, both from our cgroup
@@ -407,6 +428,7 @@ static bool open_cgroups(const struct options *options)
 {
     char id[13], former[WARDEN_CGROUP_SIZE];
     files_directory_id(id);
+    escaped_open(id);
     const char *name = options->cgroup_id != NULL ? options->cgroup_id : id;
     const char *base = cgroup_locate(name);
     files_load_path("cgroup", former, sizeof former);
@@ -415,8 +437,10 @@ static bool open_cgroups(const struct options *options)
     sigaddset(&stops, SIGTERM);
     sigaddset(&stops, SIGINT);
     int interrupt = signalfd(-1, &stops, SFD_CLOEXEC);
+    escaped_sweep(NULL, NULL); /* now, because the wait for a cgroup may never end */
     bool cleared = cgroup_clear(former, interrupt, on_wait_for_leftovers) &&
-                   cgroup_clear(base, interrupt, on_wait_for_leftovers);
+                   cgroup_clear(base, interrupt, on_wait_for_leftovers) &&
+                   escaped_clear(interrupt, on_wait_for_leftovers);
     process_close_one(&interrupt);
     if (!cleared) {
         log_info("a shutdown was requested while this warden was waiting for a previous warden's "

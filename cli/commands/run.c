@@ -116,7 +116,6 @@ static bool prints_progress(void)
  * placement explanation. */
 static void print_warnings(struct api *api, const cJSON *spec, const struct api_response *written)
 {
-    if (json_member(spec, "placement") == NULL && json_member(spec, "limits") == NULL) return;
     g_autofree char *path = api_path("/v1/children/", json_string(spec, "name"), "?explain");
     g_auto(api_response) placing = {0};
     if (!options.dry_run && !api_get(api, path, &placing)) return;

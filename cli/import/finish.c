@@ -2,6 +2,7 @@
 #include "cli/import/reader.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/spec/daemon_client.h"
 
 static void convert_options(struct draft *child, const cJSON *environment)
 {
@@ -70,8 +71,9 @@ static void judge_restart(struct draft *child)
                "daemon, use --permanent");
 }
 
-/* Validates the serialised spec, because an escape can put any byte into a string. */
-static bool is_accepted(const struct draft *child, struct fault *fault)
+/* Validates the serialised spec, because an escape can put any byte into a string. Reports the
+ * warning that a server would give about a valid one. */
+static bool check_spec(struct draft *child, struct fault *fault)
 {
     cJSON *tree = map_new(child->import);
     cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(tree, "children"), child->spec);
@@ -79,6 +81,8 @@ static bool is_accepted(const struct draft *child, struct fault *fault)
     const cJSON *parsed = tree_keep(child->import, json_parse(text, strlen(text), fault));
     struct manifest manifest;
     if (parsed == NULL || !manifest_from_json(parsed, &manifest, fault)) return false;
+    const char *warning = manifest.count > 0 ? daemon_client_warning(manifest.children[0]) : NULL;
+    if (warning != NULL) draft_lose(child, LOSS_LOST, "command", "%s", warning);
     manifest_clear(&manifest);
     return true;
 }
@@ -90,7 +94,7 @@ static void validate(struct draft *child)
         "^/children/0/(?|(limits|logs|backoff|ready)/"
         "(\\w+)$|()(description|health|groups|retries|time_limit_ms)\\b)";
     struct fault fault;
-    while (!child->left_out && !is_accepted(child, &fault)) {
+    while (!child->left_out && !check_spec(child, &fault)) {
         const char **parts = text_match(child->import, fault.field, optional);
         const char **field = text_match(child->import, fault.field, "^/(?:children/0/)?(.+)");
         cJSON *parent =

@@ -32,6 +32,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/artifact.c lib/model/spec/artifact.h \
 	lib/model/spec/attributes.c lib/model/spec/attributes.h \
 	lib/model/spec/constraint.c lib/model/spec/constraint.h \
+	lib/model/spec/daemon_client.c lib/model/spec/daemon_client.h \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
 	lib/model/spec/expansion.c lib/model/spec/expansion.h \
 	lib/model/spec/field_rules.c lib/model/spec/field_rules.h \

@@ -1,6 +1,7 @@
 #include "raft_fsm/store/placement_warnings.h"
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"
+#include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/followers.h"
@@ -122,6 +123,8 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
     check_sharing(survey->state, spec, found);
+    const char *uncontained = daemon_client_warning(spec);
+    if (uncontained != NULL) g_ptr_array_add(found, g_strdup(uncontained));
     *count = found->len;
     *warnings = (char **)g_ptr_array_free(found, found->len == 0);
 }

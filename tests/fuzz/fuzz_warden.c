@@ -7,6 +7,7 @@
 #include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/spawn.h"
@@ -110,14 +111,25 @@ bool cgroup_remove_tree(const struct process *process)
     return cgroup_remove(process);
 }
 
-pid_t members_last_pid(void)
+uint64_t escaped_tag(const struct process *process)
 {
-    return 0;
+    return process->identity.slot;
 }
 
-void members_signal(const struct process *child, int number, uint64_t before_ms)
+bool escaped_may_remain(const struct process *process)
 {
-    g_assert(child->identity.slot != 0 && number > 0 && number <= 64 && before_ms != 0);
+    (void)process;
+    return false;
+}
+
+void escaped_kill(const struct process *process)
+{
+    (void)process;
+}
+
+void members_signal(const struct process *child, int number)
+{
+    g_assert(child->identity.slot != 0 && number > 0 && number <= 64);
 }
 
 unsigned members_name(const struct process *child, char *text, size_t size)

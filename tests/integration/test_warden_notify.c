@@ -12,11 +12,10 @@
 
 static char variable[128];
 
-/* No other test, nor another run of this one, has the name. */
-static const char *const *environment(const char *word)
+static const char *const *environment(const struct rig *rig, const char *word)
 {
     static const char *variables[2];
-    snprintf(variable, sizeof variable, "NOTIFY_SOCKET=@brood-test-%d-%s", (int)getpid(), word);
+    snprintf(variable, sizeof variable, "NOTIFY_SOCKET=%s/%s", rig->directory, word);
     variables[0] = variable;
     return variables;
 }
@@ -34,9 +33,9 @@ static void start(struct rig *rig, const char *name, const char *const *variable
 /* As a process of the child would. */
 static bool send_notification(const char *text)
 {
-    const char *name = strchr(variable, '@') + 1;
+    const char *name = strchr(variable, '=') + 1;
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    memcpy(address.sun_path + 1, name, strlen(name));
+    memcpy(address.sun_path, name, strlen(name));
     socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + strlen(name));
     int end = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     bool sent = sendto(end, text, strlen(text), 0, (struct sockaddr *)&address, size) ==
@@ -69,7 +68,7 @@ static void expect_notification(int descriptor, const char *text)
 START_TEST(notifications_are_queued_while_no_agent_runs)
 {
     struct rig *rig = rig_open();
-    start(rig, "web", environment("waits"));
+    start(rig, "web", environment(rig, "waits"));
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     int first = rig_expect(rig, WARDEN_NOTIFY, "web").output[0];
     ck_assert(send_notification("READY=0"));
@@ -88,6 +87,7 @@ START_TEST(notifications_are_queued_while_no_agent_runs)
     rig_expect(rig, WARDEN_EXITED, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
     ck_assert(!send_notification("READY=1")); /* with its process the socket goes */
+    ck_assert_int_eq(errno, ENOENT);
     rig_free(rig);
 }
 END_TEST
@@ -95,21 +95,21 @@ END_TEST
 START_TEST(a_socket_that_cannot_be_made_is_a_start_that_failed)
 {
     struct rig *rig = rig_open();
-    static const char *const none[] = {"PATH=/bin", NULL}, *const path[] = {"NOTIFY_SOCKET=/x",
-                                                                            NULL};
+    static const char *const none[] = {"PATH=/bin", NULL}, *const relative[] = {"NOTIFY_SOCKET=x",
+                                                                                NULL};
     static char name[200];
-    snprintf(name, sizeof name, "NOTIFY_SOCKET=@%0150d", 0);
-    const char *const *bad[] = {none, path, (const char *const[]){name, NULL}};
+    snprintf(name, sizeof name, "NOTIFY_SOCKET=/%0150d", 0);
+    const char *const *bad[] = {none, relative, (const char *const[]){name, NULL}};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         start(rig, "web", bad[i]);
         struct received received = rig_expect(rig, WARDEN_NOT_STARTED, "web");
         ck_assert_uint_eq(received.not_started.step, WARDEN_STEP_NOTIFY);
         ck_assert_int_eq(received.not_started.error, EINVAL);
     }
-    start(rig, "web", environment("taken"));
+    start(rig, "web", environment(rig, "taken"));
     rig_expect(rig, WARDEN_STARTED, "web");
     close(rig_expect(rig, WARDEN_NOTIFY, "web").output[0]);
-    start(rig, "db", environment("taken"));
+    start(rig, "db", environment(rig, "taken"));
     struct received received = rig_expect(rig, WARDEN_NOT_STARTED, "db");
     ck_assert_int_eq(received.not_started.error, EADDRINUSE);
     rig_free(rig);

@@ -7,9 +7,6 @@
 
 #define PATIENT_MS 60000 /* a stop that takes so long has waited in vain */
 
-/* Workers are signalled at half of this stop timeout, and have the other half to exit. */
-#define LAST_CALL_STOP_MS 8000
-
 static void start(struct rig *rig, const char *script, int64_t shutdown_ms)
 {
     rig_start(rig,
@@ -74,30 +71,14 @@ START_TEST(leftover_processes_get_a_grace_period_after_a_clean_exit)
 }
 END_TEST
 
-/* Its shell takes no signal before the program that it waits for has ended. */
-START_TEST(a_worker_gets_the_stop_signal_before_it_is_killed)
-{
-    struct rig *rig = rig_open();
-    start(rig, "trap 'echo trap; exit 0' TERM; " WORKER, PATIENT_MS);
-    struct received started = rig_expect(rig, WARDEN_STARTED, "web");
-    expect_line(started.output[0], "up\n");
-    rig_stop(rig, "web", SIGTERM, LAST_CALL_STOP_MS);
-    expect_line(started.output[0], "saved\ntrap\n");
-    ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 0);
-    rig_expect(rig, WARDEN_EMPTY, "web");
-    rig_free(rig);
-}
-END_TEST
-
-/* Mostly the worker starts in the same 10 ms tick as the stop; the test is repeated to hit that. */
-START_TEST(a_worker_that_started_just_before_the_stop_is_asked_too)
+START_TEST(subprocesses_get_no_signal_while_the_main_process_lives)
 {
     struct rig *rig = rig_open();
     start(rig, "trap 'exit 0' TERM; (echo up; exec sleep 1000)", PATIENT_MS);
     expect_line(rig_expect(rig, WARDEN_STARTED, "web").output[0], "up\n");
-    rig_stop(rig, "web", SIGTERM, LAST_CALL_STOP_MS);
-    ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.code, 0);
-    rig_expect(rig, WARDEN_EMPTY, "web");
+    rig_stop(rig, "web", SIGTERM, 1000);
+    ck_assert_int_eq(rig_expect(rig, WARDEN_EXITED, "web").exited.signal, SIGKILL);
+    ck_assert_uint_eq(rig_expect(rig, WARDEN_EMPTY, "web").exited.late, 1);
     rig_free(rig);
 }
 END_TEST
@@ -154,8 +135,7 @@ TCase *test_warden_stop(void)
     tcase_add_test(stop, a_stop_signals_the_workers_of_a_script_and_waits_for_them);
     tcase_add_test(stop, a_stop_signals_the_workers_of_a_script_without_cgroups);
     tcase_add_test(stop, leftover_processes_get_a_grace_period_after_a_clean_exit);
-    tcase_add_test(stop, a_worker_gets_the_stop_signal_before_it_is_killed);
-    tcase_add_loop_test(stop, a_worker_that_started_just_before_the_stop_is_asked_too, 0, 3);
+    tcase_add_test(stop, subprocesses_get_no_signal_while_the_main_process_lives);
     tcase_add_test(stop, a_child_that_exceeds_its_stop_timeout_is_killed_and_reported);
     tcase_add_test(stop, a_stop_can_be_given_more_time_and_then_less);
     return stop;

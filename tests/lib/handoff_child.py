@@ -70,7 +70,7 @@ while not stopped:
     count += 1
     if notify and not is_held("ready"):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
-            sender.sendto(b"READY=1", notify.replace("@", "\0", 1))
+            sender.sendto(b"READY=1", notify)
         notify = None
     # Only a successor postpones reading, so that its predecessor can still hand off.
     reads = not ("BROOD_HANDOFF" in os.environ and is_held("read"))

@@ -4,6 +4,7 @@
 #include "agent/warden/fence.h"
 #include "agent/warden/guardian.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/limits.h"
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/spawn.h"
@@ -210,16 +211,28 @@ bool cgroup_is_populated(int watch)
     return kernel.cgroup_is_populated(kernel.machine, watch);
 }
 
-/* ---- members.h */
+/* ---- escaped.h: simulated processes stay in their cgroups */
 
-pid_t members_last_pid(void)
+uint64_t escaped_tag(const struct process *process)
 {
-    return 0;
+    return process->identity.slot;
 }
 
-void members_signal(const struct process *process, int number, uint64_t before_ms)
+bool escaped_may_remain(const struct process *process)
 {
-    (void)before_ms; /* a simulated child's processes all start together */
+    (void)process;
+    return false;
+}
+
+void escaped_kill(const struct process *process)
+{
+    (void)process;
+}
+
+/* ---- members.h */
+
+void members_signal(const struct process *process, int number)
+{
     kernel.signal_others(kernel.machine, &process->identity, number);
 }
 

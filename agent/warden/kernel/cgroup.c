@@ -3,7 +3,6 @@
 #include "agent/warden/kernel/own_cgroup.h"
 #include "agent/warden/kernel/spawn.h"
 #include "agent/warden/warden_log.h"
-#include "lib/libbrood/brood.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -17,7 +16,6 @@
 #include <unistd.h>
 
 #define CLEAR_POLL_MS 1000
-#define CLEAR_WARNING_POLLS 5
 #define ENTRY_SIZE 128 /* fenced@name.epoch.incarnation, and the name of a file in it */
 
 /* The leaf that the warden enters so that controllers can be enabled. */
@@ -83,17 +81,6 @@ static bool matches(const struct search *search, int at, const char *name)
                                 (status.st_mode & S_ISVTX) != 0);
 }
 
-/* Visits the cgroups in a base. False with errno if that cannot be opened. */
-static bool each_in_base(int at, const char *path, bool (*visit)(int, const char *, void *),
-                         struct search *search)
-{
-    int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return false;
-    kernel_tree_each_directory(directory, visit, search);
-    close(directory);
-    return true;
-}
-
 static bool find_populated(int at, const char *name, void *data)
 {
     char file[NAME_MAX + 32], text[256];
@@ -107,7 +94,7 @@ static bool find_populated(int at, const char *name, void *data)
 bool cgroup_has_fenced(int at, const char *path, bool suspended)
 {
     struct search search = {.suspended = suspended};
-    return each_in_base(at, path, find_populated, &search) && search.result;
+    return kernel_tree_each_at(at, path, find_populated, &search) && search.result;
 }
 
 static bool kill_if_fenced(int at, const char *name, void *data)
@@ -124,7 +111,7 @@ static bool kill_if_fenced(int at, const char *name, void *data)
 bool cgroup_kill_fenced(int directory, bool suspended)
 {
     struct search search = {.suspended = suspended, .result = true};
-    return each_in_base(directory, ".", kill_if_fenced, &search) && search.result;
+    return kernel_tree_each_at(directory, ".", kill_if_fenced, &search) && search.result;
 }
 
 /* ---- the base ---- */
@@ -139,17 +126,13 @@ static bool kill_and_wait(const char *path, int watch, int interrupt, cgroup_wai
     if (!kernel_file_write(AT_FDCWD, file, "1"))
         log_warning("cannot kill the processes in %s: %s", path, log_why(errno));
     for (unsigned polls = 1; cgroup_is_populated(watch); polls++) {
-        on_wait(cgroup_has_fenced(AT_FDCWD, path, false));
+        on_wait(cgroup_has_fenced(AT_FDCWD, path, false), polls);
         struct pollfd polled[2] = {{.fd = watch, .events = POLLPRI},
                                    {.fd = interrupt, .events = POLLIN}};
-        if (poll(polled, 2, CLEAR_POLL_MS) == 0 && polls % CLEAR_WARNING_POLLS == 0) {
-            log_warning("still waiting for the processes in %s to exit", path);
-            /* Otherwise systemd would time the start out, again and again. */
-            brood_notify("READY=1\nSTATUS=Waiting for unkillable processes of the previous run");
-        }
+        poll(polled, 2, CLEAR_POLL_MS);
         if (polled[1].revents != 0) return false;
     }
-    on_wait(false);
+    on_wait(false, 0);
     return true;
 }
 
@@ -328,6 +311,21 @@ static void entry_of(char entry[static ENTRY_SIZE], const struct process *proces
              (unsigned long long)process->identity.epoch,
              process->identity.incarnation & ~WARDEN_CLEANUP,
              warden_is_cleanup(&process->identity) ? ".cleanup" : "", file);
+}
+
+enum cgroup_place cgroup_place_of(const struct process *process, pid_t pid)
+{
+    char path[PATH_MAX], own[PATH_MAX], entry[ENTRY_SIZE];
+    if (!own_cgroup_read(pid, NULL, path)) return CGROUP_UNKNOWN;
+    const char *name = strrchr(base.path, '/'), *at = strstr(path, name);
+    if (at == NULL || at[strlen(name)] != '/')
+        return own_cgroup_read(0, NULL, own) && strcmp(path, own) == 0 ? CGROUP_OF_WARDEN
+                                                                       : CGROUP_OUTSIDE;
+    at += strlen(name) + 1;
+    entry_of(entry, process, "");
+    size_t size = strcspn(at, "/ "); /* a zombie's may end with " (deleted)" */
+    return size == strlen(entry) && memcmp(at, entry, size) == 0 ? CGROUP_OWN
+                                                                 : CGROUP_OF_OTHER_CHILD;
 }
 
 int cgroup_make(const struct process *process)

@@ -9,8 +9,9 @@
 #include <stddef.h>
 
 /* Called at least once a second during the wait for a former warden's processes, and when they have
- * ended. `has_fenced`: one of them still lives that should end with the lease. */
-typedef void cgroup_wait_hook(bool has_fenced);
+ * ended. `has_fenced`: one of them still lives that should end with the lease. `polls` counts the
+ * calls of this wait, and is 0 at its end. */
+typedef void cgroup_wait_hook(bool has_fenced, unsigned polls);
 /* Kills what a former warden left in the cgroup at `path` (absolute), waits for it, and removes the
  * cgroup if it exists. False if `interrupt` became readable first. */
 bool cgroup_clear(const char *path, int interrupt, cgroup_wait_hook *on_wait);
@@ -61,5 +62,15 @@ bool cgroup_is_populated(int watch);
 bool cgroup_read(const struct process *process, const char *file, char *text, size_t size);
 /* Removes it with the directories that processes made in it; for one that is not populated. */
 bool cgroup_remove_tree(const struct process *process);
+
+enum cgroup_place {
+    CGROUP_OWN,
+    CGROUP_OF_OTHER_CHILD,
+    CGROUP_OF_WARDEN,
+    CGROUP_OUTSIDE,
+    CGROUP_UNKNOWN
+};
+/* Where process `pid` is, as seen from this start. A child's cgroup includes those below it. */
+enum cgroup_place cgroup_place_of(const struct process *process, pid_t pid);
 
 #endif

@@ -29,6 +29,16 @@ void kernel_tree_each_directory(int at, bool (*visit)(int at, const char *name, 
     }
 }
 
+bool kernel_tree_each_at(int at, const char *path,
+                         bool (*visit)(int at, const char *name, void *data), void *data)
+{
+    int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) return false;
+    kernel_tree_each_directory(directory, visit, data);
+    close(directory);
+    return true;
+}
+
 static bool copy_name(int at, const char *name, void *copy)
 {
     (void)at;
@@ -39,12 +49,8 @@ static bool copy_name(int at, const char *name, void *copy)
 /* The name of a directory in the directory `path`; false when there is none. */
 static bool first_directory(int at, const char *path, char name[static NAME_MAX + 1])
 {
-    int directory = openat(at, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return false;
     name[0] = '\0';
-    kernel_tree_each_directory(directory, copy_name, name);
-    close(directory);
-    return name[0] != '\0';
+    return kernel_tree_each_at(at, path, copy_name, name) && name[0] != '\0';
 }
 
 /* Depth first, without recursion: children choose how deep their cgroups are. */
@@ -105,6 +111,11 @@ bool lines_open(struct lines *lines, int at, const char *path)
 
 bool lines_next(struct lines *lines, char *line, size_t size)
 {
+    return lines_next_until(lines, '\n', line, size);
+}
+
+bool lines_next_until(struct lines *lines, char terminator, char *line, size_t size)
+{
     size_t used = 0;
     for (;;) {
         if (lines->at == lines->size) {
@@ -117,7 +128,7 @@ bool lines_next(struct lines *lines, char *line, size_t size)
             lines->size = (size_t)got;
         }
         char letter = lines->buffer[lines->at++];
-        if (letter == '\n') break;
+        if (letter == terminator) break;
         if (used + 1 < size) line[used++] = letter;
     }
     line[used] = '\0';

@@ -11,6 +11,9 @@ bool kernel_tree_remove(int at, const char *top);
 /* Visits each directory in the open directory `at`, until `visit` returns false. */
 void kernel_tree_each_directory(int at, bool (*visit)(int at, const char *name, void *data),
                                 void *data);
+/* The same for the directory at `path` (as for openat). False with errno if it cannot be opened. */
+bool kernel_tree_each_at(int at, const char *path,
+                         bool (*visit)(int at, const char *name, void *data), void *data);
 /* mkdir, after removing what is left over at that path. False with errno. */
 bool kernel_tree_make_fresh(int at, const char *path);
 /* One read, cut to `size` with its NUL. False if nothing was read. */
@@ -28,6 +31,8 @@ struct lines {
 bool lines_open(struct lines *lines, int at, const char *path);
 /* The next line without its newline, cut to `size`; false at the end. */
 bool lines_next(struct lines *lines, char *line, size_t size);
+/* The same with another terminator than the newline. */
+bool lines_next_until(struct lines *lines, char terminator, char *line, size_t size);
 void lines_close(struct lines *lines);
 
 /* Copies a space-separated field of a line, counted from 0. Returns false if it is missing or too

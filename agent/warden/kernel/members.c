@@ -1,17 +1,16 @@
 #include "agent/warden/kernel/members.h"
 #include "agent/warden/kernel/cgroup.h"
+#include "agent/warden/kernel/escaped.h"
 #include "agent/warden/kernel/kernel_files.h"
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #define MEMBERS_MAX 16384u /* any more get no stop signal, only the final kill */
 #define DEPTH_MAX 8u       /* of cgroups that a child has made */
 #define NAMED_MAX 3u
-#define START_FIELD 20 /* of /proc/PID/stat, counted from the name */
 
 static pid_t members[MEMBERS_MAX];
 static size_t count;
@@ -59,44 +58,18 @@ static void find(const struct process *process, unsigned depth)
     if (!cgroup_is_weak()) {
         int directory = cgroup_open_directory(process);
         if (directory >= 0) add_cgroup(directory, depth);
+        escaped_each(process, add);
         return;
     }
-    int processes = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     pid_t group = process->pid;
-    if (processes < 0) return;
-    kernel_tree_each_directory(processes, visit_process, &group);
-    close(processes);
+    kernel_tree_each_at(AT_FDCWD, "/proc", visit_process, &group);
 }
 
-/* The kernel gives start times in ticks of 10 ms. Within the tick of `time_ms` the order of pids
- * decides: `last_pid` was the newest then. */
-static bool was_started_before(pid_t pid, uint64_t time_ms, pid_t last_pid)
-{
-    char path[32], line[1024], ticks[24];
-    if (time_ms == NEVER_MS) return true;
-    snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    if (!kernel_file_read(AT_FDCWD, path, line, sizeof line)) return false;
-    const char *name_end = strrchr(line, ')');
-    if (name_end == NULL || !line_field(name_end, START_FIELD, ticks, sizeof ticks)) return false;
-    unsigned long long start = strtoull(ticks, NULL, 10);
-    return start < time_ms / 10 || (start == time_ms / 10 && pid <= last_pid);
-}
-
-pid_t members_last_pid(void)
-{
-    char text[16];
-    return kernel_file_read(AT_FDCWD, "/proc/sys/kernel/ns_last_pid", text, sizeof text)
-               ? atoi(text)
-               : 0;
-}
-
-void members_signal(const struct process *process, int number, uint64_t before_ms)
+void members_signal(const struct process *process, int number)
 {
     find(process, DEPTH_MAX);
     for (size_t i = 0; i < count; i++)
-        if (members[i] != process->pid &&
-            was_started_before(members[i], before_ms, process->end->stop_last_pid))
-            kill(members[i], number);
+        if (members[i] != process->pid) kill(members[i], number);
 }
 
 static void read_name(pid_t pid, char name[static 32])

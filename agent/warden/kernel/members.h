@@ -1,17 +1,14 @@
-/* members.h — every process of a child: those of its cgroup and of the cgroups below it; where
- * containment is weak, those of its process group. */
+/* members.h — every process of a child: those of its cgroup and of the cgroups below it, and those
+ * that have escaped; where containment is weak, those of its process group. */
 #ifndef BROOD_WARDEN_KERNEL_MEMBERS_H
 #define BROOD_WARDEN_KERNEL_MEMBERS_H
 
 #include "agent/warden/process_table.h"
 
-/* Signals all but the main process, if started before `before_ms` (CLOCK_BOOTTIME; NEVER_MS:
- * all). */
-void members_signal(const struct process *process, int number, uint64_t before_ms);
+/* Signals all but the main process. */
+void members_signal(const struct process *process, int number);
 /* Counts and names all but the main process: "nginx (pid 12), sleep (pid 14) and 3 more". Leaves
  * out nested cgroups. */
 unsigned members_name(const struct process *process, char *text, size_t size);
-/* The pid that the kernel has given out last; 0 if that is unknown. */
-pid_t members_last_pid(void);
 
 #endif

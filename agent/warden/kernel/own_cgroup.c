@@ -1,6 +1,7 @@
 #include "agent/warden/kernel/own_cgroup.h"
 #include "agent/warden/kernel/kernel_files.h"
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 
 /* Where the hierarchy is mounted, and which of its directories that mount shows. */
@@ -22,12 +23,13 @@ static bool find_mount(const char *controller, char mount[static PATH_MAX],
     return found;
 }
 
-static bool find_own(const char *controller, char own[static PATH_MAX])
+bool own_cgroup_read(pid_t pid, const char *controller, char own[static PATH_MAX])
 {
     struct lines lines;
-    char line[PATH_MAX + 256];
+    char file[32] = "/proc/self/cgroup", line[PATH_MAX + 256];
     bool found = false;
-    if (!lines_open(&lines, AT_FDCWD, "/proc/self/cgroup")) return false;
+    if (pid != 0) snprintf(file, sizeof file, "/proc/%d/cgroup", pid);
+    if (!lines_open(&lines, AT_FDCWD, file)) return false;
     while (!found && lines_next(&lines, line, sizeof line)) {
         char *list = strchr(line, ':');
         char *path = list != NULL ? strchr(list + 1, ':') : NULL;
@@ -43,7 +45,7 @@ static bool find_own(const char *controller, char own[static PATH_MAX])
 size_t own_cgroup_find(const char *controller, char path[static PATH_MAX])
 {
     char root[PATH_MAX], own[PATH_MAX];
-    if (!find_mount(controller, path, root) || !find_own(controller, own)) return 0;
+    if (!find_mount(controller, path, root) || !own_cgroup_read(0, controller, own)) return 0;
     const char *below = own;
     size_t mount_size = strlen(path), root_size = strlen(root);
     if (root_size > 1 && strncmp(own, root, root_size) == 0) below += root_size;

@@ -1,4 +1,5 @@
 #include "agent/warden/kernel/spawn.h"
+#include "agent/warden/kernel/process_tag.h"
 #include "lib/base/clock.h"
 #include "lib/model/limits.h"
 #include <errno.h>
@@ -255,6 +256,7 @@ _Noreturn void spawn_run(const struct spawn *spawn)
     struct spawn_outcome failure = {.step = WARDEN_STEP_CLONE};
     int outcome = spawn->outcome;
     setsid();
+    process_tag_set(spawn->tag);
     if (!set_descriptors(spawn, &outcome)) goto failed;
     failure.step = WARDEN_STEP_LIMITS;
     if (!spawn->enter_limits(spawn->start, spawn->limits)) goto failed;

@@ -12,6 +12,7 @@ struct spawn {
     const struct warden_start *start;
     const struct request_strings *strings;
     pid_t warden;
+    uint64_t tag;             /* see process_tag.h */
     int input, output, error; /* become descriptors 0, 1 and 2 */
     int channel;              /* becomes WARDEN_CHANNEL_FD; -1: it has none */
     int outcome; /* write end of a close-on-exec pipe: struct spawn_outcome, or EOF on exec */

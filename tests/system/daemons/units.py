@@ -91,14 +91,7 @@ CASES = {
     "docker-registry": Case(http(5000)),
     "dovecot-core": Case(shell("doveadm service status", "name: anvil"), "dovecot"),
     "dropbear": Case(SSH, ends_cleanly=False, remark="it exits with 1 on SIGTERM"),
-    "ejabberd": Case(
-        XMPP,
-        outcome="no start",
-        says="Abstract NOTIFY_SOCKET",
-        runs_without=("ready", "health"),
-        remark="it rejects a `NOTIFY_SOCKET` in the abstract namespace. "
-        "It runs if you remove `ready` and `health` from the spec",
-    ),
+    "ejabberd": Case(XMPP),
     "etcd-server": Case(http(2379, "/health"), "etcd"),
     "exim4-base": Case(
         None, remark="its only unit is a daily job, not a daemon. The job completes", outcome="job"

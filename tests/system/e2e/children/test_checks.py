@@ -33,7 +33,7 @@ def is_there(name):
 def notify(text):
     path = os.environ["NOTIFY_SOCKET"]
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as end:
-        end.sendto(text.encode(), "\0" + path[1:] if path[0] == "@" else path)
+        end.sendto(text.encode(), path)
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
@@ -534,7 +534,7 @@ def test_notifications_from_a_foreign_process_are_ignored(cluster):
         ).split(b"=", 1)[1]
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as end:
         for _ in range(40):  # nor does it fill the socket
-            end.sendto(b"READY=1\nSTATUS=a lie", b"\0" + path[1:])
+            end.sendto(b"READY=1\nSTATUS=a lie", path)
     assert_stays(
         "after a notification from another process",
         lambda: [cluster.child("web")[field] for field in ("state", "status_text")],
@@ -637,7 +637,7 @@ def test_passing_health_checks_cause_no_raft_writes(cluster):
 def test_status_text_updates_are_rate_limited(cluster):
     code = (
         "import os,socket,time\nend=socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)\n"
-        "end.connect(chr(0)+os.environ['NOTIFY_SOCKET'][1:])\nend.send(b'READY=1')\nn=0\n"
+        "end.connect(os.environ['NOTIFY_SOCKET'])\nend.send(b'READY=1')\nn=0\n"
         "while True:\n n+=1; end.send(b'STATUS=request %d \\xff' % n); time.sleep(0.01)\n"
     )
     cluster.put(

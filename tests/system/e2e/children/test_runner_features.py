@@ -400,7 +400,7 @@ server = subprocess.Popen(["sleep", "1000"])
 open("pid", "w").write(str(server.pid))
 for text in (f"MAINPID={server.pid}\\nREADY=1\\nSTATUS=up", "MAINPID=1"):
     out = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    out.sendto(text.encode(), "\\0" + os.environ["NOTIFY_SOCKET"][1:])
+    out.sendto(text.encode(), os.environ["NOTIFY_SOCKET"])
 os._exit(0)
 """
 

@@ -31,14 +31,18 @@ def put_working(cluster, name, script, **fields):
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
-    """Its shell takes the signal and ends; or holds it back until the worker has ended, which is
-    asked all the same."""
-    for name, before in (("plain", ""), ("trap", "trap 'echo bye' TERM; ")):
+    """Its shell takes the signal and ends; or holds it back until the worker has ended, which
+    needs `stop_mode: all`."""
+    for name, before in (("main", ""), ("all", "trap 'echo bye' TERM; ")):
         script, note = worker(cluster, name, 0.3)
         with open(f"{note}.sh", "w") as file:
             file.write(script)
         put_working(
-            cluster, name, f"{before}bash {note}.sh; echo the worker has ended", shutdown_ms=8000
+            cluster,
+            name,
+            f"{before}bash {note}.sh; echo the worker has ended",
+            shutdown_ms=8000,
+            stop_mode=name,
         )
         cluster.api("POST", f"/v1/children/{name}/stop?wait=stopped", {})
         expect(os.path.exists(note), f"{name}: the work was not saved")
@@ -193,7 +197,7 @@ def test_a_stop_delay_comes_before_hooks_and_signal_and_outlives_the_agent(clust
 EXTENDER = """
 import os, signal, socket, time
 def notify(text):
-    address = os.environ["NOTIFY_SOCKET"].replace("@", chr(0))
+    address = os.environ["NOTIFY_SOCKET"]
     socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(text, address)
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 notify(b"READY=1")

@@ -302,7 +302,7 @@ ANNOUNCER = """
 import os, signal, socket
 def notify(text):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as to:
-        to.sendto(text, "\\0" + os.environ["NOTIFY_SOCKET"][1:])
+        to.sendto(text, os.environ["NOTIFY_SOCKET"])
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 for text in (b"READY=1", b"STOPPING=1"):
     notify(text)

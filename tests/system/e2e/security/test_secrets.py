@@ -111,7 +111,7 @@ def all_answers(cluster, names):
 NOTIFY = (
     "import os, socket, time; socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto("
     "b'READY=1\\nSTATUS=using ' + os.environb[b'PASSWORD'], "
-    "'\\0' + os.environ['NOTIFY_SOCKET'][1:]); time.sleep(600)"
+    "os.environ['NOTIFY_SOCKET']); time.sleep(600)"
 )
 
 

@@ -107,10 +107,10 @@ START_TEST(the_notify_socket_is_passed_in_the_environment)
     struct environment_facts facts = {.node = "n", .data_dir = "/d"};
     g_auto(GStrv) without = environment_variables(&spec, &facts);
     ck_assert(g_strv_contains((const char *const *)without, "NOTIFY_SOCKET=/mine"));
-    facts.notify_socket = "@brood-notify/1";
+    facts.notify_socket = "/run/brood-notify/1";
     facts.watchdog_usec = 15000000;
     g_auto(GStrv) with = environment_variables(&spec, &facts);
-    ck_assert(g_strv_contains((const char *const *)with, "NOTIFY_SOCKET=@brood-notify/1"));
+    ck_assert(g_strv_contains((const char *const *)with, "NOTIFY_SOCKET=/run/brood-notify/1"));
     ck_assert(g_strv_contains((const char *const *)with, "WATCHDOG_USEC=15000000"));
     ck_assert(!g_strv_contains((const char *const *)with, "NOTIFY_SOCKET=/mine"));
 }

@@ -24,14 +24,9 @@ bool cgroup_is_weak(void)
     return true;
 }
 
-pid_t members_last_pid(void)
+void members_signal(const struct process *process, int number)
 {
-    return 0;
-}
-
-void members_signal(const struct process *process, int number, uint64_t before_ms)
-{
-    (void)process, (void)number, (void)before_ms;
+    (void)process, (void)number;
     looks++;
 }
 

@@ -1,0 +1,40 @@
+#include "agent/warden/kernel/notify_bind.h"
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+int notify_bind(const char *path)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    if (path[0] != '/' || strlen(path) >= sizeof address.sun_path) {
+        errno = EINVAL;
+        return -1;
+    }
+    memcpy(address.sun_path, path, strlen(path) + 1);
+    int descriptor = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (descriptor < 0) return -1;
+    if (setsockopt(descriptor, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0 ||
+        bind(descriptor, (struct sockaddr *)&address, sizeof address) != 0 ||
+        chmod(path, 0666) != 0) {
+        int saved = errno;
+        close(descriptor);
+        errno = saved;
+        return -1;
+    }
+    return descriptor;
+}
+
+void notify_unlink(int descriptor)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    char relay[sizeof address.sun_path + sizeof NOTIFY_RELAY_SUFFIX];
+    if (getsockname(descriptor, (struct sockaddr *)&address, &(socklen_t){sizeof address}) != 0)
+        return;
+    snprintf(relay, sizeof relay, "%s" NOTIFY_RELAY_SUFFIX, address.sun_path);
+    unlink(relay);
+    unlink(address.sun_path);
+}

@@ -1,0 +1,120 @@
+"""Processes that leave their child's cgroup, as container runtimes do, end with the child."""
+
+import os
+import pathlib
+import signal
+import sys
+
+import pytest
+
+from tests.lib.cluster import SHORT_LEASE_MS
+from tests.lib.harness import expect, expect_equal, process_alive, wait_until
+from tests.system.partitions.machines import cgroup_root, destroy
+
+pytestmark = [pytest.mark.timeout(120)]
+
+# The grandchild is an orphan in another cgroup and session, and ignores SIGTERM.
+ESCAPER = """
+import os, resource, signal, socket, sys
+cgroup, pids, *options = sys.argv[1:]
+if os.fork() == 0:
+    with open(cgroup + "/cgroup.procs", "w") as file:
+        file.write("0")
+    os.setsid()
+    if os.fork() > 0:
+        os._exit(0)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    if "untagged" in options:
+        resource.setrlimit(10, (-1, -1))  # RLIMIT_LOCKS, which pam_limits may reset
+    with open(pids, "a") as file:
+        print(os.getpid(), file=file)
+    server = socket.create_server(("", int(os.environ["BROOD_PORT_MAIN"])))
+    if path := os.environ.get("NOTIFY_SOCKET"):
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"READY=1", path)
+signal.pause()
+"""
+
+
+@pytest.fixture
+def escape(cluster):
+    """A function that starts such a child, and returns the pid of the escaped process."""
+    if not cluster.has_cgroups():
+        pytest.skip("there is no writable cgroup v2 tree")
+    outside = os.path.join(cgroup_root(), os.path.basename(cluster.directory) + "-outside")
+    os.mkdir(outside)
+
+    def start(name, *options, **fields):
+        pids = pathlib.Path(cluster.directory, f"{name}.pids")
+        command = [sys.executable, "-ISc", ESCAPER, outside, str(pids), *options]
+        spec = {"name": name, "command": command, "ports": {"main": 0}, "shutdown_ms": 300}
+        cluster.put({**spec, "restart": "temporary", **fields})
+        return int(wait_until(f"{name} has escaped", pids.read_text))
+
+    yield start
+    destroy(outside)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_child_has_ended_only_when_its_escaped_processes_have(cluster, escape):
+    bystander = escape("bystander", ready={"type": "notify"})
+
+    pid = escape("stopped", ready={"type": "tcp", "port": "main"}, shutdown_ms=3000)
+    done = cluster.run("stop", "stopped")
+    expect(done.returncode == 11 and f"(pid {pid})" in done.stderr, done)
+    expect(not process_alive(pid), "it has survived a stop")
+
+    pid = escape("removed", stop_mode="all", shutdown_ms=0)  # this kills its runner too
+    cluster.run("rm", "removed")
+    expect(not process_alive(pid), "it has survived a removal")
+
+    for name in ("tagged", "untagged"):
+        pid = escape(name, name)
+        os.kill(cluster.child(name)["pid"], signal.SIGKILL)
+        cluster.wait_state(name, "failed")
+        expect(not process_alive(pid), f"the {name} process has survived a crash")
+    expect(process_alive(bystander), "another child's process was killed")
+
+
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
+def test_escaped_processes_are_fenced_while_the_warden_is_paused(cluster, escape):
+    cluster.disable_witnesses()
+    fenced, held = escape("fenced", partition="fence"), escape("held", partition="hold")
+    warden = cluster.kill("warden-n1", signal.SIGSTOP)
+    wait_until("the guardian has fenced", lambda: not process_alive(fenced))
+    os.kill(warden, signal.SIGCONT)
+    expect(process_alive(held), "the held child was fenced")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("killer", ["guardian", "successor"])
+def test_escaped_processes_die_with_the_warden(cluster, escape, killer):
+    pid, warden = escape("web"), cluster.pid("warden-n1")
+    children = pathlib.Path(f"/proc/{warden}/task/{warden}/children").read_text().split()
+    (guardian,) = [c for c in children if "guardian" in pathlib.Path(f"/proc/{c}/comm").read_text()]
+    other = cluster.pid("agent-n1") if killer == "guardian" else int(guardian)
+    os.kill(other, signal.SIGSTOP)
+    try:
+        os.kill(warden, signal.SIGKILL)
+        wait_until(f"the {killer} has killed it", lambda: not process_alive(pid))
+    finally:
+        os.kill(other, signal.SIGCONT)
+    cluster.wait_state("web", "failed")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_container_that_a_daemon_would_own_causes_a_warning(cluster):
+    def warns(*arguments):
+        return "podman run --cgroups=split" in cluster.run(*arguments).stderr
+
+    for command, expected in (
+        (["/usr/bin/docker", "compose", "up"], True),
+        (["sh", "-c", "cd /srv; exec podman --remote run app"], True),
+        (["env", "CONTAINER_HOST=unix:///x", "podman", "run", "app"], True),
+        (["podman", "run", "app", "sh", "-c", "npm start"], False),
+        (["docker", "system", "prune"], False),
+    ):
+        expect_equal(warns("run", "box", "--dry-run", "--", *command), expected, command)
+    expect(warns("run", "box", "--no-wait", "--", "/none/docker", "run", "app"), "run is silent")
+    manifest = pathlib.Path(cluster.directory, "other.yaml")
+    manifest.write_text("{name: other, command: [/none/docker, run, app]}")
+    expect(warns("apply", "--no-wait", "-f", str(manifest)), "apply is silent")
