@@ -34,7 +34,12 @@ const struct cli_option pace_options[] = {
 
 bool pace_is_given(void)
 {
-    return options.pace != NULL || options.force;
+    return options.pace != NULL;
+}
+
+bool pace_is_forced(void)
+{
+    return options.force;
 }
 
 int rollout_body_new(cJSON **body)

@@ -10,7 +10,8 @@
 extern const struct cli_option rollout_wait_options[];
 /* --rolling, --stable and --force. */
 extern const struct cli_option pace_options[];
-bool pace_is_given(void);
+bool pace_is_given(void);  /* --rolling or --stable */
+bool pace_is_forced(void); /* --force */
 
 /* Sets `*body`, for cJSON_Delete, to a request body with the user's name and the pace that the
  * options ask for. Warns if that pace ignores the availability budget. */

@@ -737,6 +737,7 @@ paths:
       summary: "Stop a child"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -767,6 +768,7 @@ paths:
       summary: "Stop a child and start it again, under a new epoch"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -1238,6 +1240,7 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
+        - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
@@ -1979,6 +1982,7 @@ paths:
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
+        - {"$ref": "#/components/parameters/force"}
         - name: if_index
           in: query
           description: "Reject the request if specs have changed after this index"
@@ -3484,6 +3488,11 @@ components:
       in: query
       description: "Timeout for `wait`. The default depends on the goal"
       schema: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 600000}
+    force:
+      name: force
+      in: query
+      description: "Ignore the availability budget"
+      schema: {"type": "boolean"}
     stable_ms:
       name: stable_ms
       in: query

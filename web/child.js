@@ -262,8 +262,9 @@ function describeCheck(check) {
   const where = check.port ? `, port ${check.port}` : '';
   const path = check.type === 'http' ? `, path ${check.path}` : '';
   const command = check.command?.length ? `: ${commandText(check.command)}` : '';
+  const effect = check.on_failure === 'unready' ? 'marked unready' : 'restarted';
   const often = check.interval_ms ? `, every ${check.interval_ms} ms; ` +
-          `the child is restarted after ${plural(check.failures, 'failure')} in a row`
+          `the child is ${effect} after ${plural(check.failures, 'failure')} in a row`
                                   : '';
   return `${check.type}${where}${path}${command}${often}`;
 }

@@ -279,6 +279,15 @@ static void carry_out(struct subject *subject, const struct check_decision *deci
         feed(checks, &identity,
              (struct supervisor_event){.kind = EVENT_UNREADY, .text = decision->reason});
         break;
+    case CHECK_MARKED:
+        g_warning("unready name=%s reason=%s", identity.name, decision->reason);
+        feed(checks, &identity,
+             (struct supervisor_event){.kind = EVENT_HEALTH, .text = decision->reason});
+        break;
+    case CHECK_RECOVERED:
+        g_message("ready again name=%s", identity.name);
+        feed(checks, &identity, (struct supervisor_event){.kind = EVENT_HEALTH});
+        break;
     case CHECK_REPORT:
         g_strlcpy(text, subject->policy.reported, sizeof text);
         feed(checks, &identity, (struct supervisor_event){.kind = EVENT_STATUS_TEXT, .text = text});
@@ -481,6 +490,7 @@ static struct subject *add_subject(struct child_checks *checks, const char *name
     subject->deadline_ms = UINT64_MAX;
     g_strlcpy(subject->identity.name, name, sizeof subject->identity.name);
     check_open(&subject->policy, watched->status->status_text);
+    subject->policy.is_marked = status_is_marked_unready(watched->status);
     g_hash_table_insert(checks->subjects, subject->identity.name, subject);
     return subject;
 }

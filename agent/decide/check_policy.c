@@ -116,6 +116,10 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
                 details.start_period_ms == check->start_period_ms;
     check->probe_limit_ms = details.probe_limit_ms;
     check->failures_max = details.failures_max;
+    bool marks = phase == CHECK_HEALTH && spec->health != NULL &&
+                 spec->health->on_failure == BROOD__HEALTH__ON_FAILURE__UNREADY;
+    same = same && marks == check->marks_unready;
+    check->marks_unready = marks;
     if (same || (check->stopping && phase == CHECK_HEALTH)) return;
     check->stopping = false;
     check->phase = phase;
@@ -138,6 +142,30 @@ static struct check_decision fail(struct check *check, Brood__ChildStatus__Failu
     return (struct check_decision){.verdict = CHECK_FAILED, .failure = failure};
 }
 
+/* The caller adds the reason. A process that is only marked continues to be probed. */
+static struct check_decision judge_unhealthy(struct check *check)
+{
+    if (!check->marks_unready || check->stopping)
+        return fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+    check->limit_ms = NEVER;
+    if (check->is_marked) return nothing;
+    check->is_marked = true;
+    return (struct check_decision){.verdict = CHECK_MARKED};
+}
+
+static struct check_decision unmark(struct check *check)
+{
+    if (!check->is_marked) return nothing;
+    check->is_marked = false;
+    return (struct check_decision){.verdict = CHECK_RECOVERED};
+}
+
+/* Whether a new spec has withdrawn the check that marked the process. */
+static bool has_stale_mark(const struct check *check)
+{
+    return check->is_marked && check->phase == CHECK_HEALTH && !check->marks_unready;
+}
+
 static struct check_decision fail_start(struct check *check)
 {
     struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT);
@@ -150,7 +178,7 @@ static struct check_decision fail_start(struct check *check)
 
 static struct check_decision fail_health(struct check *check)
 {
-    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+    struct check_decision decision = judge_unhealthy(check);
     if (check->failed > 1) {
         g_snprintf(decision.reason, sizeof decision.reason,
                    "health check failed %u times in a row; last error: %s", check->failed,
@@ -163,7 +191,7 @@ static struct check_decision fail_health(struct check *check)
 
 static struct check_decision fail_watchdog(struct check *check, bool triggered)
 {
-    struct check_decision decision = fail(check, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+    struct check_decision decision = judge_unhealthy(check);
     if (triggered) {
         g_strlcpy(decision.reason, "the child reported a failure with WATCHDOG=trigger",
                   sizeof decision.reason);
@@ -184,6 +212,7 @@ static struct check_decision fail_stop(struct check *check)
 
 struct check_decision check_due(struct check *check, uint64_t now_ms)
 {
+    if (has_stale_mark(check)) return unmark(check);
     if (check->text_due_ms <= now_ms) {
         check->text_due_ms = NEVER;
         check->text_paid_ms = MAX(check->text_paid_ms, now_ms) + CHECK_TEXT_STEP_MS;
@@ -231,9 +260,9 @@ struct check_decision check_probe_done(struct check *check, bool good, const cha
         check->wait_ms = MIN(check->wait_ms + check->wait_ms / 2, (uint64_t)LAST_WAIT_MS);
         return explain(check, now_ms);
     }
-    if (counts && check->failed >= check->failures_max) return fail_health(check);
     check->next_ms = MAX(check->begun_ms + check->interval_ms, now_ms + 1);
-    return nothing;
+    if (counts && check->failed >= check->failures_max) return fail_health(check);
+    return good ? unmark(check) : nothing;
 }
 
 static void note_text(struct check *check, const char *text, uint64_t now_ms)
@@ -268,12 +297,13 @@ struct check_decision check_notified(struct check *check, const struct notify_me
     if (check->stopping) check->limit_ms = MAX(check->limit_ms, now_ms + message->extend_ms);
     if (check->means != CHECK_NOTIFY) return nothing;
     if (message->trigger) return fail_watchdog(check, true);
-    if (message->alive && !check->stopping)
-        check->limit_ms = MAX(check->limit_ms, now_ms + check->timeout_ms);
-    return nothing;
+    if (!message->alive || check->stopping) return nothing;
+    check->limit_ms = now_ms + check->timeout_ms;
+    return unmark(check);
 }
 
 uint64_t check_deadline_ms(const struct check *check)
 {
+    if (has_stale_mark(check)) return 0;
     return MIN(check->text_due_ms, MIN(check->next_ms, check->limit_ms));
 }

@@ -29,16 +29,18 @@ struct check {
     uint64_t timeout_ms; /* timeout of readiness, or of the watchdog */
     uint64_t start_period_ms;
     uint32_t failures_max;
-    uint64_t next_ms;                /* of the next probe; UINT64_MAX: none, or one is running */
-    uint64_t begun_ms;               /* start of the last probe */
-    uint64_t wait_ms;                /* READINESS: delay before the next probe */
-    uint64_t explain_ms;             /* READINESS: a failed probe is reported from then on */
-    bool stopping;                   /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
-    uint64_t limit_ms;               /* when timeout_ms ends; UINT64_MAX: never */
-    uint64_t start_end_ms;           /* end of the start period; 0 after the first success */
-    uint32_t failed;                 /* consecutive failed probes */
-    char last[CHECK_REASON_SIZE];    /* error of the last probe; "": none */
-    char text[NOTIFY_TEXT_SIZE + 1]; /* the newest status text */
+    bool marks_unready;    /* HEALTH: a failure does not stop the process */
+    bool is_marked;        /* as unready; the caller sets it for a process that it adopts as such */
+    uint64_t next_ms;      /* of the next probe; UINT64_MAX: none, or one is running */
+    uint64_t begun_ms;     /* start of the last probe */
+    uint64_t wait_ms;      /* READINESS: delay before the next probe */
+    uint64_t explain_ms;   /* READINESS: a failed probe is reported from then on */
+    bool stopping;         /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
+    uint64_t limit_ms;     /* when timeout_ms ends; UINT64_MAX: never */
+    uint64_t start_end_ms; /* end of the start period; 0 after the first success */
+    uint32_t failed;       /* consecutive failed probes */
+    char last[CHECK_REASON_SIZE];        /* error of the last probe; "": none */
+    char text[NOTIFY_TEXT_SIZE + 1];     /* the newest status text */
     char reported[NOTIFY_TEXT_SIZE + 1]; /* the last one reported */
     uint64_t text_due_ms;                /* UINT64_MAX: nothing to report */
     uint64_t text_paid_ms;               /* rate limit: each report adds one step */
@@ -48,9 +50,11 @@ enum check_verdict {
     CHECK_WAIT,  /* until check_deadline_ms, or for a result or a notification */
     CHECK_PROBE, /* by `means`, for `probe_limit_ms`; the result goes to check_probe_done */
     CHECK_PASSED,
-    CHECK_FAILED,  /* with `failure` and `reason` */
-    CHECK_UNREADY, /* still not ready, because of `reason`; repeated periodically */
-    CHECK_REPORT,  /* `text` is new */
+    CHECK_FAILED,    /* with `failure` and `reason` */
+    CHECK_UNREADY,   /* still not ready, because of `reason`; repeated periodically */
+    CHECK_MARKED,    /* it keeps running, but is no longer ready because of `reason` */
+    CHECK_RECOVERED, /* it is ready again */
+    CHECK_REPORT,    /* `text` is new */
 };
 struct check_decision {
     enum check_verdict verdict;

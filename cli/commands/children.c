@@ -9,7 +9,7 @@
 
 static struct {
     char *node;
-    bool rebind, purge, discard_state;
+    bool rebind, purge, discard_state, force;
 } options;
 
 static const struct cli_option move_options[] = {
@@ -71,8 +71,10 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
                             "'%s' is a service: move one of its replicas, or run 'brood rebalance'",
                             resource->name);
     }
+    bool forces = options.force && resource->service == NULL;
+    g_autofree char *suffix = g_strconcat(action->suffix, forces ? "?force" : NULL, NULL);
     g_autofree char *path = options.purge ? api_path("/v1/services/", resource->name, "?purge")
-                                          : resource_path(resource, action->suffix);
+                                          : resource_path(resource, suffix);
     struct api_request request = {.method = action->method, .path = path, .body = body};
     return api_send(api, &request, &pending->response) ? EXIT_DONE : api_fail(&pending->response);
 }
@@ -169,6 +171,12 @@ const struct command start_command = {
     .data = &(const struct action){"POST", "/start", "start requested", GOAL_RUNNING},
 };
 
+static const struct cli_option stop_options[] = {
+    {"force", 0, OPTION_FLAG(&options.force),
+     "Stop a replica that is bound to its data, ignoring the availability budget"},
+    {0},
+};
+
 const struct command stop_command = {
     .name = "stop",
     .summary = "Stop services or children",
@@ -177,7 +185,7 @@ const struct command stop_command = {
         "Stops children, or all replicas of a service at once. They keep their specs and\n"
         "stay stopped until 'brood start'.",
     .arguments = {1, UNLIMITED},
-    .options = {action_options},
+    .options = {stop_options, action_options},
     .run = run_action,
     .data = &(const struct action){"POST", "/stop", "stop requested", GOAL_STOPPED},
 };
@@ -206,8 +214,8 @@ static int run_restart(const struct invocation *call)
     }
     if (!exit_code_is_reached(exit_code)) return exit_code;
     if (pace_is_given() && (int)children->len == call->count)
-        return command_fail(EXIT_USAGE,
-                            "--rolling, --stable and --force need a workload from a manifest");
+        return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
+    options.force = pace_is_forced();
     return exit_code_worse(exit_code, restart_children(call->api, children));
 }
 

@@ -10,7 +10,7 @@
 
 static struct {
     char **files, **vars;
-    bool rollback;
+    bool rollback, force;
     int64_t stable_ms;             /* -1: not given */
     cJSON *of_manifest, *of_child; /* fields to set in each; may be NULL */
 } options = {.stable_ms = -1};
@@ -39,6 +39,8 @@ const struct cli_option manifest_set_options[] = {
      "Author of the deployment (default: your login name)"},
     {"rolling", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.max_parallel", "N"),
      "Replace N children at a time (update.max_parallel)"},
+    {"force", 0, OPTION_FLAG(&options.force),
+     "Replace all children at once, ignoring the availability budget for this release only"},
     {"canary", 0, OPTION_FIELD(&options.of_manifest, field_number, "update.canary", "N"),
      "Update N replicas of each service, then pause for 'brood promote' (update.canary)"},
     {"stable", 0, OPTION_DURATION(&options.stable_ms),
@@ -222,6 +224,7 @@ static char *apply_path(bool dry_run, const char *plan_id)
 {
     GString *path = g_string_new(NULL);
     g_string_printf(path, "/v1/apply?dry_run=%s", dry_run ? "true" : "false");
+    if (options.force) g_string_append(path, "&force");
     if (options.stable_ms >= 0)
         g_string_append_printf(path, "&stable_ms=%" G_GINT64_FORMAT, options.stable_ms);
     if (plan_id != NULL)

@@ -290,7 +290,9 @@ static bool is_down(struct problem_search *search, const struct child_record *ch
     case CHILD(FAILED): return !job;
     case CHILD(BACKOFF): return !job && !is_pausing(child);
     case CHILD(PENDING): stuck = child->reason[0] != '\0'; break;
-    case CHILD(STARTING): stuck = is_slow_to_start(search, child); break;
+    case CHILD(STARTING):
+        stuck = child->failure == FAILURE(HEALTH) || is_slow_to_start(search, child);
+        break;
     case CHILD(STOPPING): stuck = child->unkillable; break;
     case CHILD(RUNNING): break;
     default: return false;

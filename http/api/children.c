@@ -302,9 +302,12 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind,
                 const ProtobufCMessage *body)
 {
     Brood__ChildRequest command = BROOD__CHILD_REQUEST__INIT;
-    if (!request_condition(request, &command.condition)) return;
+    bool force = false;
+    if (!request_flag(request, "force", &force) || !request_condition(request, &command.condition))
+        return;
     command.name = (char *)request->arguments[0];
     command.kind = kind;
+    command.has_force = command.force = force;
     if (body != NULL) message_borrow_fields(&command.base, body);
     request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
                   kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? wait_for_removal : action_done);

@@ -101,13 +101,16 @@ static bool read_parameters(struct request *request, Brood__ApplyManifest *apply
 {
     const char *plan = request_parameter(request, "if_plan");
     uint64_t stable_ms = 0;
-    if (!request_number(request, "if_index", 0, UINT64_MAX, &apply->if_index) ||
+    bool force = false;
+    if (!request_flag(request, "force", &force) ||
+        !request_number(request, "if_index", 0, UINT64_MAX, &apply->if_index) ||
         !request_number(request, "stable_ms", 0, LIMIT_DEADLINE_MS, &stable_ms))
         return false;
     if (plan != NULL && !g_ascii_string_to_unsigned(plan, 16, 0, UINT64_MAX, &apply->if_plan, NULL))
         return response_problem(request, FAULT_INVALID, "/if_plan",
                                 "query parameter 'if_plan' must be the plan_id of a dry run");
     apply->has_if_index = request_parameter(request, "if_index") != NULL;
+    apply->has_force = apply->force = force;
     apply->has_if_plan = plan != NULL;
     if (request_parameter(request, "stable_ms") != NULL)
         MESSAGE_SET(apply, stable_ms, (int64_t)stable_ms);

@@ -5,6 +5,8 @@
 struct peers {
     size_t serving, missed, stranded;
     char awaited[LIMIT_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
+    size_t excused;                    /* bound peers that are down, but not in `missed` */
+    char first_excused[LIMIT_NAME_SIZE + 1];
 };
 
 void budget_open(struct budget *budget, const struct state *state, absence_judge judge, void *data)
@@ -29,6 +31,18 @@ static void add_missed(struct peers *peers, const char *name)
     if (peers->missed++ == 0) g_strlcpy(peers->awaited, name, sizeof peers->awaited);
 }
 
+static enum absence absence_of(const struct budget *budget, const struct child_record *peer,
+                               bool is_service)
+{
+    if (child_serves(peer) || peer->rare->surge || is_surplus(budget->state, peer))
+        return ABSENCE_IGNORED;
+    if (child_is_missed(peer))
+        return budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
+    /* A quorum also misses a member that was stopped on purpose. */
+    return is_service && child_is_member(peer) && !peer->removing ? ABSENCE_EXCUSED
+                                                                  : ABSENCE_IGNORED;
+}
+
 static struct peers *peers_of(struct budget *budget, const char *name, bool is_service)
 {
     g_autofree char *key = g_strconcat(is_service ? "service:" : "group:", name, NULL);
@@ -39,11 +53,10 @@ static struct peers *peers_of(struct budget *budget, const char *name, bool is_s
                                  : walk_members(budget->state, name, NULL)) {
         if (peer->is_worker) continue; /* no worker can stand in for another */
         peers->serving += child_serves(peer);
-        if (!child_is_missed(peer) || peer->rare->surge || is_surplus(budget->state, peer))
-            continue;
-        enum absence absence =
-            budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
+        enum absence absence = absence_of(budget, peer, is_service);
         if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
+        else if (absence != ABSENCE_IGNORED && peer->spec->bound && peers->excused++ == 0)
+            g_strlcpy(peers->first_excused, peer->name, sizeof peers->first_excused);
         peers->stranded += absence == ABSENCE_UNPLACED;
         if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
             g_strlcpy(peers->awaited, peer->name, sizeof peers->awaited);
@@ -75,6 +88,8 @@ static const char *ask(struct budget *budget, const struct child_record *child,
     for (guint i = 0; i < (surplus ? 1 : sets->len); i++) {
         const struct peers *peers = sets->pdata[i];
         if (!can_spare(peers, max_unavailable, surplus)) return peers->awaited;
+        if (child->spec->bound && peers->missed + peers->excused >= max_unavailable)
+            return peers->excused > 0 ? peers->first_excused : peers->awaited;
     }
     for (guint i = 0; takes && i < sets->len; i++) {
         struct peers *peers = sets->pdata[i];
@@ -101,4 +116,20 @@ uint32_t budget_limit(const struct state *state, const struct child_record *chil
     const struct service_record *service = state_service_of(state, child);
     if (service == NULL || child->is_worker) return 0;
     return service->update != NULL ? service->update->max_parallel : 1;
+}
+
+bool budget_check_member(const struct state *state, const struct child_record *child,
+                         struct fault *fault)
+{
+    if (!child_is_member(child)) return true;
+    struct budget budget;
+    budget_open(&budget, state, NULL, NULL);
+    const char *peer = budget_peek(&budget, child, budget_limit(state, child));
+    bool is_spare = peer == NULL ||
+                    fault_set(fault, FAULT_CONFLICT, "/force",
+                              "stopping '%s' would exceed the availability budget of '%s', because "
+                              "'%s' is not ready; confirm with --force ('force' in the API)",
+                              child->name, child->spec->service, peer);
+    budget_close(&budget);
+    return is_spare;
 }

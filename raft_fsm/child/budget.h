@@ -5,13 +5,15 @@
 #ifndef BROOD_RAFT_FSM_CHILD_BUDGET_H
 #define BROOD_RAFT_FSM_CHILD_BUDGET_H
 
+#include "lib/model/fault.h"
 #include "raft_fsm/store/services.h"
 
 /* How the caller treats a peer that should be serving but is not. */
 enum absence {
     ABSENCE_COUNTS,   /* it uses up a place of the budget */
     ABSENCE_IGNORED,  /* nothing waits for it */
-    ABSENCE_STRANDED, /* it uses no place, but the last peer that serves must stay */
+    ABSENCE_EXCUSED,  /* it uses a place only among peers that are bound to their data */
+    ABSENCE_STRANDED, /* it is excused, but the last peer that serves must stay */
     ABSENCE_UNPLACED, /* it uses up a place, and the last peer that serves must stay too */
 };
 typedef enum absence (*absence_judge)(const struct child_record *peer, void *data);
@@ -42,5 +44,9 @@ const char *budget_peek(struct budget *budget, const struct child_record *child,
 /* The limit that applies to a child outside of a deployment: update.max_parallel of its service, or
  * 1 if that has no update policy. 0 for a child that is no replica. */
 uint32_t budget_limit(const struct state *state, const struct child_record *child);
+/* For a stop that cannot wait. Returns false with FAULT_CONFLICT if the child is a member that its
+ * service cannot spare now. */
+bool budget_check_member(const struct state *state, const struct child_record *child,
+                         struct fault *fault);
 
 #endif

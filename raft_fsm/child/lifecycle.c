@@ -108,7 +108,7 @@ void child_want_down(struct state *state, struct child_record *next, int64_t sto
     /* The deadline of a drain bounds every stop on its node, whatever has caused the stop. */
     int64_t left_ms = drain_left_ms(state, state_node(state, next->node));
     if (left_ms >= 0 && (stop_within_ms < 0 || left_ms < stop_within_ms)) stop_within_ms = left_ms;
-    if (stop_within_ms >= 0) {
+    if (stop_within_ms >= 0 && !child_is_member(next)) { /* a member may have had to wait */
         next->rare->stop_within_ms = next->rare->stop_within_ms < 0
                                          ? stop_within_ms
                                          : MIN(next->rare->stop_within_ms, stop_within_ms);

@@ -292,7 +292,28 @@ static void note_overridden(struct state *state, const struct drain *drain)
 static bool is_undecided(const struct child_record *child)
 {
     if (child_is_left_to_finish(child)) return true;
-    return child->rare->pinned_node == NULL && !child->want_down && child->rare->handoff_index == 0;
+    return !replica_leaves_with_node(child) && !child->want_down && child->rare->handoff_index == 0;
+}
+
+/* A follower leaves with its target. A per-node member stays until the children that may rely on it
+ * have left. */
+static bool leaves_later(const struct state *state, const struct child_record *child)
+{
+    if (child->rare->pinned_node == NULL) return follower_is_with_target(state, child);
+    EACH_CHILD (other, walk_assigned(state, child->node, 0))
+        if (other->rare->pinned_node == NULL) return true;
+    return false;
+}
+
+void drain_review_member(struct state *state, const struct child_record *child)
+{
+    const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
+    if (node == NULL || !node->draining || child->rare->move_waits || !is_undecided(child) ||
+        leaves_later(state, child))
+        return;
+    struct child_record *next = child_copy(child);
+    child_request_move(state, child, next);
+    child_store(state, next, "drain");
 }
 
 /* Replicas come last, because the others may be in a group with them, whose budget they use. */
@@ -312,8 +333,7 @@ void drain_children(struct state *state, const char *node, bool force)
         .node = state_node(state, node), .order = order, .force = force, .names = names};
     budget_open(&drain.budget, state, NULL, NULL);
     for (guint i = 0; i < children->len; i++)
-        if (is_undecided(children->pdata[i]) &&
-            (force || !follower_is_with_target(state, children->pdata[i])))
+        if (is_undecided(children->pdata[i]) && (force || !leaves_later(state, children->pdata[i])))
             drain_child(state, &drain, children->pdata[i]);
     budget_close(&drain.budget);
     if (drain.overridden > 0) note_overridden(state, &drain);
@@ -335,7 +355,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
     for (guint i = 0; i < children->len; i++) {
         const struct child_record *child = g_ptr_array_index(children, i);
         if (is_undecided(child)) continue;
-        if (child->want_down ? deadline_ms < 0 : child->rare->pinned_node != NULL) continue;
+        if (child->want_down ? deadline_ms < 0 : replica_leaves_with_node(child)) continue;
         if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
         struct child_record *moved = child_copy(child);
         if (moved->want_down) child_want_down(state, moved, deadline_ms);
@@ -373,7 +393,7 @@ static Brood__DrainStep__Action plan_action(const struct state *state,
                                             const struct child_record *child, bool overrides,
                                             GHashTable *loads)
 {
-    if (child->rare->pinned_node != NULL || !child_wants_to_run(child)) return DRAIN(REMOVE);
+    if (replica_leaves_with_node(child) || !child_wants_to_run(child)) return DRAIN(REMOVE);
     if (child_is_left_to_finish(child)) return DRAIN(FINISH);
     if (child_binding(child) != NULL && !child_binding(child)->rebind) return DRAIN(STOP);
     if (child->spec->follows != NULL || find_destination(state, child, loads) != NULL)
@@ -386,7 +406,7 @@ static const char *step_reason(const struct child_record *child, const Brood__Dr
 {
     if (step->action == DRAIN(MOVE)) return NULL;
     if (step->waits_for != NULL) return "the availability budget is used up";
-    if (child->rare->pinned_node != NULL) return "its service has one replica on each node";
+    if (replica_leaves_with_node(child)) return "its service has one replica on each node";
     if (child_is_left_to_finish(child)) return "a running job cannot move";
     if (!child_wants_to_run(child)) return "it is not meant to run again";
     if (child_binding(child) != NULL && !child_binding(child)->rebind) return "bound to its data";
@@ -411,6 +431,7 @@ static Brood__DrainStep__Action inherit_action(const struct state *state,
 static enum absence judge_for_plan(const struct child_record *peer, void *data)
 {
     (void)data;
+    if (peer->state == BROOD__CHILD_STATE__UNKNOWN) return ABSENCE_EXCUSED;
     return peer->no_node_fits || peer->state == BROOD__CHILD_STATE__FAILED ? ABSENCE_COUNTS
                                                                            : ABSENCE_IGNORED;
 }
@@ -449,7 +470,8 @@ Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record
         const struct child_record *child = children->pdata[i];
         Brood__DrainStep *step = plan->steps[plan->n_steps++] =
             message_new(&brood__drain_step__descriptor);
-        uint32_t limit = overrides || child_is_left_to_finish(child) || !is_undecided(child)
+        bool is_exempt = child_is_member(child) ? request->force : overrides;
+        uint32_t limit = is_exempt || child_is_left_to_finish(child) || !is_undecided(child)
                              ? 0
                              : budget_limit(state, child);
         step->name = g_strdup(child->name);

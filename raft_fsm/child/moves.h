@@ -13,6 +13,9 @@ void node_undrain(struct state *state, struct node_record *next);
 /* Moves the children off a draining node that need not wait, or for which the deadline is near.
  * With `force`, moves all of them. The others wait. */
 void drain_children(struct state *state, const char *node, bool force);
+/* If this per-node replica is bound to a draining node that the ordinary children have left, stops
+ * it or makes it wait for its budget. */
+void drain_review_member(struct state *state, const struct child_record *child);
 /* What a drain would do with each child of the node. The caller frees it with message_free. */
 Brood__DrainPlan *drain_plan(const struct state *state, const struct node_record *node,
                              const Brood__DrainRequest *request);

@@ -3,6 +3,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/budget.h"
 #include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -188,10 +189,13 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     const struct child_record *child = state_child(state, command->name);
     if (child == NULL) return state_no_child(state, command->name, "", &result->fault);
     result->child = child_ref(child);
+    bool stops = command->kind == BROOD__CHILD_REQUEST__KIND__STOP ||
+                 command->kind == BROOD__CHILD_REQUEST__KIND__RESTART;
     return check_condition(command->condition, child->modify_index, &result->fault) &&
            (command->kind != BROOD__CHILD_REQUEST__KIND__REMOVE ||
             check_removal_room(state, command->name, &result->fault)) &&
            child_request_check(state, child, command, &result->fault) &&
+           (!stops || command->force || budget_check_member(state, child, &result->fault)) &&
            (command->kind != BROOD__CHILD_REQUEST__KIND__RESTART ||
             check_restart(state, child, &result->fault));
 }

@@ -36,6 +36,7 @@ static Brood__ChildRequest request_for(const Brood__ServiceRequest *command, cha
     request.name = replica;
     request.kind = kinds[command->kind];
     request.signal = command->signal;
+    request.force = true; /* the whole service is meant */
     return request;
 }
 

@@ -303,6 +303,7 @@ static struct deployment *draft_of(const struct state *state, const Brood__Apply
     const Brood__Release *release = command->release;
     Brood__Pace pace = BROOD__PACE__INIT;
     if (command->has_stable_ms) MESSAGE_SET(&pace, stable_ms, command->stable_ms);
+    if (command->force) MESSAGE_SET(&pace, max_parallel, 0);
     struct deployment *draft = deployment_draft(state, DEPLOYMENT_KIND(APPLY), &pace);
     const char *supervisor = NULL, *owner = NULL;
     for (size_t i = 0; i < command->n_parts; i++) {

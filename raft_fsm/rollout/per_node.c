@@ -1,8 +1,10 @@
 #include "raft_fsm/rollout/per_node.h"
 #include "lib/base/message.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/budget.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/moves.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/services_internal.h"
 
@@ -61,7 +63,7 @@ static void review(struct state *state, const struct service_record *service, co
     if (change != NULL) {
         review_during_deployment(state, service, node_name, exists ? child : NULL);
     } else if (exists) {
-        child_remove(state, child);
+        if (budget_check_member(state, child, &(struct fault){0})) child_remove(state, child);
     } else {
         const struct child_record *model = trial_find_proven_replica(state, service);
         create_replica(state, service, node_name, model != NULL ? model->spec : service->spec,
@@ -76,6 +78,9 @@ void per_node_review(struct state *state, const char *node)
     for (GTreeNode *at = g_tree_node_first(services); at != NULL;) {
         struct service_record *service = service_ref(g_tree_node_value(at));
         review(state, service, node);
+        g_autofree char *name = replica_name_on_node(service->name, node);
+        const struct child_record *replica = state_child(state, name);
+        if (replica != NULL && child_is_member(replica)) drain_review_member(state, replica);
         at = g_tree_upper_bound(services, service->name);
         service_unref(service);
     }

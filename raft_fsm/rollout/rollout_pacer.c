@@ -27,6 +27,8 @@ struct tally {
     enum canary_rank best_rank; /* see trial_best_rank */
     bool has_failed;            /* a replica that will remain has failed */
     bool cannot_move;           /* a search of all nodes has found no room for the target */
+    bool has_had_turn;          /* one of its steps took a turn in an earlier pass */
+    bool shares_turn;           /* its first turn has gone to a replica that is down */
     bool is_ordered;            /* `order` has been worked out */
     struct order_decision order;
 };
@@ -167,16 +169,16 @@ static enum absence judge_absence(const struct child_record *peer, void *data)
     const struct pacer *pacer = data;
     const struct step *its = own_step(pacer, peer->name);
     if (its != NULL && ((its->action == STEP_ACTION(DELETE) && its->state != STEP(SKIPPED)) ||
-                        (its->state == STEP(FAILED) && its->action != STEP_ACTION(NONE)) ||
                         (!pacer->moving && is_held(pacer, its))))
         return ABSENCE_IGNORED;
     if (its != NULL && its->state == STEP(FAILED))
-        return pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts
-                   ? ABSENCE_IGNORED
+        return its->action != STEP_ACTION(NONE) ||
+                       (pacer->deployment->head->kind == DEPLOYMENT_KIND(APPLY) && its->disrupts)
+                   ? ABSENCE_EXCUSED
                    : ABSENCE_COUNTS;
     bool returns = deployment_is_rollback(pacer->deployment);
     if (g_hash_table_contains(pacer->stranded, its) || is_stranded(pacer->state, peer))
-        return returns ? ABSENCE_IGNORED : ABSENCE_STRANDED;
+        return returns ? ABSENCE_EXCUSED : ABSENCE_STRANDED;
     return peer->no_node_fits && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
 }
 
@@ -280,6 +282,7 @@ static void count_step(struct pacer *pacer, const struct step *step)
     pacer->moving = pacer->moving || begun;
     pacer->open += step->action != STEP_ACTION(DELETE) && (waits || begun);
     pacer->failed = pacer->failed || step->state == STEP(FAILED);
+    tally->has_had_turn = tally->has_had_turn || (takes_turn(step) && !waits);
     tally->replacing += replaces && (waits || begun);
     tally->has_failed =
         tally->has_failed || (step->action != STEP_ACTION(DELETE) && step->state == STEP(FAILED));
@@ -311,12 +314,26 @@ void pacer_close(struct pacer *pacer)
     g_free(pacer->reason);
 }
 
+/* Members that are cut off from the servers may still form a quorum. If they all had a new spec,
+ * they would restart together when their nodes return. */
+static bool are_too_many_unknown(const struct state *state, const char *service, uint32_t limit)
+{
+    uint32_t unknown = 0;
+    EACH_CHILD (replica, walk_replicas(state, service, NULL))
+        if (replica->state == BROOD__CHILD_STATE__UNKNOWN && ++unknown > limit) return true;
+    return false;
+}
+
 static enum pacer_decision check_budget(struct pacer *pacer, const struct step *step,
                                         const struct child_record *child, uint32_t max_unavailable)
 {
-    if (max_unavailable > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN &&
-        !is_on_lost_node(pacer->state, child))
-        return block(pacer, step, child->node, UNTIL_HEARD); /* it may be serving */
+    if (max_unavailable > 0 && child->state == BROOD__CHILD_STATE__UNKNOWN) {
+        if (!is_on_lost_node(pacer->state, child))
+            return block(pacer, step, child->node, UNTIL_HEARD); /* it may be serving */
+        if (child_is_member(child) &&
+            are_too_many_unknown(pacer->state, child->spec->service, max_unavailable))
+            return block(pacer, step, child->node, UNTIL_READY);
+    }
     const char *awaited = budget_peek(&pacer->budget, child, max_unavailable);
     if (awaited != NULL) return block(pacer, step, awaited, UNTIL_READY);
     /* Children that are replaced all at once may be exchanging their places. */
@@ -366,18 +383,29 @@ static bool waits_for_run(const struct step *step, const struct child_record *ch
     return spec_is_new_work(now, target);
 }
 
+/* Replicas that are down from the beginning share one turn, because they may need each other to
+ * become ready. One that goes down later waits for its own: the release may be the cause. */
+static bool is_down_already(const struct pacer *pacer, const struct step *step,
+                            const struct child_record *child)
+{
+    return !tally_of(pacer, step->change)->has_had_turn && child != NULL && !child->is_worker &&
+           child_is_missed(child) && !is_stranded(pacer->state, child);
+}
+
 static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                                    const struct child_record *child)
 {
     bool needs_turn = takes_turn(step) && !keeps_turn(pacer, step);
     bool full = pacer->busy >= step->change->update->max_parallel;
-    bool repairs = deployment_is_rollback(pacer->deployment) && !child_is_up(child);
+    struct tally *tally = tally_of(pacer, step->change);
+    bool is_down = is_down_already(pacer, step, child), joins = is_down && tally->shares_turn;
+    bool repairs = joins || (deployment_is_rollback(pacer->deployment) && !child_is_up(child));
     if (needs_turn && full && !repairs) return PACER_WAIT;
     const struct order_decision *order = order_of(pacer, step->change);
     if (order->awaited[0] != '\0') return block(pacer, step, order->awaited, order->until);
     if (order->decision != PACER_GO) return order->decision;
     if (waits_for_run(step, child)) return block(pacer, step, step->name, UNTIL_RUN_ENDS);
-    if (trial_withholds(pacer->state, step, tally_of(pacer, step->change)->best_rank))
+    if (!(joins && child_is_member(child)) && trial_withholds(pacer->state, step, tally->best_rank))
         return PACER_WAIT;
     bool stops = step->disrupts && child != NULL &&
                  (step->action == STEP_ACTION(RESTART) ||
@@ -387,6 +415,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
                                                                    : PACER_GO;
     if (decision != PACER_GO) return PACER_WAIT;
     pacer->busy += needs_turn;
+    tally->shares_turn = tally->shares_turn || (is_down && needs_turn);
     return PACER_GO;
 }
 

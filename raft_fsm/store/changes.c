@@ -37,13 +37,17 @@ static void touch_places(struct state *state, const struct child_record *old,
     }
 }
 
-/* The replicas of per-node services leave a draining node after the other children. */
+/* The replicas of per-node services leave a draining node after the other children. One that is
+ * unbound no longer waits for its node. */
 static void note_departure(struct state *state, const struct child_record *old,
                            const struct child_record *next)
 {
     if (old != NULL && old->node != NULL && (next == NULL || next->node == NULL) &&
         state_node(state, old->node)->draining)
         per_node_touch(state, old->node);
+    if (old != NULL && next != NULL && next->rare->pinned_node != NULL &&
+        old->spec->bound != next->spec->bound)
+        per_node_touch(state, next->rare->pinned_node);
 }
 
 /* Could this be what a blocked deployment waits for? */

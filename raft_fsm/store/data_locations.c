@@ -79,6 +79,10 @@ char *binding_wait_reason(const struct child_record *child, const struct node_re
         : node->draining && !node_is_gone(node)
             ? g_strdup_printf(" run 'brood undrain %s' to start it there, or", node->name)
             : g_strdup(" wait until that node is available, or");
+    if (child->rare->pinned_node != NULL)
+        return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood nodes "
+                               "rm %s' to give up this replica",
+                               binding->node, refusal, remedy, binding->node);
     return g_strdup_printf("its data is on '%s', which is unavailable (%s);%s run 'brood move %s "
                            "--rebind' to start it on another node without that data",
                            binding->node, refusal, remedy, child->name);

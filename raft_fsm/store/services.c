@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/history.h"
 #include "raft_fsm/store/runs.h"
@@ -260,6 +261,17 @@ bool replica_is_outdated(const struct service_record *service, const struct chil
               child_is_left_to_finish(replica)));
 }
 
+bool child_is_member(const struct child_record *child)
+{
+    return child->spec->bound && child->spec->service != NULL && !child->is_worker &&
+           !spec_is_job(child->spec);
+}
+
+bool replica_leaves_with_node(const struct child_record *child)
+{
+    return child->rare->pinned_node != NULL && child_binding(child) == NULL;
+}
+
 bool worker_is_in_transit(const struct child_record *child)
 {
     return child->is_worker && !child_is_unplaced(child) &&
@@ -361,19 +373,20 @@ Brood__Service *service_describe(const struct state *state, const struct service
 /* -------------------------------------------------------- per-node services */
 
 /* A replica leaves a draining node last, because the others may rely on it. One that is held on a
- * lost node may still be running there. */
+ * lost node may still be running there. A member stays for as long as its node exists. */
 bool node_keeps_replica(const struct state *state, const char *service,
                         const struct node_record *node)
 {
     if (node == NULL) return false;
-    if (node_is_gone(node)) {
-        g_autofree char *name = replica_name_on_node(service, node->name);
-        const struct child_record *replica = state_child(state, name);
-        return replica != NULL && child_is_held(state, replica) && !replica->removing;
-    }
-    if (!node->draining) return true;
+    if (!node->draining && !node_is_gone(node)) return true;
+    g_autofree char *name = replica_name_on_node(service, node->name);
+    const struct child_record *replica = state_child(state, name);
+    bool exists = replica != NULL && !replica->removing;
+    if (exists && child_is_replica_of(replica, service) && child_binding(replica) != NULL)
+        return true;
+    if (node_is_gone(node)) return exists && child_is_held(state, replica);
     EACH_CHILD (child, walk_assigned(state, node->name, 0))
-        if (child->rare->pinned_node == NULL) return true;
+        if (!replica_leaves_with_node(child)) return true;
     return false;
 }
 

@@ -50,6 +50,11 @@ bool replica_is_surplus(const struct state *state, const struct service_record *
                         const struct child_record *replica);
 /* Does its node run an earlier revision, or will it? */
 bool replica_is_outdated(const struct service_record *service, const struct child_record *replica);
+/* Whether it is a member of a fixed set: a replica that is bound to its data, so that no other
+ * replica can take its place. See docs/guides/services.md#members. */
+bool child_is_member(const struct child_record *child);
+/* Whether it is a per-node replica that is removed when its node is drained or lost. */
+bool replica_leaves_with_node(const struct child_record *child);
 /* Whether it is a worker that is starting or stopping, as some always are in a healthy service. */
 bool worker_is_in_transit(const struct child_record *child);
 

@@ -490,9 +490,9 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
         return "this replica may run only on another node";
     const char *refusal = binding_refuses(child, node);
     if (refusal != NULL) return refusal;
-    enum tie tie = pinned != NULL || child->spec->follows != NULL ? TIE_PINNED
-                   : child_bound_node(child) != NULL              ? TIE_BOUND
-                                                                  : TIE_NONE;
+    enum tie tie = replica_leaves_with_node(child) || child->spec->follows != NULL ? TIE_PINNED
+                   : child_bound_node(child) != NULL                               ? TIE_BOUND
+                                                                                   : TIE_NONE;
     return find_refusal(node, tie, spec, constraint);
 }
 

@@ -2,6 +2,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 
 /* Allows for the leader's tick, the commit, and delivery to the agent. */
@@ -144,7 +145,7 @@ struct record_walk walk_waiting_moves(const struct state *state)
 
 uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child)
 {
-    if (node->drain_until_ms == 0) return UINT64_MAX;
+    if (node->drain_until_ms == 0 || child_is_member(child)) return UINT64_MAX;
     /* A job gains more from time to finish than from time to stop. */
     if (child_is_left_to_finish(child))
         return node->drain_until_ms - MIN(node->drain_until_ms, DUE_MARGIN_MS);

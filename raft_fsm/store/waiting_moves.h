@@ -11,7 +11,8 @@ struct record_walk walk_waiting_moves(const struct state *state);
 
 /* When a replica has to begin leaving the node, regardless of its budget, to have its full time for
  * a hand-off and a stop before the deadline of the node's drain; or when a job has to be stopped.
- * In milliseconds since 1970; UINT64_MAX if there is no deadline. Unpacks the spec. */
+ * In milliseconds since 1970; UINT64_MAX if there is no deadline, and for a member. Unpacks the
+ * spec. */
 uint64_t drain_due_ms(const struct node_record *node, const struct child_record *child);
 
 /* ---- for raft_fsm/ only */

@@ -69,6 +69,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_STOP_FOR_MOVE] = "  for a drain or a move",
     [COVERED_STOP_WITHOUT_BUDGET] = "  regardless of the budget",
     [COVERED_STOP_PER_NODE] = "  of a per-node service",
+    [COVERED_STOP_OF_MEMBER] = "  of a service that is bound to its data",
     [COVERED_STOP_BESIDE_STRANDED] = "  beside a stranded one",
     [COVERED_MOVE_WAITED] = "move waited for a peer",
     [COVERED_SURGE_SERVED] = "surge replica served",

@@ -200,7 +200,7 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
         !has_process(state, child) || !is_told_to_stop(child) || child->rare->given_up != NULL)
         return false;
     /* A replica of a per-node service leaves with its node. */
-    if (child->removing && child->rare->pinned_node != NULL &&
+    if (child->removing && child->rare->pinned_node != NULL && !child->spec->bound &&
         state_node(state, child->node)->draining)
         return false;
     const struct step *step = step_of(state, child->name);
@@ -209,7 +209,9 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
     if (!child->removing && child->generation == old->generation && !is_restarted) step = NULL;
     *stop = (struct stop){child, service, step, .limit = step != NULL ? limit_of_step(step) : 0,
                           .may_be_move = step == NULL || may_move(command, old)};
-    if (overrides_budget(state, command, child->node)) stop->limit = NO_LIMIT;
+    if (overrides_budget(state, command, child->node) &&
+        (!child->spec->bound || command->node_change->force))
+        stop->limit = NO_LIMIT;
     else if (stop->may_be_move) stop->limit = MAX(stop->limit, limit_of_service(service));
     return true;
 }
@@ -247,8 +249,10 @@ static struct peers count_peers(const struct state *state, const GArray *stops,
         g_autofree char *surge = g_strconcat(peer->name, SURGE_SUFFIX, NULL);
         peers.serving += serves(state_child(state, surge));
         if (serves(peer) || may_follow(state, stops, stop, peer)) peers.serving++;
-        else if (is_beyond_count(stop->service, peer) || is_accepted) continue;
-        else if (stop->step != NULL && is_stranded(state, peer)) peers.stranded++;
+        else if (is_beyond_count(stop->service, peer) || (is_accepted && !peer->spec->bound))
+            continue;
+        else if (stop->step != NULL && !peer->spec->bound && is_stranded(state, peer))
+            peers.stranded++;
         else peers.missing++;
     }
     return peers;
@@ -284,7 +288,8 @@ static void check_stop(const struct state *state, const GArray *stops, const str
     if (stop->limit == NO_LIMIT) return;
     struct peers peers = count_peers(state, stops, stop);
     bool is_surplus = is_beyond_count(stop->service, child);
-    if (peers.missing + !is_surplus > stop->limit)
+    if (child->spec->bound) coverage_count(COVERED_STOP_OF_MEMBER);
+    if (peers.missing + (!is_surplus || child->spec->bound) > stop->limit)
         world_fail("the budget is exceeded: %s stops %s while %u others are missing, with a limit "
                    "of %u",
                    who, child->name, peers.missing, stop->limit);
@@ -315,7 +320,7 @@ static void check_successor(const struct state *state, const Brood__Command *com
         own->drain_until_ms != 0 ||
         (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE && command->node_change->force);
     if (stop->limit == NO_LIMIT || child->removing ||
-        (stop->may_be_move && (is_forced || !own->draining)))
+        (stop->may_be_move && (is_forced || !own->draining || child->spec->bound)))
         return;
     uint64_t needed = stop->may_be_move ? 0 : child->spec->memory_bytes;
     for (struct node_cursor at = {0}; state_next_node(state, &at);)

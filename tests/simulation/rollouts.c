@@ -21,7 +21,7 @@
 
 static struct {
     moment until; /* 0: this world has no services */
-    bool has_per_node, has_channel, has_workers;
+    bool has_per_node, has_channel, has_workers, has_members;
     /* Not 0: in this world, every second release takes down the machines that it starts on. */
     moment deadly_lease;
     moment down_until[NODES_MAX + 1];
@@ -70,7 +70,7 @@ static char *draw_update(void)
     return g_strdup_printf("'update':{'max_parallel':%u,'stable_ms':%d,'deadline_ms':30000,"
                            "'max_failures':%u,'on_failure':'%s','canary':%u,'start_first':%s},",
                            max_parallel, stable_ms, max_failures, reaction, canary,
-                           draw(4) == 0 ? "true" : "false");
+                           draw(4) == 0 && !rollouts.has_members ? "true" : "false");
 }
 
 static void append_entry(GString *text, const char *name, const char *count)
@@ -80,11 +80,12 @@ static void append_entry(GString *text, const char *name, const char *count)
     bool fits_nowhere = rollouts.release_is_broken && rollouts.releases % 3 == 0;
     g_string_append_printf(text,
                            "{'name':'%s','count':%s,%s'shutdown_ms':1000,'channel':%s,"
-                           "'handoff_timeout_ms':1000,'command':['%s','%u']%s}",
+                           "'handoff_timeout_ms':1000,'command':['%s','%u']%s%s}",
                            name, count, has_own ? "'update':{'stable_ms':1200}," : "",
                            rollouts.has_channel ? "true" : "false",
                            rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
-                           fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
+                           fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "",
+                           rollouts.has_members ? ",'placement':{'bind_to_data':true}" : "");
 }
 
 /* Mostly a new release; otherwise the last one again, with another count and policy. */
@@ -318,7 +319,9 @@ void rollouts_begin(moment until, moment deadly_lease)
     rollouts.until = until;
     if (deadly_lease != 0) watch_deadly_releases(NULL);
     rollouts.has_per_node = draw(deadly_lease != 0 ? 2 : 3) == 0;
-    rollouts.has_channel = draw(4) == 0;
+    unsigned kind = draw(4);
+    rollouts.has_channel = kind == 0;
+    rollouts.has_members = kind == 1 && deadly_lease == 0;
     rollouts.has_workers = rollouts.has_channel && !rollouts.has_per_node && deadly_lease == 0;
     if (rollouts.has_workers) world_in(4 * SECOND, NULL, request_worker, NULL, NULL);
     world_in(3 * SECOND, NULL, submit_more, NULL, NULL);

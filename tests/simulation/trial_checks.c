@@ -8,6 +8,7 @@
 struct account {
     GHashTable *touched; /* the names that it has given the new release */
     GHashTable *nodes;   /* where that release was assigned after the previous entry */
+    unsigned first_turn; /* how many of them it began with */
     unsigned losses;
     bool replaces, needs_promotion, has_passed, is_halted;
 };
@@ -94,6 +95,9 @@ static void check_steps(const struct state *state, const struct change *change,
     account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
     account->needs_promotion |= is_new && account->replaces && updates > limit;
     unsigned touched = g_hash_table_size(account->touched);
+    /* Members that are down from the beginning all become canaries. */
+    if (account->first_turn == 0) account->first_turn = touched;
+    if (change->target->bound) limit = MAX(limit, account->first_turn);
     if (account->replaces && !head->promoted && touched > limit)
         world_fail("%s has reached %u replicas of %s without a promotion", head->id, touched,
                    change->name);

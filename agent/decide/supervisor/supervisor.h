@@ -28,11 +28,12 @@ enum supervisor_event_kind {
     EVENT_UNHEALTHY,      /* it failed a check; `failure` */
     EVENT_STOP_ANNOUNCED, /* it has sent STOPPING=1 */
     EVENT_UNREADY,        /* its readiness check keeps failing; `text` */
-    EVENT_STATUS_TEXT,    /* it sent STATUS=; `text` */
-    EVENT_EXTEND,         /* it needs `limit_ms` more to stop */
-    EVENT_RUNNER,         /* its runner has sent `report` */
-    EVENT_UNKILLABLE,     /* a process of it has survived SIGKILL */
-    EVENT_ACKNOWLEDGED,   /* the control plane knows that (name, epoch) has ended */
+    EVENT_HEALTH, /* its health check marks it unready because of `text`; NULL: it has recovered */
+    EVENT_STATUS_TEXT,  /* it sent STATUS=; `text` */
+    EVENT_EXTEND,       /* it needs `limit_ms` more to stop */
+    EVENT_RUNNER,       /* its runner has sent `report` */
+    EVENT_UNKILLABLE,   /* a process of it has survived SIGKILL */
+    EVENT_ACKNOWLEDGED, /* the control plane knows that (name, epoch) has ended */
     EVENT_ALIVE,  /* the warden lists it; `pid`, `executed`, `stopping`, `ended`, `started_ms` */
     EVENT_LISTED, /* the warden's list is complete: what was not in it has ended */
     EVENT_HANDOFF_RESPONSE,  /* `response` to EFFECT_HANDOFF_REQUEST */
@@ -188,5 +189,8 @@ bool supervisor_awaits_dependents(const struct supervisor *supervisor);
 /* Whether a process of this epoch is alive or being started. */
 bool supervisor_is_alive(const struct supervisor *supervisor, const char *name, uint64_t epoch);
 size_t supervisor_count(const struct supervisor *supervisor);
+
+/* Whether the status shows a running process that its health check has marked unready. */
+bool status_is_marked_unready(const Brood__ChildStatus *status);
 
 #endif

@@ -33,6 +33,7 @@ void child_free(struct child *child)
     message_free(child->status);
     restart_history_clear(&child->history);
     g_free(child->failing_why);
+    g_free(child->unready_why);
     g_free(child->why);
     g_free(child->left);
     g_free(child);
@@ -134,6 +135,7 @@ static void forget_checks(struct child *child)
 {
     child->passed_ms = 0;
     child->announced_stop = false;
+    g_clear_pointer(&child->unready_why, g_free);
     child->failing = BROOD__CHILD_STATUS__FAILURE__NONE;
     g_clear_pointer(&child->failing_why, g_free);
     child_set_text(child, NULL);
@@ -158,7 +160,7 @@ bool child_is_checked(const struct child *child)
 {
     return child->assignment != NULL &&
            (child_checks_readiness(child) || child->assignment->spec->health != NULL ||
-            child->status->runner != NULL);
+            child->unready_why != NULL || child->status->runner != NULL);
 }
 
 bool child_awaits_reload(const struct child *child)
@@ -515,10 +517,17 @@ static void show_starting(struct child *child)
     set_reason(child, status->runner->missing_data);
 }
 
-/* A process that has announced its stop is still supervised as a running one. */
+/* A process that has announced its stop, or is marked unready, is still supervised as a running
+ * one. */
 static void show_running(struct child *child)
 {
     bool serves = !child->announced_stop;
+    if (serves && child->unready_why != NULL) {
+        show_state(child->status, BROOD__CHILD_STATE__STARTING);
+        show_failure(child, BROOD__CHILD_STATUS__FAILURE__HEALTH);
+        set_reason(child, child->unready_why);
+        return;
+    }
     show_state(child->status, serves ? BROOD__CHILD_STATE__RUNNING : BROOD__CHILD_STATE__STOPPING);
     child->status->ready = serves;
     set_reason(child, serves ? "" : "sent STOPPING=1");

@@ -43,6 +43,7 @@ struct child {
     uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
     Brood__ChildStatus__Failure failing; /* the check that its process has failed; NONE */
     char *failing_why;
+    char *unready_why; /* why its health check has marked it unready; recorded in `status` */
     Brood__ChildStatus__Failure failure; /* of the last end */
     char *why;                           /* description of the last exit; NULL: none */
     char *left; /* names of the processes that outlive the main one, or NULL */

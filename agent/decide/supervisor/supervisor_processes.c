@@ -168,6 +168,21 @@ static void step_stop_announced(struct supervisor *supervisor, struct child *chi
     supervisor_add_effect(supervisor, child, EFFECT_REPORT);
 }
 
+bool status_is_marked_unready(const Brood__ChildStatus *status)
+{
+    return status->state == BROOD__CHILD_STATE__STARTING &&
+           status->failure == BROOD__CHILD_STATUS__FAILURE__HEALTH;
+}
+
+static void step_health(struct supervisor *supervisor, struct child *child, const char *why)
+{
+    if (child->state != CHILD_RUNNING) return;
+    g_free(child->unready_why);
+    child->unready_why = why != NULL ? g_strconcat("no longer ready: ", why, NULL) : NULL;
+    child_show(child, supervisor->now_ms, supervisor->wall_ms);
+    supervisor_save_and_report(supervisor, child);
+}
+
 static void step_empty(struct supervisor *supervisor, struct child *child,
                        const struct supervisor_event *event)
 {
@@ -192,6 +207,7 @@ bool supervisor_step_process(struct supervisor *supervisor, const struct supervi
     case EVENT_READY: return step_ready(supervisor, child, event, error);
     case EVENT_UNHEALTHY: return step_unhealthy(supervisor, child, event, error);
     case EVENT_STOP_ANNOUNCED: step_stop_announced(supervisor, child); return true;
+    case EVENT_HEALTH: step_health(supervisor, child, event->text); return true;
     case EVENT_UNREADY:
         if (child_show_unready(child, event->text))
             supervisor_add_effect(supervisor, child, EFFECT_REPORT);
@@ -277,6 +293,8 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
     if (event->executed) note_started(child, event->pid, event->started_ms, started_at);
     limits_in_force_set(child->status, event->limits);
     /* The record says what the previous agent had found out by its checks. */
+    if (status_is_marked_unready(child->status))
+        child->unready_why = g_strdup(child->status->reason);
     bool ready = child_checks_readiness(child) || child->status->runner != NULL
                      ? child->status->ready
                      : event->started_ms + child_stable_ms(child) <= supervisor->now_ms;
@@ -288,7 +306,7 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
                          event->stopping ? LIFE_ADOPT_STOPPING : LIFE_ADOPT_STOP);
     } else if (event->executed && child->failing != BROOD__CHILD_STATUS__FAILURE__NONE) {
         supervisor_enter(supervisor, child, LIFE_ADOPT_UNHEALTHY);
-    } else if (event->executed && ready) {
+    } else if (event->executed && (ready || child->unready_why != NULL)) {
         supervisor_enter(supervisor, child, LIFE_ADOPT_RUNNING);
     } else {
         supervisor_enter(supervisor, child, LIFE_ADOPT_STARTING);

@@ -54,7 +54,8 @@ static char *describe_wait(const struct state *state, const struct child_record 
             others_move = is_on_its_way(replica);
             if (others_move) break;
         }
-    *is_stuck = !others_move && (child_is_unplaced(peer) || peer->state == CHILD_STATE(FAILED));
+    bool is_held = peer->node != NULL && node_is_gone(state_node(state, peer->node));
+    *is_stuck = !others_move && (child_is_unplaced(peer) || !child_wants_to_run(peer) || is_held);
     g_autofree char *condition = child_condition(peer);
     return g_strdup_printf("%s is waiting for %s to become ready (%s is %s)", child->name,
                            peer->name, peer->name, condition);
@@ -81,7 +82,7 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
         g_autofree char *wait = describe_wait(judgement->state, child, &is_stuck);
         judgement_note(judgement, "%s", wait);
         waits = true;
-        if (!is_stuck || node->drain_until_ms != 0)
+        if (!is_stuck || (node->drain_until_ms != 0 && !child_is_member(child)))
             judgement_find(judgement, OUTCOME(PENDING), 0, "%s", wait);
         else
             judgement_find(judgement, OUTCOME(BLOCKED), OUTCOME_GRACE_MS,

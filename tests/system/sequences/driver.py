@@ -109,6 +109,8 @@ class Driver:
             entry["count"] = 1
         if workload.unavailable_node:
             entry["placement"] = {"require": [f"node == {workload.unavailable_node}"]}
+        if workload.bound:
+            entry.setdefault("placement", {})["bind_to_data"] = True
         if workload.after:
             entry["after"] = {workload.after: "completed"}
         return entry
@@ -161,6 +163,14 @@ class Driver:
 
     def control(self, verb, name):
         return self.send([verb, name], "POST", f"services/{name}/{verb}?wait")
+
+    def restart_replica(self, name, force=False):
+        path = f"children/{name}/restart?wait" + "&force" * force
+        return self.send(["restart", name] + ["--force"] * force, "POST", path)
+
+    def await_release(self, label):
+        path = f"deployments/{self.deployments[label]}"
+        wait_until("it succeeds", lambda: self.get(path)["state"] == "succeeded", every=0.1)
 
     def scale(self, name, count):
         path = f"services/{name}/scale?wait"

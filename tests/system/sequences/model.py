@@ -20,6 +20,7 @@ class Workload(typing.NamedTuple):
     canary: int = 0
     unavailable_node: str | None = None  # it requires this node, and has a short deadline
     after: str | None = None  # the job that must complete first
+    bound: bool = False  # to its data
 
     @property
     def is_job(self):
@@ -39,6 +40,7 @@ class Model:
     drained: set = dataclasses.field(default_factory=set)  # names of nodes, including lost ones
     # Unfinished releases, which have reached one instance: the version, by the workload's name.
     trials: dict = dataclasses.field(default_factory=dict)
+    waiting: set = dataclasses.field(default_factory=set)  # workloads whose release cannot begin
     counter_version: str = "v0"  # of the on-demand service, which is not among the workloads
     serial: int = 0
 

@@ -293,6 +293,40 @@ def apply_an_export(model, rng):
     yield repeatable(call("apply_export"))
 
 
+# ---------------------------------------------------------------- bound services
+
+
+@operation
+def bound_service(model, rng):
+    earlier, name = model.workloads, model.unique("store")
+    count = rng.choice((None, 3, "per_node"))
+    yield deploy(model, earlier | {name: Workload(model.unique("v"), count, bound=True)})
+    yield from rng.choice((crash_of_a_node, crash_of_a_process, crash_of_all_servers))(model, rng)
+    yield deploy(model, model.changed(name, version=model.unique("v")))
+    yield deploy(model, earlier)
+
+
+@operation
+def release_while_a_member_is_missing(model, rng):
+    earlier, (node, other), label = model.workloads, rng.sample(NODES, 2), model.unique("release")
+    yield deploy(model, earlier | {"kv": Workload(model.unique("v"), "per_node", bound=True)})
+    model.drained.add(node)
+    yield Step(call("control_node", "drain", node), "unplaced", waits=False)
+    member = f"kv-{other}"
+    yield Step(call("restart_replica", member), "refused")
+    yield Step(call("restart_replica", member, force=True), restarts=[member])
+    workloads = model.changed("kv", version=model.unique("v"))
+    model.waiting.add("kv")
+    yield repeatable(call("apply", workloads, label=label, wait=False), "accepted")
+    yield from restart_the_counters(model, rng)  # meanwhile, a member could be stopped
+    model.drained.remove(node)
+    model.waiting.remove("kv")
+    model.workloads = workloads
+    yield Step(call("control_node", "undrain", node), "accepted", waits=False)
+    yield Step(call("await_release", label), None)
+    yield deploy(model, earlier)
+
+
 # ---------------------------------------------------------------- on-demand workers
 
 

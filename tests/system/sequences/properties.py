@@ -14,6 +14,7 @@ OUTCOMES = {
     "succeeded": (0, (200, 201)),
     "killed": (11, (200,)),
     "not_tried": (4, (409,)),
+    "unplaced": (5, (409,)),
     "rolled_back": (10, (409,)),
     "awaits_promotion": (12, (409,)),
 }
@@ -107,6 +108,14 @@ def no_name_runs_twice(seen):
         expect_equal(process, newest.get(process.name), f"the process that recorded '{event}'")
 
 
+def a_bound_instance_stays_on_its_node(seen):
+    for process in seen.journal.recorded("start"):
+        workload = seen.after.workloads.get(process.workload)
+        if workload and workload.bound:
+            home = seen.memory.setdefault(("home", process.name), process.node)
+            expect_equal(process.node, home, f"the node of {process}")
+
+
 def jobs_run_once_and_only_on_request(seen):
     runs = [(each.version, each.secret) for each in seen.journal.recorded("start") if each.is_job]
     expect_equal(sorted(runs), sorted(seen.step.runs), "the jobs that ran")
@@ -138,7 +147,7 @@ def a_refusal_stores_nothing(seen):
 def equal_entries_are_stored_alike(seen):
     """However an entry was written, and whether an apply or a rollback has led to it."""
     for name, workload in seen.after.workloads.items():
-        if name not in seen.after.trials:
+        if name not in seen.after.trials.keys() | seen.after.waiting:
             service = seen.driver.get(f"services/{name}")
             stored = service["spec"] | {"update": service["update"]}
             stored.pop("secrets", None)  # the processes report their values
@@ -170,6 +179,7 @@ INVARIANTS = [
     no_process_is_stopped_needlessly,
     the_budget_holds,
     no_name_runs_twice,
+    a_bound_instance_stays_on_its_node,
     jobs_run_once_and_only_on_request,
     a_job_ends_before_its_dependents_change,
     an_unfinished_release_reaches_one_instance,

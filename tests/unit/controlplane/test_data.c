@@ -418,7 +418,7 @@ START_TEST(a_replica_of_a_per_node_service_waits_on_a_reinstalled_node)
     round_at(0);
     must(report(state, "log-n1", CHILD(RUNNING), false));
     n1_dies();
-    ck_assert_ptr_null(state_child(state, "log-n1"));
+    ck_assert_ptr_null(state_child(state, "log-n1")->node);
     must(register_node("n1", "another id", "another boot"));
     round_at(0);
     ck_assert_ptr_null(state_child(state, "log-n1")->node);

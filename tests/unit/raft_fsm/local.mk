@@ -38,6 +38,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_start_elsewhere.c \
 	tests/unit/raft_fsm/test_supervisors.c \
 	tests/unit/raft_fsm/test_tokens.c \
+	tests/unit/raft_fsm/test_members.c \
 	tests/unit/raft_fsm/test_trials.c \
 	tests/unit/raft_fsm/test_wording.c
 tests_unit_raft_fsm_test_raft_fsm_LDADD = $(RAFT_FSM_LIBS) $(CHECK_LIBS) -lpthread

@@ -11,6 +11,7 @@ int main(void)
     srunner_add_suite(runner, suite_cluster());
     srunner_add_suite(runner, suite_tokens());
     srunner_add_suite(runner, suite_trials());
+    srunner_add_suite(runner, suite_members());
     srunner_add_suite(runner, suite_names());
     srunner_add_suite(runner, suite_handoff());
     srunner_add_suite(runner, suite_overlap());

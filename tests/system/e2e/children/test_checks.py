@@ -2,6 +2,7 @@
 TCP and commands."""
 
 import os
+import pathlib
 import shutil
 import signal
 import socket
@@ -658,3 +659,31 @@ def test_status_text_updates_are_rate_limited(cluster):
     grown = cluster.get("/v1/children/chatty").index - first
     took = time.monotonic() - began
     expect(0 <= grown <= 1 + took / 2, f"the revision grew by {grown} in {took:.1f} s")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_health_check_can_mark_a_child_unready_without_stopping_it(cluster):
+    sick = pathlib.Path(cluster.directory, "sick")
+    spec = {"name": "db", "command": ["sleep", "1000"]}
+    health = {"type": "exec", "command": ["test", "!", "-e", str(sick)], "timeout_ms": 60000}
+    health |= {"interval_ms": 100, "on_failure": "unready"}
+    cluster.put(dict(spec, health=health))
+    pid = cluster.child("db")["pid"]
+
+    def becomes(state, failure):
+        child = cluster.wait_state("db", state)
+        shown = child["pid"], child["ready"], child["failure"]
+        expect_equal(shown, (pid, failure is None, failure), "the child")
+
+    sick.touch()
+    becomes("starting", "health")
+    wait_until("it is a problem", lambda: "no longer ready" in cluster.run("status").stdout)
+    agent = cluster.kill("agent-n1")
+    wait_until("there is a new agent", lambda: cluster.pid("agent-n1") not in (None, agent))
+    assert_stays("it stays unready", lambda: not cluster.child("db")["ready"], 1)
+    sick.unlink()
+    becomes("running", None)
+    sick.touch()
+    becomes("starting", "health")
+    cluster.put(spec)
+    becomes("running", None)

@@ -208,6 +208,23 @@ START_TEST(the_watchdog_fails_on_a_missed_ping_or_a_trigger)
 }
 END_TEST
 
+START_TEST(a_watchdog_that_marks_unready_reports_only_changes)
+{
+    health.on_failure = BROOD__HEALTH__ON_FAILURE__UNREADY;
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 100, 3, 0);
+    expect_verdict(check_due(&check, 300), CHECK_MARKED);
+    ck_assert_uint_eq(check_deadline_ms(&check), NEVER);
+    expect_verdict(notified("WATCHDOG=trigger", 400), CHECK_WAIT);
+    expect_verdict(notified("WATCHDOG=1", 500), CHECK_RECOVERED);
+    expect_verdict(notified("WATCHDOG=1", 600), CHECK_WAIT);
+    expect_verdict(check_due(&check, 900), CHECK_MARKED);
+    health.on_failure = BROOD__HEALTH__ON_FAILURE__STOP;
+    watch_health(BROOD__HEALTH__TYPE__NOTIFY, 100, 3, 1000);
+    expect_verdict(check_due(&check, 1000), CHECK_RECOVERED);
+    expect_verdict(check_due(&check, 1300), CHECK_FAILED);
+}
+END_TEST
+
 START_TEST(a_stall_of_the_agent_does_not_fail_a_check)
 {
     watch_health(BROOD__HEALTH__TYPE__NOTIFY, 1000, 3, 0);
@@ -341,6 +358,7 @@ Suite *suite_check_policy(void)
     tcase_add_test(tests, a_threshold_of_one_fails_on_the_first_failed_probe);
     tcase_add_test(tests, health_checks_of_different_children_are_staggered);
     tcase_add_test(tests, the_watchdog_fails_on_a_missed_ping_or_a_trigger);
+    tcase_add_test(tests, a_watchdog_that_marks_unready_reports_only_changes);
     tcase_add_test(tests, a_stall_of_the_agent_does_not_fail_a_check);
     tcase_add_test(tests, a_restarted_agent_reads_queued_notifications_before_a_timeout);
     tcase_add_test(tests, a_stopping_notification_suspends_health_checks);

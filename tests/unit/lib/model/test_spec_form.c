@@ -177,6 +177,8 @@ static const struct decision {
     {"health.interval_ms", "'health':{'type':'notify'}",
      "'health':{'type':'notify','interval_ms':9000}", true},
     {"health.timeout_ms", "'health':{'port':80}", "'health':{'port':80,'timeout_ms':900}", false},
+    {"health.on_failure", "'health':{'port':80}", "'health':{'port':80,'on_failure':'unready'}",
+     false},
     {"health.start_period_ms", "'health':{'port':80}", "'health':{'port':80,'start_period_ms':9}",
      false},
     {"health.host", "'health':{'port':80}", "'health':{'port':80,'host':'x'}", false},
