@@ -1,47 +1,15 @@
 """examples/recipes/web-stack.yaml and dns.yaml as they are, on two machines with Debian's
 PostgreSQL, gunicorn and HAProxy."""
 
-import concurrent.futures
-import contextlib
-import os
 import pathlib
-import threading
 
 import pytest
 
-from tests.lib import harness
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.lib.programs import fetch
-from tests.system.partitions import machines
+from tests.system.partitions.recipes import RECIPES, Nodes, apply, brood, repeating
 
-RECIPES = harness.ROOT / "examples/recipes"
 POSTGRESQL = pathlib.Path("/usr/lib/postgresql")
-# $0 is the machine's own directory.
-BOOT = """mkdir -p "$0/lib" && echo nameserver 127.0.0.1 >"$0/resolv.conf" &&
-    mount --bind "$0/resolv.conf" /etc/resolv.conf && mount --bind "$0/lib" /var/lib &&
-    mount -t tmpfs none /dev/shm && exec "$@" """
-
-
-class Nodes(machines.Machines):
-    """Each node has its own /var/lib and name server."""
-
-    def new_agent(self, node):
-        os.chmod(self.directory, 0o755)
-        agent = super().new_agent(node)
-        disk = os.path.join(self.directory, f"disk-{node}")
-        agent.wrapper += ["unshare", "--mount", "--ipc", "sh", "-c", BOOT, disk]
-        return agent
-
-
-def brood(cluster, *arguments, exits=0):
-    done = cluster.run(*map(str, arguments), timeout=180)
-    expect_equal(done.returncode, exits, f"brood {arguments}: {done.stdout}{done.stderr}")
-    return done.stdout.strip()
-
-
-def apply(cluster, recipe, exits=0, **variables):
-    options = [f"--var={name}={value}" for name, value in variables.items()]
-    brood(cluster, "apply", "-f", RECIPES / recipe, *options, exits=exits)
 
 
 def release(cluster, addition, exits=0):
@@ -49,22 +17,6 @@ def release(cluster, addition, exits=0):
     program.write_text((RECIPES / "guestbook.py").read_text() + addition)
     version = max(path.parts[-3] for path in POSTGRESQL.glob("*/bin/initdb"))
     apply(cluster, "web-stack.yaml", exits, build=brood(cluster, "push", program), version=version)
-
-
-@contextlib.contextmanager
-def visitors(address, responses):
-    def visit():
-        while not done.wait(0.3):
-            responses.append(fetch(address, "POST", "/", timeout=30))
-
-    done = threading.Event()
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        result = pool.submit(visit)
-        try:
-            yield
-        finally:
-            done.set()
-        result.result()
 
 
 @pytest.mark.extended
@@ -85,7 +37,7 @@ def test_the_web_stack_loses_nothing_in_releases_a_drain_and_a_power_cut(cluster
         expect_equal(int(fetch(site, "GET", "/").text), len(responses), "the visits")
 
     wait_for_site()
-    with visitors(site, responses):
+    with repeating(lambda: responses.append(fetch(site, "POST", "/", timeout=30)), 0.3):
         release(cluster, '    execute("alter table visits add column if not exists name text")\n')
         release(cluster, '    execute("a migration that fails")\n', exits=10)
         brood(cluster, "drain", other)

@@ -168,9 +168,8 @@ class Driver:
         path = f"children/{name}/restart?wait" + "&force" * force
         return self.send(["restart", name] + ["--force"] * force, "POST", path)
 
-    def await_release(self, label):
-        path = f"deployments/{self.deployments[label]}"
-        wait_until("it succeeds", lambda: self.get(path)["state"] == "succeeded", every=0.1)
+    def await_release(self, name):
+        wait_until(f"{name} is released", lambda: self.get(f"services/{name}")["ran_well"])
 
     def scale(self, name, count):
         path = f"services/{name}/scale?wait"

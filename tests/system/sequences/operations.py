@@ -308,7 +308,7 @@ def bound_service(model, rng):
 
 @operation
 def release_while_a_member_is_missing(model, rng):
-    earlier, (node, other), label = model.workloads, rng.sample(NODES, 2), model.unique("release")
+    earlier, (node, other) = model.workloads, rng.sample(NODES, 2)
     yield deploy(model, earlier | {"kv": Workload(model.unique("v"), "per_node", bound=True)})
     model.drained.add(node)
     yield Step(call("control_node", "drain", node), "unplaced", waits=False)
@@ -317,13 +317,13 @@ def release_while_a_member_is_missing(model, rng):
     yield Step(call("restart_replica", member, force=True), restarts=[member])
     workloads = model.changed("kv", version=model.unique("v"))
     model.waiting.add("kv")
-    yield repeatable(call("apply", workloads, label=label, wait=False), "accepted")
+    yield repeatable(call("apply", workloads, wait=False), "accepted")
     yield from restart_the_counters(model, rng)  # meanwhile, a member could be stopped
     model.drained.remove(node)
     model.waiting.remove("kv")
     model.workloads = workloads
     yield Step(call("control_node", "undrain", node), "accepted", waits=False)
-    yield Step(call("await_release", label), None)
+    yield Step(call("await_release", "kv"), None)
     yield deploy(model, earlier)
 
 

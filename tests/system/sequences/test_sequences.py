@@ -14,6 +14,7 @@ import time
 import pytest
 
 from tests.lib.cluster import DevCluster
+from tests.lib.counters import SERVICE as COUNTERS
 from tests.lib.harness import DEADLINE_S, free_port, remark, wait_until
 from tests.system.sequences import operations, properties
 from tests.system.sequences.driver import Driver, Style
@@ -77,6 +78,8 @@ def run_sequence(options, directory, seed):
         journal, before, memory = Journal(place), Model(), {}
         driver = Driver(cluster, journal, counted=seed % 2 == 1)
         driver.counters.release(before.counter_version)
+        driver.counters.call_each()
+        wait_until("a rollback can return", lambda: driver.get(f"services/{COUNTERS}")["ran_well"])
         with open(os.path.join(place, "steps.log"), "w", 1, "utf-8") as log:
             for step, driver.style, fault, after in steps:
                 print(time.strftime("%T"), step.action, driver.style, fault or "", file=log)
