@@ -1,3 +1,4 @@
+#include "lib/base/message.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 
@@ -98,6 +99,18 @@ START_TEST(a_leave_delays_the_stop_within_its_limit)
 }
 END_TEST
 
+START_TEST(the_wait_for_dependents_leaves_time_for_the_stop)
+{
+    message_autofree Brood__Assignment *dns = assignment_of("dns", ++s->index);
+    MESSAGE_SET(dns, per_node, true);
+    step(s, &(struct supervisor_event){.kind = EVENT_WANT, .name = "dns", .assignment = dns});
+    started(s, "dns", 1), leave(s, 60000), at(s, 4000), timer(s), g_string_truncate(s->text, 0);
+    at(s, 55999), timer(s), expect_nothing(s);
+    ck_assert(supervisor_awaits_dependents(s->supervisor));
+    at(s, 56000), timer(s), expect(s, "stop dns SIGTERM 5000; report dns stopping");
+}
+END_TEST
+
 START_TEST(a_leave_announces_a_delay_that_had_begun)
 {
     want_down(s, WEB), g_string_truncate(s->text, 0);
@@ -130,6 +143,7 @@ Suite *suite_stop_delay(void)
                         G_N_ELEMENTS(deadlines));
     tcase_add_test(delay, a_deadline_counts_from_when_it_first_arrived);
     tcase_add_loop_test(delay, a_leave_delays_the_stop_within_its_limit, 0, 2);
+    tcase_add_test(delay, the_wait_for_dependents_leaves_time_for_the_stop);
     tcase_add_test(delay, a_leave_announces_a_delay_that_had_begun);
     tcase_add_test(delay, a_restarted_agent_waits_only_for_the_remaining_stop_delay);
     suite_add_tcase(suite, delay);
