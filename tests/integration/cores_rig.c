@@ -183,8 +183,12 @@ void rig_settle(struct rig *rig)
 {
     for (int round = 0; round < ROUNDS_MAX; round++) {
         bool any = hear_reports(rig) || decide(rig);
-        for (size_t i = 0; i < rig->node_count; i++)
+        for (size_t i = 0; i < rig->node_count; i++) {
             any = take_assignments(rig, &rig->nodes[i]) || any;
+            if (supervisor_deadline_ms(rig->nodes[i].agent) > rig->now_ms) continue;
+            step(rig, &rig->nodes[i], &(struct supervisor_event){.kind = EVENT_TIMER});
+            any = true;
+        }
         if (!any) return;
     }
     ck_abort_msg("it does not settle: %s", rig->log->str);
