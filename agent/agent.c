@@ -45,6 +45,13 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
     child->has_epoch = TRUE;
     child->epoch = view->epoch;
     child->has_unkillable = child->unkillable = view->unkillable;
+    if (view->disowned || view->conflict) return child;
+    MESSAGE_SET(child, spec_digest, view->assignment->spec_digest);
+    MESSAGE_SET(child, partition, spec_partition(view->spec));
+    child->has_bound = child->bound = spec_is_bound(view->spec);
+    child->has_stopping = child->stopping = view->assignment->want == BROOD__ASSIGNMENT__WANT__DOWN;
+    if (view->incarnation > view->status->good_ends + 1)
+        MESSAGE_SET(child, ends, view->incarnation - view->status->good_ends - 1);
     return child;
 }
 

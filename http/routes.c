@@ -20,6 +20,8 @@
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
 #define WAITS_STABLE(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT, "stable_ms"}
+/* A full node may list each child twice. Packed, that still fits a log entry. */
+#define REGISTRATION_BYTES (2 * (size_t)LIMIT_BODY_BYTES)
 #define DELIVERS .delivers = true, .body_max = LIMIT_MESSAGE_BYTES
 #define WATCHES(KIND) .interest = reading_interest, .waiter = WAITER_##KIND
 #define WATCHES_TOPIC(TOPIC) WATCHES(EVENTS), .topics = 1u << BROOD__EVENT__TOPIC__##TOPIC
@@ -222,7 +224,7 @@ const struct route routes[] = {
     ROUTE_AT(HERE, GET, "/v1/routes", KNOWN, NONE, routes_list),
 
     ROUTE(POST, "/v1/agents/{name}/join", JOIN, NONE, agents_join),
-    ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, agents_register),
+    ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, agents_register, .body_max = REGISTRATION_BYTES),
     ROUTE(POST, "/v1/agents/{name}/lease", AGENT, NONE, agents_lease),
     ROUTE_AT(HERE, GET, "/v1/agents/{name}/assignments", AGENT, NONE, agents_assignments,
              WATCHES(ASSIGNMENTS)),

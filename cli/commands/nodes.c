@@ -245,6 +245,54 @@ const struct command nodes_confirm_dead_command = {
     .run = run_nodes_confirm_dead,
 };
 
+/* ------------------------------------------------------------------ after a recovery */
+
+static int patch_cluster(struct api *api, const Brood__ClusterPatch *patch, const char *subject,
+                         const char *outcome)
+{
+    g_auto(api_response) response = {0};
+    g_autofree char *body = json_encode_text(&patch->base, NULL);
+    const struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
+    if (!api_send(api, &request, &response)) return api_fail(&response);
+    return show_outcome(subject, response.body, outcome);
+}
+
+static int run_nodes_confirm_list(const struct invocation *call)
+{
+    Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
+    MESSAGE_SET(&patch, confirm_nodes, true);
+    return patch_cluster(call->api, &patch, "list of nodes", "confirmed");
+}
+
+const struct command nodes_confirm_list_command = {
+    .name = "nodes confirm-list",
+    .summary = "Confirm that a recovered cluster knows all nodes",
+    .usage = "[OPTION...]",
+    .description =
+        "Lets a restored or recovered cluster start the children that it has not found\n"
+        "running. Check first that every node is either listed by 'brood nodes' or off:\n"
+        "if you are wrong, a child may run on two nodes at the same time.",
+    .run = run_nodes_confirm_list,
+};
+
+static int run_nodes_stop_stray(const struct invocation *call)
+{
+    Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
+    patch.stop_stray = (char *)call->arguments[0];
+    return patch_cluster(call->api, &patch, patch.stop_stray, "stop requested");
+}
+
+const struct command nodes_stop_stray_command = {
+    .name = "nodes stop-stray",
+    .summary = "Stop a process that a recovered cluster does not know",
+    .usage = "NAME [OPTION...]",
+    .description = "Requests the stop of a child that was created after the backup from which the\n"
+                   "cluster was recovered, and does not wait for it. 'brood status' lists such\n"
+                   "processes. To keep one, apply its manifest instead.",
+    .arguments = {1, 1},
+    .run = run_nodes_stop_stray,
+};
+
 /* ------------------------------------------------------------------ set */
 
 static const struct cli_option set_options[] = {

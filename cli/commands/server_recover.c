@@ -82,13 +82,13 @@ static int recover(const struct raft_files *found)
     if (!raft_node_recover(options.data_dir, options.raft, http, &error))
         return command_fail(EXIT_FAILED, "%s", error->message);
     printf("\nThis server is now the only member of its cluster. Agents will register again.\n"
-           "Running children keep running if this server's state includes them. Other\n"
-           "children are placed on nodes after one lease period.\n"
+           "Running children keep running.\n"
            "Start the server %s.\n"
            "Start other servers with empty directories, new ids, and --join to this server.\n"
            "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
            "Reconnect or turn off any node that joined after this state was saved.\n"
+           "Then apply your manifests with --no-wait, and run 'brood nodes confirm-list'.\n"
            "A revoked token or node is valid again if this server missed the revocation.\n"
            "List the tokens with 'brood token', repeat any missing revocations, and then\n"
            "run 'brood token confirm'.\n",

@@ -341,7 +341,8 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
                "Start other servers with empty directories, new ids, and --join %s\n"
                "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
                "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
-               "Reconnect or turn off any node that joined after this state was saved.\n",
+               "Reconnect or turn off any node that joined after this state was saved.\n"
+               "Then apply your manifests with --no-wait, and run 'brood nodes confirm-list'.\n",
                options.id, description->revision, description->children, options.id,
                options.data_dir, options.http, options.raft, tls, key, options.http);
         if (description->n_secrets_keys > 0)

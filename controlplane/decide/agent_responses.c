@@ -4,6 +4,7 @@
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -18,11 +19,13 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->revision = state_revision(state);
     collected->after = index;
     collected->children = state_assigned(state, name, index);
+    collected->strays = state_strays(state, NULL, name);
 }
 
 void agent_assignments_clear(struct agent_assignments *collected)
 {
     g_clear_pointer(&collected->children, g_ptr_array_unref);
+    g_clear_pointer(&collected->strays, g_ptr_array_unref);
 }
 
 static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
@@ -46,6 +49,36 @@ static void add_order(Brood__Assignment *assignment, const struct child_record *
     MESSAGE_SET(assignment, ordered, true);
     MESSAGE_SET(assignment, order_index, child_order_index(child));
     MESSAGE_SET(assignment, order_place, child->place);
+}
+
+static void omit_spec(Brood__Assignment *assignment, const char *name)
+{
+    message_free(assignment->spec);
+    assignment->spec = message_new(&brood__child_spec__descriptor);
+    assignment->spec->name = g_strdup(name);
+    MESSAGE_SET(assignment, keeps_spec, true);
+}
+
+static Brood__Assignment *assignment_of_stray(const Brood__Stray *stray)
+{
+    Brood__Assignment *assignment = message_new(&brood__assignment__descriptor);
+    omit_spec(assignment, stray->name);
+    MESSAGE_SET(assignment, epoch, stray->epoch);
+    MESSAGE_SET(assignment, index, stray->index);
+    MESSAGE_SET(assignment, want,
+                stray->fate == FATE(KEEP) ? BROOD__ASSIGNMENT__WANT__UP
+                                          : BROOD__ASSIGNMENT__WANT__DOWN);
+    return assignment;
+}
+
+static void add_recovery(Brood__Assignment *assignment, const struct child_record *child)
+{
+    if (child_runs_lost_spec(child)) omit_spec(assignment, child->name);
+    else MESSAGE_SET(assignment, spec_digest, spec_digest(child_assigned_spec(child)));
+    if (child->rare->recovery == NULL || !child->rare->recovery->adopted) return;
+    MESSAGE_SET(assignment, adopted, true);
+    /* A node that really runs this epoch has them, and no other may get them by claiming it. */
+    secrets_drop_values(assignment->spec);
 }
 
 static Brood__Assignment *assignment_of(const struct child_record *child, bool node_empties)
@@ -93,22 +126,27 @@ static Brood__Assignment *assignment_of(const struct child_record *child, bool n
     assignment->signal_index = child->rare->signal_index;
     if (child->rare->reload_index != 0)
         MESSAGE_SET(assignment, reload_index, child->rare->reload_index);
+    add_recovery(assignment, child);
     return assignment;
 }
 
 Brood__Assignments *agent_assignments_response(const struct agent_assignments *collected)
 {
-    guint count = collected->children->len;
+    g_autoptr(GPtrArray) all = g_ptr_array_new();
+    for (guint i = 0; i < collected->children->len; i++)
+        g_ptr_array_add(all, assignment_of(collected->children->pdata[i], collected->empties));
+    for (guint i = 0; i < collected->strays->len; i++) {
+        const Brood__Stray *stray = collected->strays->pdata[i];
+        if (stray->fate != FATE(KILL) && stray->index > collected->after)
+            g_ptr_array_add(all, assignment_of_stray(stray));
+    }
     Brood__Assignments *response = message_new(&brood__assignments__descriptor);
     /* The response is complete up to our revision, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. */
     MESSAGE_SET(response, index,
-                collected->after > 0 && count == 0 ? collected->after : collected->revision);
+                collected->after > 0 && all->len == 0 ? collected->after : collected->revision);
     MESSAGE_SET(response, session, collected->session);
-    response->assignments = g_new0(Brood__Assignment *, count + 1);
-    response->n_assignments = count;
-    for (guint i = 0; i < count; i++)
-        response->assignments[i] = assignment_of(collected->children->pdata[i], collected->empties);
+    response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
     return response;
 }
 

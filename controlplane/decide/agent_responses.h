@@ -11,6 +11,7 @@ struct agent_assignments {
     bool empties; /* it is draining or leaving */
     uint64_t session, revision, after;
     GPtrArray *children; /* struct child_record * */
+    GPtrArray *strays;   /* Brood__Stray * */
 };
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *node, uint64_t index);

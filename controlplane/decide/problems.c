@@ -3,6 +3,7 @@
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
+#include "lib/model/auth/token_rules.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/access.h"
@@ -22,7 +23,7 @@
 #define REPEAT_WINDOW_MS (15 * 60 * UINT64_C(1000))
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
-enum phase { NODES, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
+enum phase { NODES, STRAYS, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
 
 struct problem_search {
     const Brood__Token *token;
@@ -132,6 +133,25 @@ static bool judge_node(const struct node_record *node, struct problem_search *se
                                           node->name, NULL);
     }
     return may_continue(search, node->name, 1);
+}
+
+/* A stray belongs to no known supervisor, so only a token that may read everything sees it. */
+static void judge_strays(struct problem_search *search)
+{
+    if (search->token != NULL && !token_allows_all(search->token, READ)) return;
+    g_autoptr(GPtrArray) strays = state_strays(search->state, NULL, NULL);
+    for (guint i = 0; i < strays->len; i++) {
+        const Brood__Stray *stray = strays->pdata[i];
+        Brood__ClusterProblem *problem =
+            stray->fate == FATE(KEEP) ? add(search, "stray_process", "node", stray->node) : NULL;
+        if (problem == NULL) continue;
+        g_free(problem->id);
+        problem->id = g_strconcat("node/", stray->node, "/stray_process/", stray->name, NULL);
+        problem->detail =
+            g_strdup_printf("runs '%s', which is missing from the recovered state", stray->name);
+        problem->advice =
+            g_strconcat("apply its manifest, or run: brood nodes stop-stray ", stray->name, NULL);
+    }
 }
 
 /* A pause is intended if an operator has requested it, or if canaries await their promotion. */
@@ -355,6 +375,17 @@ static void judge_scheduled_job(struct problem_search *search, const struct chil
                                       child->name, run->number, child->name);
 }
 
+static void add_lost_spec(struct problem_search *search, const struct child_record *child)
+{
+    Brood__ClusterProblem *problem = add(search, "spec_differs", "child", child->name);
+    if (problem == NULL) return;
+    qualify_id(problem);
+    problem->detail = g_strdup_printf(
+        "runs on '%s' with a spec that differs from the recovered one", child->node);
+    problem->advice =
+        g_strdup("apply its current manifest; the process keeps running if it matches");
+}
+
 /* The node whose silence or loss keeps the child from running, if there is one. */
 static const char *missing_node_of(const struct child_record *child)
 {
@@ -379,6 +410,7 @@ static bool judge_child(const struct child_record *child, struct problem_search 
     }
     if (cause != NULL) add_child_name(cause, child->name);
     if (code != NULL) add_child(search, child, code);
+    if (child_runs_lost_spec(child) && child_is_in_doubt(child)) add_lost_spec(search, child);
     if (child->spec->scheduled) judge_scheduled_job(search, child);
     return may_continue(search, child->name, 1);
 }
@@ -412,6 +444,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             EACH_NODE (node, state, after)
                 if (!judge_node(node, search)) break;
             break;
+        case STRAYS: judge_strays(search); break;
         case DEPLOYMENTS:
             EACH_ACTIVE_DEPLOYMENT (deployment, state)
                 judge_deployment(deployment, search);

@@ -4,6 +4,7 @@
 #include "controlplane/decide/spread.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/waiting_moves.h"
@@ -61,7 +62,7 @@ static void count_moving(const struct child_record *child, struct search *search
 
 bool rebalance_may_move(const struct child_record *child)
 {
-    return child->node != NULL && !rebalance_is_leaving(child) &&
+    return child->node != NULL && !rebalance_is_leaving(child) && !child_runs_lost_spec(child) &&
            child->rare->pinned_node == NULL && !child->spec->bound && !child->rare->surge &&
            child->spec->follows == NULL && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            child->state == BROOD__CHILD_STATE__RUNNING &&

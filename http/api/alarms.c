@@ -65,6 +65,8 @@ static const struct {
      "bring the nodes back, or check that they are powered off before you confirm them dead"},
     {"era_unsettled",
      "bring the nodes back, or check that they are powered off before you confirm them dead"},
+    {"nodes_unconfirmed", "reconnect or turn off each node that 'brood nodes' does not list, then "
+                          "run 'brood nodes confirm-list'"},
     {"nodes_set_aside", "run 'brood nodes', then check the agent's log on each such node"},
     {"foreign_agents",
      "if this cluster was created by mistake, mount the servers' data directories and restart "
@@ -300,13 +302,19 @@ static void of_unconfirmed_leases(const struct alarms *alarms, const struct stat
 
 static void of_awaited_nodes(const struct alarms *alarms, const struct state *state)
 {
+    if (state_knows_all_nodes(state)) return;
     struct node_list awaited = {0};
     EACH_NODE (node, state, NULL)
         if (state_node_is_awaited(state, node)) node_list_add(&awaited, node);
-    if (awaited.count == 0) return;
+    if (awaited.count == 0) {
+        raise_alarm(alarms, "nodes_unconfirmed",
+                    "children that were not found running are not started, because they may be on "
+                    "a node that the recovered cluster does not know");
+        return;
+    }
     g_autofree char *nodes = node_list_text(&awaited);
     raise_alarm(alarms, "era_unsettled",
-                "children with the partition policy auto or hold are not started or moved, because "
+                "children that were not found running are not started, because "
                 "they may be running on a node that has not reconnected since the recovery: %s. "
                 "For each node, " ADVICE_CONFIRM_DEAD,
                 nodes, "NODE");

@@ -461,15 +461,14 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
 
 /* --------------------------------------------------------------- placements */
 
-void child_assign(struct state *state, const struct child_record *child,
-                  const Brood__Assign__Item *item)
+void child_begin_assignment(struct state *state, struct child_record *next, const char *node,
+                            uint64_t epoch)
 {
-    struct child_record *next = child_copy(child);
-    next->restarts = child_restarts(child);
-    if (child->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
-    shared_string_set(&next->node, item->node);
+    next->restarts = child_restarts(next);
+    if (next->failure != BROOD__CHILD_STATUS__FAILURE__NONE) next->restarts += 1;
+    shared_string_set(&next->node, node);
     next->no_node_fits = false;
-    next->epoch = state->revision;
+    next->epoch = epoch;
     next->wanted_index = state->revision;
     next->assigned_generation = next->generation;
     next->memory_bytes = next->spec->memory_bytes;
@@ -482,9 +481,8 @@ void child_assign(struct state *state, const struct child_record *child,
     next->rare->restart_at_ms = 0;
     string_set(&next->rare->move_to, NULL);
     string_set(&next->rare->avoid_node, NULL);
-    child_end_overlap(next, item->node); /* its agent kills the older process first */
+    child_end_overlap(next, node); /* its agent kills the older process first */
     child_transition(next, ON_PLACED);
     child_settle(state, next);
     data_follow_assignment(state, next);
-    child_store(state, next, "assigned");
 }

@@ -4,10 +4,9 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Begins a new epoch of the stored child on item->node. The caller has checked that the node fits.
- */
-void child_assign(struct state *state, const struct child_record *child,
-                  const Brood__Assign__Item *item);
+/* Assigns `next`, a record that is being edited and waits for a node, to `node` in that epoch. */
+void child_begin_assignment(struct state *state, struct child_record *next, const char *node,
+                            uint64_t epoch);
 /* Applies what the agent of `node` reports about one child. Returns false if the status is outdated
  * or contains nothing new. */
 bool child_apply_status(struct state *state, const char *node, const Brood__ChildStatus *status);

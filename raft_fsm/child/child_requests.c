@@ -113,6 +113,14 @@ static bool check_reload(const struct state *state, const struct child_record *c
                      json_enum_name(&brood__child_state__descriptor, (int)child->state));
 }
 
+/* Whether the request asks for a new process with the stored spec. */
+static bool starts_process(const struct child_record *child, Brood__ChildRequest__Kind kind)
+{
+    return kind == BROOD__CHILD_REQUEST__KIND__RESTART ||
+           (child->node == NULL && (kind == BROOD__CHILD_REQUEST__KIND__START ||
+                                    kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
+}
+
 bool child_request_check(const struct state *state, const struct child_record *child,
                          const Brood__ChildRequest *command, struct fault *fault)
 {
@@ -123,6 +131,10 @@ bool child_request_check(const struct state *state, const struct child_record *c
     if (child_is_asleep(child) && command->kind != BROOD__CHILD_REQUEST__KIND__STOP)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the worker '%s' is asleep; a request for its key wakes it", child->name);
+    if (child_risks_downgrade(child) && child->rare->recovery->differs &&
+        starts_process(child, command->kind))
+        return fault_set(fault, FAULT_CONFLICT, "", "cannot start '%s': " REASON_DOWNGRADE,
+                         child->name);
     if (!check_schedule_request(child, command->kind, fault)) return false;
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__MOVE: return check_move(state, child, command, fault);
@@ -250,6 +262,11 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         event = old->rare->failed_run != 0 ? "dismiss" : NULL;
         break;
     default: break;
+    }
+    if (child_risks_downgrade(old) && !old->rare->recovery->differs &&
+        starts_process(old, command->kind)) {
+        next->rare->recovery->unconfirmed = false;
+        if (event == NULL) event = "start";
     }
     if (command->discard_state) {
         handoff_discard(state, next);

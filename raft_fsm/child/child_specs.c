@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
 #include "lib/model/spec/spec_diff.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -151,6 +152,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     child_store(state, next, "created");
     if (next->ordered && next->state == BROOD__CHILD_STATE__PENDING)
         sibling_restart_admit(state, next);
+    adoption_claim_strays(state, name);
 }
 
 /* A spec that is written directly is assumed to be good, unless it replaces a deployed daemon,
@@ -225,10 +227,13 @@ void child_update(struct state *state, const struct child_record *old,
     struct arena arena;
     arena_begin(&arena);
     const Brood__ChildSpec *stored = child_unpack_spec(old, old->spec, &arena.allocator);
-    const Brood__ChildSpec *before = stored;
+    /* The stored spec says nothing about a process with a lost one: adoption_confirm decides. */
+    bool keeps_process = child_lost_spec_is(old, spec) ||
+                         (child_runs_lost_spec(old) && !child_is_left_to_finish(old));
+    const Brood__ChildSpec *before = keeps_process ? message : stored;
     Brood__PlanStep step = BROOD__PLAN_STEP__INIT;
-    plan_update(state, old, stored, message, &step);
-    if (old->prefetch != NULL)
+    plan_update(state, old, before, message, &step);
+    if (old->prefetch != NULL && !keeps_process)
         before = child_unpack_spec(old, child_assigned_spec(old), &arena.allocator);
     struct child_record *next = child_copy(old);
     bool restarts = spec_needs_restart(before, message);

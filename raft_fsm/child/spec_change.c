@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/misplaced.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/placement_warnings.h"
@@ -288,6 +289,17 @@ static Brood__PlanStep *plan_put(struct puts *puts, struct put *put)
     return step;
 }
 
+/* After a recovery, the effect depends on the spec that runs, not on the one that is stored. */
+static void plan_confirmation(const struct put *put, Brood__PlanStep *step)
+{
+    if (put->old == NULL || put->old->removing || !child_is_in_doubt(put->old)) return;
+    string_set(&step->action, "update");
+    if (!child_runs_lost_spec(put->old)) return;
+    struct spec *spec = spec_new(put->spec);
+    step->restarts = !child_lost_spec_is(put->old, spec);
+    spec_unref(spec);
+}
+
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,
                GPtrArray *plan)
 {
@@ -296,8 +308,11 @@ void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t
         const struct child_record *old = state_child(state, specs[i]->name);
         puts.items[i] = (struct put){old, specs[i], old != NULL ? old->node : NULL};
     }
-    for (size_t i = 0; i < count; i++)
-        g_ptr_array_add(plan, plan_put(&puts, &puts.items[i]));
+    for (size_t i = 0; i < count; i++) {
+        Brood__PlanStep *step = plan_put(&puts, &puts.items[i]);
+        plan_confirmation(&puts.items[i], step);
+        g_ptr_array_add(plan, step);
+    }
     puts_clear(&puts);
     g_free(puts.items);
 }

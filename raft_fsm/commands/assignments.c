@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/data_marks.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
@@ -128,7 +129,10 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
         if (item->node != NULL) {
             if (!may_assign(state, child, item) || !state_may_place(state, child, NULL, 0))
                 continue;
-            child_assign(state, child, item);
+            struct child_record *next = child_copy(child);
+            adoption_end(state, next);
+            child_begin_assignment(state, next, item->node, state->revision);
+            child_store(state, next, "assigned");
             result->changed = true;
         } else if (g_strcmp0(child->reason, item->reason) != 0 ||
                    child->state != BROOD__CHILD_STATE__PENDING) {

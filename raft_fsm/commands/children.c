@@ -3,6 +3,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/budget.h"
 #include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/child/child_specs.h"
@@ -143,6 +144,7 @@ static void child_put_spec(struct state *state, const Brood__ChildSpec *message,
     if (result->created) child_create(state, message->name, spec, &(struct child_origin){0});
     else if (result->changed) child_update(state, old, message, spec);
     else spec_unref(spec);
+    if (adoption_confirm(state, state_child(state, message->name))) result->changed = true;
 }
 
 /* Starts a child that has ended or was stopped, unless its new spec has done so. */

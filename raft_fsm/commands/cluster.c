@@ -177,6 +177,9 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
                        struct apply_result *result)
 {
     if (!lease_settings_check(state, command, &result->fault)) return false;
+    if (command->stop_stray != NULL && state_stray(state, command->stop_stray) == NULL)
+        return fault_set(&result->fault, FAULT_CONFLICT, "/stop_stray",
+                         "there is no stray process named '%.64s'", command->stop_stray);
     if (!command->has_format || command->format == state->format) return true;
     if (command->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
@@ -205,6 +208,7 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "format", -1, -1, NULL);
     }
     lease_settings_apply(state, command);
+    era_apply_requests(state, command);
     if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
         string_set(&state->cluster_id, command->cluster_id);
     if (command->has_rebalance && command->rebalance != state->rebalance) {

@@ -2,6 +2,8 @@
  * era.h. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -58,10 +60,9 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
     state->era.number += 1;
     state->era.index = result->revision = state->revision;
     state->era.settling = true;
-    state->era.tokens_confirmed = false;
+    state->era.tokens_confirmed = state->era.nodes_confirmed = false;
     /* Idempotency keys used after the copy are unknown. */
     state->forgotten_revision = state->revision;
-    g_tree_remove_all(state->strays);
     lease_terms_forget_deaths(state);
     note_era(state, "era_begun", "the state was recovered from an older copy");
     if (command->server != NULL) keep_only_server(state, command->server);
@@ -72,6 +73,7 @@ void apply_begin_era(struct state *state, const Brood__BeginEra *command,
         await_node(state, g_ptr_array_index(nodes, i));
     deployments_pause_all(state);
     schedules_begin_era(state);
+    adoption_begin_era(state);
     result->changed = true;
 }
 
@@ -125,7 +127,7 @@ static void release_missing(struct state *state, const struct child_record *chil
 }
 
 void era_reconcile_children(struct state *state, const char *node,
-                            const Brood__AgentRegistration *registration)
+                            const Brood__AgentRegistration *registration, bool rebooted)
 {
     const Brood__AgentPast *past = registration->past;
     g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
@@ -133,7 +135,14 @@ void era_reconcile_children(struct state *state, const char *node,
         by_name(past != NULL ? past->idle : NULL, past != NULL ? past->n_idle : 0);
     g_autoptr(GPtrArray) assigned = state_assigned(state, node, 0);
     for (guint i = 0; i < assigned->len; i++) {
-        const struct child_record *child = g_ptr_array_index(assigned, i);
+        /* Look it up again: a release can begin a restart that changes the siblings. */
+        const struct child_record *listed = assigned->pdata[i];
+        const struct child_record *child = state_child(state, listed->name);
+        if (child == NULL || child->node == NULL) continue;
+        if (rebooted && !child_is_found(child)) {
+            child_release(state, child, RELEASE_NODE_GONE, NULL);
+            continue;
+        }
         /* Keep a child that runs, or whose end is still to be reported. One in back-off may have
          * been started elsewhere since. */
         if (has(known, child->name, child->epoch) != has(idle, child->name, child->epoch))
@@ -152,25 +161,76 @@ static void rebind_to_stray(struct state *state, const char *node, const Brood__
     state_note_child(state, next, "rebound", reason);
 }
 
-void era_record_strays(struct state *state, const char *node,
-                       const Brood__AgentRegistration *registration,
-                       const Brood__AgentRegistered *response, bool may_add)
+/* Forgets the node's strays that have ended, and offers the others to children that were created
+ * while the node was away. */
+static void review_strays(struct state *state, const char *node, GHashTable *known,
+                          GHashTable *idle)
 {
-    if (state->era.number == 1) return;
-    const Brood__AgentPast *past = registration->past; /* without it, kills are not reported */
-    g_autoptr(GHashTable) idle = past != NULL ? by_name(past->idle, past->n_idle) : NULL;
-    g_autoptr(GPtrArray) strays = g_ptr_array_new();
-    for (size_t i = 0; past != NULL && i < response->n_kill; i++) {
-        Brood__LiveChild *live = response->kill[i];
-        if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
-        const struct stray stray = {.name = live->name, .node = (char *)node, .epoch = live->epoch};
-        if (may_add || g_tree_lookup(state->strays, &stray) != NULL) g_ptr_array_add(strays, live);
-    }
-    state_end_strays(state, node);
+    g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
     for (guint i = 0; i < strays->len; i++) {
-        const Brood__LiveChild *live = strays->pdata[i];
-        state_add_stray(state, live->name, node, live->epoch);
+        const Brood__Stray *stray = strays->pdata[i];
+        if (!has(known, stray->name, stray->epoch) || has(idle, stray->name, stray->epoch) ||
+            (stray->fate == FATE(KEEP) &&
+             adoption_claim(state, node, g_hash_table_lookup(known, stray->name))))
+            g_tree_remove(state->strays, stray);
+    }
+}
+
+void era_adopt_processes(struct state *state, const char *node,
+                         const Brood__AgentRegistration *registration, bool is_first)
+{
+    const Brood__AgentPast *past = registration->past;
+    if (state->era.number == 1) return;
+    g_autoptr(GHashTable) known = by_name(registration->children, registration->n_children);
+    g_autoptr(GHashTable) idle =
+        past != NULL ? by_name(past->idle, past->n_idle) : by_name(NULL, 0);
+    review_strays(state, node, known, idle);
+    if (!is_first || past == NULL) return;
+    for (size_t i = 0; i < past->n_idle; i++) {
+        if (past->idle[i]->name == NULL) continue;
+        if (past->idle[i]->bound) rebind_to_stray(state, node, past->idle[i]);
+        adoption_note_idle(state, past->idle[i]);
+    }
+    for (size_t i = 0; i < registration->n_children; i++) {
+        const Brood__LiveChild *live = registration->children[i];
+        if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest ||
+            has(idle, live->name, live->epoch) ||
+            state_stray_fate(state, node, live) == FATE(STOP) || adoption_claim(state, node, live))
+            continue;
+        const struct child_record *child = state_child(state, live->name);
+        if (child != NULL && (child->epoch >= live->epoch || child_is_found(child))) continue;
+        state_put_stray(state, node, live, FATE(KEEP));
         rebind_to_stray(state, node, live);
+    }
+}
+
+void era_record_kills(struct state *state, const char *node,
+                      const Brood__AgentRegistration *registration,
+                      const Brood__AgentRegistered *response)
+{
+    const Brood__AgentPast *past = registration->past; /* without it, kills are not reported */
+    if (state->era.number == 1 || past == NULL) return;
+    g_autoptr(GHashTable) idle = by_name(past->idle, past->n_idle);
+    for (size_t i = 0; i < response->n_kill; i++) {
+        const Brood__LiveChild *live = response->kill[i];
+        if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
+        state_put_stray(state, node, live, FATE(KILL));
+        rebind_to_stray(state, node, live);
+    }
+}
+
+void era_apply_requests(struct state *state, const Brood__PutCluster *command)
+{
+    if (command->confirm_nodes && state->era.number > 1 && !state->era.nodes_confirmed) {
+        state->era.nodes_confirmed = true;
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "confirm_nodes", -1, -1,
+                        NULL);
+    }
+    if (command->stop_stray == NULL) return;
+    g_autoptr(GPtrArray) strays = state_strays(state, command->stop_stray, NULL);
+    for (guint i = 0; i < strays->len; i++) {
+        const Brood__Stray *stray = strays->pdata[i];
+        if (stray->fate == FATE(KEEP)) state_put_stray(state, stray->node, stray->live, FATE(STOP));
     }
 }
 

@@ -35,15 +35,20 @@ bool check_targets(const struct state *state, Brood__ChildSpec *const *specs, si
 /* ---- era.c: see era.h */
 /* Raises the revision if an agent has seen a later one than the recovery estimated. */
 void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration);
+/* Updates the strays of a registering node. At its first registration in this era, also adopts its
+ * processes, or keeps them as strays. */
+void era_adopt_processes(struct state *state, const char *node,
+                         const Brood__AgentRegistration *registration, bool is_first);
 /* Handles a node's first registration in this era: releases the children that are assigned to the
  * node but do not run there. */
 void era_reconcile_children(struct state *state, const char *node,
-                            const Brood__AgentRegistration *registration);
-/* Records the processes that the node must kill before their children may start anywhere. Without
- * `may_add`, keeps only those that are already strays. */
-void era_record_strays(struct state *state, const char *node,
-                       const Brood__AgentRegistration *registration,
-                       const Brood__AgentRegistered *response, bool may_add);
+                            const Brood__AgentRegistration *registration, bool rebooted);
+/* Records the processes that the node must kill before their children may start anywhere. */
+void era_record_kills(struct state *state, const char *node,
+                      const Brood__AgentRegistration *registration,
+                      const Brood__AgentRegistered *response);
+/* Applies `confirm_nodes` and `stop_stray`. */
+void era_apply_requests(struct state *state, const Brood__PutCluster *command);
 
 /* ---- tokens.c */
 /* Called when the node is removed. The record of an earlier revocation is kept. */

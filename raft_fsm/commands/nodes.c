@@ -130,7 +130,9 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
         Brood__LiveChild *live = message_new(&brood__live_child__descriptor);
         live->name = g_strdup(registration->children[i]->name);
         MESSAGE_SET(live, epoch, registration->children[i]->epoch);
-        if (is_adopted(state, command->name, live)) response->adopt[response->n_adopt++] = live;
+        if (is_adopted(state, command->name, live) ||
+            state_stray_fate(state, command->name, live) != FATE(KILL))
+            response->adopt[response->n_adopt++] = live;
         else if (overlap_conflicts(state, command->name, live))
             response->conflict[response->n_conflict++] = live;
         else response->kill[response->n_kill++] = live;
@@ -223,6 +225,14 @@ static void note_dead_children(struct state *state, const char *node,
     }
 }
 
+/* Whether the agent may have taken over the node's name in the history that a recovery lost. */
+static bool was_reinstalled_unseen(const struct state *state, const struct node_record *old,
+                                   const Brood__RegisterNode *command)
+{
+    return !state_knows_all_nodes(state) &&
+           g_strcmp0(old->registration->id, command->registration->id) != 0;
+}
+
 void apply_register_node(struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
@@ -232,7 +242,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     /* A node may have been compromised since it joined. So it may choose its labels only once, and
      * its report of the lost history is trusted only once after each recovery. */
     bool distrusted = old != NULL && caller_has_credentials(state);
-    bool trusts_past = !distrusted || awaited;
+    bool is_first = old == NULL || awaited || was_reinstalled_unseen(state, old, command);
+    bool trusts_past = !distrusted || is_first;
     if (trusts_past) {
         era_raise_revision(state, command->registration);
         lease_terms_adopt(state, command->registration);
@@ -265,8 +276,9 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         g_ptr_array_set_size(state_node_slot(state, command->name)->penalties, 0);
         if (!flapping) rebalance_on_join(state);
     }
-    if (rebooted) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
-    else if (awaited) era_reconcile_children(state, command->name, command->registration);
+    if (rebooted && !awaited) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
+    era_adopt_processes(state, command->name, command->registration, is_first);
+    if (awaited) era_reconcile_children(state, command->name, command->registration, rebooted);
     note_dead_children(state, command->name, command->registration);
     overlaps_end(state, command->name, command->registration->children,
                  rebooted ? 0 : command->registration->n_children);
@@ -274,10 +286,26 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (downgraded) stop_newer_children(state, command->name);
     result->node = node_ref(state_node(state, command->name));
     result->registered = registration_response(state, command);
-    era_record_strays(state, command->name, command->registration, result->registered, trusts_past);
+    if (trusts_past)
+        era_record_kills(state, command->name, command->registration, result->registered);
 }
 
 /* ----------------------------------------------------------------- changes */
+
+/* A stray cannot be started elsewhere, and the node is not empty while it runs. */
+static bool check_no_strays(const struct state *state, const char *node, struct fault *fault)
+{
+    g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
+    for (guint i = 0; i < strays->len; i++) {
+        const Brood__Stray *stray = strays->pdata[i];
+        if (stray->fate != FATE(KILL))
+            return fault_set(
+                fault, FAULT_CONFLICT, "",
+                "cannot drain node '%s' while it runs the stray process '%s'; see 'brood status'",
+                node, stray->name);
+    }
+    return true;
+}
 
 bool check_node_change(const struct state *state, const Brood__NodeChange *command,
                        struct apply_result *result)
@@ -298,6 +326,7 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     if (!check_condition(command->condition, node->modify_index, &result->fault)) return false;
     bool gone = node_is_gone(node);
     switch (command->kind) {
+    case BROOD__NODE_CHANGE__KIND__DRAIN: return check_no_strays(state, node->name, &result->fault);
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         if (!gone && node->state != BROOD__NODE_STATE__NODE_SILENT) {
             return fault_set(&result->fault, FAULT_CONFLICT, "",

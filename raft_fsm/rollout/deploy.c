@@ -351,6 +351,22 @@ static void keep_adopted(struct change *change)
     }
 }
 
+/* A rollback must neither start a recovered spec on newer data, nor delete an adopted process. */
+static void keep_recovered(const struct state *state, struct change *change)
+{
+    if (state->era.number == 1 || change->target == NULL) return;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const char *name = change_step(change, i)->name;
+        const struct child_record *child = state_child(state, name);
+        if (child != NULL ? !child_risks_downgrade(child) : state_stray(state, name) == NULL)
+            continue;
+        spec_unref(change->before);
+        fall_back_to(change, change->target, 0);
+        change->count_before = change->count;
+        return;
+    }
+}
+
 /* Whether the entry's spec and count are those that are stored. */
 static bool is_stored(const struct state *state, const struct change *change)
 {
@@ -423,6 +439,7 @@ static void add_changes(const struct state *state, struct deployment *draft,
         bool stays = is_stored(state, change);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
+        keep_recovered(state, change);
         change->unchanged = stays && change->step_count == 0 && !trial_is_open(state, change->name);
     }
     set_first_release_defaults(state, draft);

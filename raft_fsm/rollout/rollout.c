@@ -9,6 +9,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/child_requests.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -29,6 +30,13 @@ void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__S
     step->since_index = state->revision;
     step_touch(step);
     deployment_edit(state, step->change->deployment)->changed = true;
+}
+
+bool deployment_confirms_specs(const struct state *state, const struct deployment *deployment)
+{
+    const Brood__Deployment *head = deployment->head;
+    return head->kind == DEPLOYMENT_KIND(APPLY) && !head->rolling_back &&
+           head->create_index > state->era.index;
 }
 
 /* Whether a successful exit of the step's child counts as a failure of the release. */
@@ -156,6 +164,11 @@ static void judge(struct state *state, struct step *step)
         if (child == NULL && step->state != STEP(DONE)) step_pass(state, step);
         return;
     }
+    /* The child may have adopted a process when it was created, or when its node returned. */
+    if (step->state == STEP(STARTING) && step->action != STEP_ACTION(NONE) &&
+        deployment_confirms_specs(state, step->change->deployment) &&
+        adoption_confirm(state, child))
+        child = subject_of(state, step);
     if (step->surge != SURGE_STARTING && spec_equal(child->spec, step_target(step)))
         step->generation = child_revision(child);
     if (child->spec->scheduled || change_starts_no_run(step->change)) {
@@ -297,11 +310,17 @@ static void step_begin(struct state *state, struct step *step)
         create_subject(state, step, name, child);
     } else if (child == NULL || child->removing) {
         create_subject(state, step, name, NULL);
+    } else if (step->action != STEP_ACTION(NONE) && child_risks_downgrade(child) &&
+               !deployment_confirms_specs(state, step->change->deployment)) {
+        step_fail(state, step, NULL, REASON_DOWNGRADE);
     } else if (step->action == STEP_ACTION(RESTART)) {
         if (child->desired == BROOD__DESIRED__DESIRED_RUNNING)
             request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
     } else {
-        if (step->action != STEP_ACTION(NONE)) child_change_spec(state, child, target);
+        if (step->action != STEP_ACTION(NONE)) {
+            child_change_spec(state, child, target);
+            adoption_confirm(state, state_child(state, name));
+        }
         if (!change_starts_no_run(step->change)) retry(state, step);
     }
 }

@@ -408,7 +408,7 @@ static enum pacer_decision may_put(struct pacer *pacer, const struct step *step,
     if (!(joins && child_is_member(child)) && trial_withholds(pacer->state, step, tally->best_rank))
         return PACER_WAIT;
     bool stops = step->disrupts && child != NULL &&
-                 (step->action == STEP_ACTION(RESTART) ||
+                 (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child) ||
                   !spec_equal(child_assigned_spec(child), step->change->target));
     enum pacer_decision decision = stops ? pacer_may_stop(pacer, step, child)
                                    : step_needs_surge(step, child) ? check_surge(pacer, step, child)

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/admission.h"
 #include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
 #include <string.h>
@@ -168,7 +169,8 @@ static bool plan_replica(const char *name, const struct child_record *child, voi
     plan->wanted += 1;
     if (child != NULL && child->removing) child = NULL;
     if (child != NULL && child_is_replica_of(child, spec->service)) {
-        plan->outdated += !spec_equal(child->spec, spec);
+        plan->outdated += child_is_in_doubt(child) ? !child_lost_spec_is(child, spec)
+                                                   : !spec_equal(child->spec, spec);
         plan->joining += strcmp(child->spec->supervisor, spec->supervisor) != 0;
         plan->stopped += child->desired == BROOD__DESIRED__DESIRED_STOPPED;
         plan->kept += 1;

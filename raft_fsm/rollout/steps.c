@@ -65,6 +65,9 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     const struct deployment *deployment = change->deployment;
     if (child == NULL) {
         step->action = STEP_ACTION(CREATE);
+        const Brood__Stray *stray = state_stray(derivation->state, step->name);
+        step->disrupts = stray != NULL && stray->live != NULL &&
+                         stray->live->spec_digest != spec_digest(change->target);
         return !change_starts_no_run(change);
     }
     if (deployment->head->kind == DEPLOYMENT_KIND(RESTART)) {
@@ -77,6 +80,11 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         change->target->restart != BROOD__RESTART_POLICY__PERMANENT &&
         !child_has_quit(derivation->state, child))
         return false;
+    if (child_is_in_doubt(child) && deployment_confirms_specs(derivation->state, deployment)) {
+        step->action = STEP_ACTION(UPDATE);
+        step->disrupts = child->node != NULL && !child_lost_spec_is(child, change->target);
+        return true;
+    }
     if (!spec_equal(child->spec, change->target) &&
         deployment->head->kind != DEPLOYMENT_KIND(SCALE)) {
         step->action = STEP_ACTION(UPDATE);

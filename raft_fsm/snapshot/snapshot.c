@@ -123,14 +123,9 @@ static Brood__SnapshotEra *era_new(const struct state *state)
     MESSAGE_SET(era, copied_revision, state->era.copied_revision);
     MESSAGE_SET(era, settling, state->era.settling);
     MESSAGE_SET(era, tokens_confirmed, state->era.tokens_confirmed);
-    era->strays = g_new(Brood__Stray *, (size_t)g_tree_nnodes(state->strays));
-    for (GTreeNode *at = g_tree_node_first(state->strays); at != NULL; at = g_tree_node_next(at)) {
-        const struct stray *stray = g_tree_node_value(at);
-        Brood__Stray *copy = era->strays[era->n_strays++] = message_new(&brood__stray__descriptor);
-        copy->name = g_strdup(stray->name);
-        copy->node = g_strdup(stray->node);
-        MESSAGE_SET(copy, epoch, stray->epoch);
-    }
+    MESSAGE_SET(era, nodes_confirmed, state->era.nodes_confirmed);
+    g_autoptr(GPtrArray) strays = state_strays(state, NULL, NULL);
+    era->strays = (Brood__Stray **)g_ptr_array_steal(strays, &era->n_strays);
     return era;
 }
 

@@ -20,11 +20,13 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
                               .index = message->index,
                               .copied_revision = message->copied_revision,
                               .settling = message->settling,
+                              .nodes_confirmed = message->nodes_confirmed,
                               .tokens_confirmed = message->tokens_confirmed};
     for (size_t i = 0; i < message->n_strays; i++) {
         const Brood__Stray *stray = message->strays[i];
         if (stray->name == NULL || stray->node == NULL) continue;
-        state_add_stray(state, stray->name, stray->node, stray->epoch);
+        Brood__Stray *copy = message_copy(&stray->base);
+        g_tree_replace(state->strays, copy, copy);
     }
 }
 

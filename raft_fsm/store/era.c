@@ -1,5 +1,7 @@
 #include "raft_fsm/store/era.h"
+#include "lib/base/hash.h"
 #include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
 #include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/state_internal.h"
@@ -43,48 +45,24 @@ bool state_index_is_lost(const struct state *state, uint64_t index)
     return index > state->era.copied_revision && index < state->era.index;
 }
 
-/* Whether a process from the lost history may outlive its lease. With `auto`, the child may have
- * been bound after the copy, or its node may have become the only one. */
-static bool may_be_held(const struct child_record *child)
-{
-    return child->spec->partition == BROOD__PARTITION_POLICY__HOLD ||
-           child->spec->partition == BROOD__PARTITION_POLICY__AUTO;
-}
-
 bool state_node_is_awaited(const struct state *state, const struct node_record *node)
 {
     return node->session <= state->era.index;
 }
 
-/* A child that was held outlives its lease, so it may run on any node that has not
- * registered. That includes a node that had left, which may have returned after the copy, and a new
- * child, whose name may have been in use. The unfenced node may run any child. */
-static const struct node_record *may_be_held_by(const struct state *state,
-                                                const struct child_record *child)
+/* That includes a node that had left, which may have returned after the copy. NULL: there is none.
+ */
+static const struct node_record *first_awaited_node(const struct state *state)
 {
-    const struct node_record *unfenced = state_unfenced_node(state);
-    if (unfenced != NULL && state_node_is_awaited(state, unfenced)) return unfenced;
-    if (!may_be_held(child)) return NULL;
     GTreeNode *first = g_tree_node_first(state->nodes_by_session);
     const struct node_record *oldest = first != NULL ? g_tree_node_value(first) : NULL;
     return oldest != NULL && state_node_is_awaited(state, oldest) ? oldest : NULL;
 }
 
-/* A node on which a stray of this child may be alive, or NULL. On a lost node, only held strays can
- * be alive. */
-static const char *stray_node(const struct state *state, const struct child_record *child)
+bool state_knows_all_nodes(const struct state *state)
 {
-    const struct stray before = {.name = (char *)child->name, .node = (char *)""};
-    for (GTreeNode *at = g_tree_upper_bound(state->strays, &before); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct stray *stray = g_tree_node_key(at);
-        if (strcmp(stray->name, child->name) != 0) break;
-        const struct node_record *node = state_node(state, stray->node);
-        if (node != NULL && (node->state != BROOD__NODE_STATE__NODE_LOST || may_be_held(child) ||
-                             lease_terms_is_unfenced(state->terms, node->name)))
-            return node->name;
-    }
-    return NULL;
+    if (state->era.number == 1) return true;
+    return state->era.nodes_confirmed && first_awaited_node(state) == NULL;
 }
 
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
@@ -97,26 +75,89 @@ bool state_may_place(const struct state *state, const struct child_record *child
                    "was recovered from an older copy of its state");
         return false;
     }
-    const char *stray = stray_node(state, child);
+    const Brood__Stray *stray = state_stray(state, child->name);
     if (stray != NULL) {
         g_snprintf(reason, reason_size,
-                   "its process from before the recovery is being killed on '%s'", stray);
+                   "its process from before the recovery has not ended on '%s'", stray->node);
         return false;
     }
-    const struct node_record *holder = may_be_held_by(state, child);
-    if (holder == NULL) return true;
-    g_snprintf(reason, reason_size,
-               "it may still be running on '%s', which has not reported "
-               "since the cluster was recovered; " ADVICE_CONFIRM_DEAD,
-               holder->name, holder->name);
+    if (child_risks_downgrade(child)) {
+        g_snprintf(
+            reason, reason_size, REASON_DOWNGRADE "%s",
+            child->rare->recovery->differs ? "" : ", or use 'brood start' if the spec is current");
+        return false;
+    }
+    if (child_is_found(child) || state_knows_all_nodes(state)) return true;
+    const struct node_record *holder = first_awaited_node(state);
+    if (holder != NULL)
+        g_snprintf(reason, reason_size,
+                   "it may still be running on '%s', which has not reported "
+                   "since the cluster was recovered; " ADVICE_CONFIRM_DEAD,
+                   holder->name, holder->name);
+    else
+        g_snprintf(reason, reason_size,
+                   "it may still be running on a node that the recovered cluster does not know; if "
+                   "'brood nodes' lists every node, run 'brood nodes confirm-list'");
     return false;
+}
+
+/* -------------------------------------------------------------- lost specs */
+
+#define DIGEST_MASK ((UINT64_C(1) << 52) - 1)
+
+uint64_t spec_digest(const struct spec *spec)
+{
+    if (!spec->has_secrets) return hash_bytes(HASH_INIT, spec->packed, spec->size) & DIGEST_MASK;
+    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
+    for (size_t i = 0; i < message->n_secrets; i++) {
+        secret_set_value(message->secrets[i]->value, NULL, 0);
+        string_set(&message->secrets[i]->value->sealed_with, NULL);
+    }
+    size_t size;
+    g_autofree uint8_t *packed = message_pack(&message->base, &size);
+    return hash_bytes(HASH_INIT, packed, size) & DIGEST_MASK;
+}
+
+bool child_is_found(const struct child_record *child)
+{
+    return child->rare->recovery != NULL && child->rare->recovery->found;
+}
+
+static bool has_lost_spec(const struct child_record *child)
+{
+    const Brood__ChildRecovery *recovery = child->rare->recovery;
+    return recovery != NULL && recovery->differs && recovery->seen != NULL &&
+           recovery->seen->epoch == child->epoch;
+}
+
+bool child_runs_lost_spec(const struct child_record *child)
+{
+    return child->node != NULL && has_lost_spec(child);
+}
+
+bool child_lost_spec_is(const struct child_record *child, const struct spec *spec)
+{
+    return has_lost_spec(child) && child->rare->recovery->seen->spec_digest == spec_digest(spec);
+}
+
+bool child_risks_downgrade(const struct child_record *child)
+{
+    const Brood__ChildRecovery *recovery = child->rare->recovery;
+    return recovery != NULL && recovery->unconfirmed &&
+           (child->spec->bound || (recovery->seen != NULL && recovery->seen->bound));
+}
+
+bool child_is_in_doubt(const struct child_record *child)
+{
+    return child_risks_downgrade(child) ||
+           (child_runs_lost_spec(child) && child->rare->recovery->unconfirmed);
 }
 
 /* ------------------------------------------------------------------ strays */
 
 static int compare_strays(const void *a, const void *b, void *data)
 {
-    const struct stray *left = a, *right = b;
+    const Brood__Stray *left = a, *right = b;
     (void)data;
     int order = strcmp(left->name, right->name);
     if (order == 0) order = strcmp(left->node, right->node);
@@ -124,29 +165,71 @@ static int compare_strays(const void *a, const void *b, void *data)
     return order;
 }
 
-static void stray_free(void *data)
-{
-    struct stray *stray = data;
-    g_free(stray->name);
-    g_free(stray->node);
-    g_free(stray);
-}
-
 GTree *strays_new(void)
 {
-    return g_tree_new_full(compare_strays, NULL, stray_free, NULL);
+    return g_tree_new_full(compare_strays, NULL, message_free, NULL);
 }
 
-void state_add_stray(struct state *state, const char *name, const char *node, uint64_t epoch)
+/* The first position at which a stray of that name can be. */
+static GTreeNode *seek_stray(const struct state *state, const char *name)
 {
-    struct stray *stray = g_new(struct stray, 1);
-    *stray = (struct stray){.name = g_strdup(name), .node = g_strdup(node), .epoch = epoch};
+    return g_tree_upper_bound(state->strays,
+                              &(Brood__Stray){.name = (char *)name, .node = (char *)""});
+}
+
+const Brood__Stray *state_stray(const struct state *state, const char *name)
+{
+    GTreeNode *at = seek_stray(state, name);
+    const Brood__Stray *stray = at != NULL ? g_tree_node_key(at) : NULL;
+    return stray != NULL && strcmp(stray->name, name) == 0 ? stray : NULL;
+}
+
+GPtrArray *state_strays(const struct state *state, const char *name, const char *node)
+{
+    GPtrArray *found = g_ptr_array_new_with_free_func(message_free);
+    for (GTreeNode *at = seek_stray(state, name != NULL ? name : ""); at != NULL;
+         at = g_tree_node_next(at)) {
+        const Brood__Stray *stray = g_tree_node_key(at);
+        if (name != NULL && strcmp(stray->name, name) != 0) break;
+        if (node == NULL || strcmp(stray->node, node) == 0)
+            g_ptr_array_add(found, message_copy(&stray->base));
+    }
+    return found;
+}
+
+Brood__Stray__Fate state_stray_fate(const struct state *state, const char *node,
+                                    const Brood__LiveChild *live)
+{
+    const Brood__Stray key = {.name = live->name, .node = (char *)node, .epoch = live->epoch};
+    const Brood__Stray *stray = key.name != NULL ? g_tree_lookup(state->strays, &key) : NULL;
+    return stray != NULL ? stray->fate : FATE(KILL);
+}
+
+void state_put_stray(struct state *state, const char *node, const Brood__LiveChild *live,
+                     Brood__Stray__Fate fate)
+{
+    Brood__Stray *stray = message_new(&brood__stray__descriptor);
+    stray->name = g_strdup(live->name);
+    stray->node = g_strdup(node);
+    MESSAGE_SET(stray, epoch, live->epoch);
+    stray->fate = fate;
+    stray->index = state->revision;
+    if (fate == FATE(KEEP)) stray->live = message_copy(&live->base);
     g_tree_replace(state->strays, stray, stray);
+    if (fate != FATE(STOP)) return; /* the node is registering, and fetches all assignments next */
+    state_node_slot(state, node)->wanted_index = state->revision;
+    state_emit(state, &(struct event){.topic = BROOD__EVENT__TOPIC__NODE,
+                                      .type = "stray_stopped",
+                                      .name = node,
+                                      .node = node,
+                                      .assignment = true,
+                                      .state = -1,
+                                      .previous_state = -1});
 }
 
 /* A child event makes the reconciler retry this child only; a node event would retry all that
  * wait. */
-static void note_end(struct state *state, const struct stray *stray)
+static void note_end(struct state *state, const Brood__Stray *stray)
 {
     const struct child_record *child = state_child(state, stray->name);
     if (child == NULL) return;
@@ -157,7 +240,7 @@ static void note_end(struct state *state, const struct stray *stray)
 }
 
 /* The event is the node's, because the state may have no child of that name. */
-static void note_unkillable(struct state *state, const struct stray *stray)
+static void note_unkillable(struct state *state, const Brood__Stray *stray)
 {
     g_autofree char *reason =
         g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
@@ -168,7 +251,7 @@ static void note_unkillable(struct state *state, const struct stray *stray)
 bool state_apply_stray_status(struct state *state, const char *node,
                               const Brood__ChildStatus *status)
 {
-    const struct stray stray = {.name = status->name, .node = (char *)node, .epoch = status->epoch};
+    const Brood__Stray stray = {.name = status->name, .node = (char *)node, .epoch = status->epoch};
     if (stray.name == NULL || g_tree_lookup(state->strays, &stray) == NULL) return false;
     if (status->ended) {
         note_end(state, &stray);
@@ -179,19 +262,9 @@ bool state_apply_stray_status(struct state *state, const char *node,
     return status->ended || status->unkillable;
 }
 
-static GPtrArray *strays_on(const struct state *state, const char *node)
-{
-    GPtrArray *found = g_ptr_array_new();
-    for (GTreeNode *at = g_tree_node_first(state->strays); at != NULL; at = g_tree_node_next(at)) {
-        struct stray *stray = g_tree_node_key(at);
-        if (strcmp(stray->node, node) == 0) g_ptr_array_add(found, stray);
-    }
-    return found;
-}
-
 void state_end_strays(struct state *state, const char *node)
 {
-    g_autoptr(GPtrArray) strays = strays_on(state, node);
+    g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
     for (guint i = 0; i < strays->len; i++)
         g_tree_remove(state->strays, g_ptr_array_index(strays, i));
 }
@@ -199,6 +272,6 @@ void state_end_strays(struct state *state, const char *node)
 bool state_node_may_run_children(const struct state *state, const struct node_record *node)
 {
     if (state_node_child_count(state, node->name) > 0) return true;
-    g_autoptr(GPtrArray) strays = strays_on(state, node->name);
+    g_autoptr(GPtrArray) strays = state_strays(state, NULL, node->name);
     return state_node_is_awaited(state, node) || strays->len > 0;
 }

@@ -2,10 +2,11 @@
  *
  * Decisions made after the copy are unknown, and their processes may still run. So all node
  * sessions end, and the revision jumps above every index, epoch and fencing token that may have
- * been issued. Agents register again and list their processes. Those that the state has on that
- * node are kept. The others are strays, and are killed before their names start again. Nothing is
- * placed until the era is settled: by then every old lease has ended, and with it the fenced
- * processes of nodes that did not report. */
+ * been issued. Agents register again and list their processes. The children adopt them
+ * (raft_fsm/child/adoption.h). A process that no child adopts is a stray, and its name does not
+ * start while it lives. Nothing is placed until the era is settled: by then every old lease has
+ * ended. Any child may have become a held one, so a child that no node has reported also waits
+ * until all nodes are known. Pure; the state's lock guards it. */
 #ifndef BROOD_RAFT_FSM_STORE_ERA_H
 #define BROOD_RAFT_FSM_STORE_ERA_H
 
@@ -17,6 +18,7 @@ struct era {
     uint64_t copied_revision; /* the last revision that the copy holds */
     bool settling;
     bool tokens_confirmed; /* an admin has reviewed the tokens of the copy */
+    bool nodes_confirmed;  /* an admin has confirmed that the state lacks no node */
 };
 struct era state_era(const struct state *state);
 
@@ -32,9 +34,33 @@ bool state_index_is_lost(const struct state *state, uint64_t index);
 bool state_node_is_awaited(const struct state *state, const struct node_record *node);
 /* Whether processes may be alive on a node that is gone: held children, or held strays. */
 bool state_node_may_run_children(const struct state *state, const struct node_record *node);
+/* Whether no node is awaited, and none is missing from the state. */
+bool state_knows_all_nodes(const struct state *state);
 /* Whether the child can start without meeting a process from before the recovery. If not, `reason`
  * says why; it may be NULL with size 0. */
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size);
+
+/* Identifies a spec, in a number that is exact in JSON. A secret counts with the time at which it
+ * was set, so the digest reveals nothing about its value, and survives resealing. */
+uint64_t spec_digest(const struct spec *spec);
+/* Whether the child has had a process in this era, while not all nodes were known. */
+bool child_is_found(const struct child_record *child);
+/* Whether its node runs a spec that the state does not have. */
+bool child_runs_lost_spec(const struct child_record *child);
+/* Whether its latest epoch has such a spec, and `spec` is equal to that. */
+bool child_lost_spec_is(const struct child_record *child, const struct spec *spec);
+/* Whether its stored spec may be older than its data, and must not be started unasked. */
+bool child_risks_downgrade(const struct child_record *child);
+/* Whether it risks that, or runs a lost spec about which no operator has decided. */
+bool child_is_in_doubt(const struct child_record *child);
+#define REASON_DOWNGRADE "the recovered spec may be older than its data; apply its current manifest"
+
+#define FATE(name) BROOD__STRAY__FATE__##name
+/* Copies of the strays (Brood__Stray) with that name and on that node; NULL matches any. The caller
+ * unrefs the array. */
+GPtrArray *state_strays(const struct state *state, const char *name, const char *node);
+/* The first stray of that name, or NULL. Borrowed. */
+const Brood__Stray *state_stray(const struct state *state, const char *name);
 
 #endif

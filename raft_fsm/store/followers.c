@@ -1,6 +1,7 @@
 #include "raft_fsm/store/followers.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -105,7 +106,9 @@ const char *follower_refusal(const struct state *state, const struct child_recor
 bool follower_is_left_behind(const struct state *state, const struct child_record *child)
 {
     const char *node = state_target_node(state, child->spec->follows);
-    return node != NULL && child->node != NULL && strcmp(node, child->node) != 0;
+    /* After a recovery, the target may have moved too, and a lost spec may have another target. */
+    return node != NULL && child->node != NULL && strcmp(node, child->node) != 0 &&
+           !state_node_is_awaited(state, state_node(state, node)) && !child_runs_lost_spec(child);
 }
 
 bool follower_is_with_target(const struct state *state, const struct child_record *child)

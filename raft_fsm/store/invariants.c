@@ -234,6 +234,18 @@ static const char *lease_check_invariants(const struct state *state)
     return NULL;
 }
 
+static const char *strays_check_invariants(const struct state *state)
+{
+    for (GTreeNode *at = g_tree_node_first(state->strays); at != NULL; at = g_tree_node_next(at)) {
+        const Brood__Stray *stray = g_tree_node_key(at);
+        if (state_node(state, stray->node) == NULL) return "a stray's node does not exist";
+        if (stray->fate == FATE(KEEP) &&
+            (stray->live == NULL || g_strcmp0(stray->live->name, stray->name) != 0))
+            return "a stray lacks its node's report";
+    }
+    return NULL;
+}
+
 const char *state_check_invariants(const struct state *state)
 {
     g_autoptr(GHashTable) memory = memory_sums_new();
@@ -242,6 +254,7 @@ const char *state_check_invariants(const struct state *state)
         if (!audit_child(child, &audit)) break;
     if (audit.broken == NULL) audit.broken = tokens_check_invariants(state);
     if (audit.broken == NULL) audit.broken = lease_check_invariants(state);
+    if (audit.broken == NULL) audit.broken = strays_check_invariants(state);
     if (audit.broken == NULL) audit.broken = blobs_check_invariants(state);
     if (audit.broken == NULL) audit.broken = data_check_invariants(state);
     if (audit.broken == NULL)

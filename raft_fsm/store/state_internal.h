@@ -82,12 +82,13 @@ void external_names_remove(struct external_names *names, const char *name);
 uint64_t external_names_refreshed_index(const struct external_names *names, const char *name);
 
 /* raft_fsm/store/era.c: processes that a recovered state does not have on their node. */
-struct stray {
-    char *name, *node;
-    uint64_t epoch;
-};
 GTree *strays_new(void);
-void state_add_stray(struct state *state, const char *name, const char *node, uint64_t epoch);
+/* Adds a stray, or changes its fate. Copies `live`. The node must exist. */
+void state_put_stray(struct state *state, const char *node, const Brood__LiveChild *live,
+                     Brood__Stray__Fate fate);
+/* KILL if the process is not recorded as a stray. */
+Brood__Stray__Fate state_stray_fate(const struct state *state, const char *node,
+                                    const Brood__LiveChild *live);
 /* An agent reports that a stray is dead, or cannot be killed. False: the status says neither. */
 bool state_apply_stray_status(struct state *state, const char *node,
                               const Brood__ChildStatus *status);
@@ -162,7 +163,7 @@ struct state {
     uint32_t made;         /* children that the current command has created */
     uint64_t kills;        /* see state_kill_count */
     struct era era;
-    GTree *strays; /* struct stray, in the order of names */
+    GTree *strays; /* Brood__Stray, in the order of names */
 };
 
 struct child_slot *state_child_slot(const struct state *state, const char *name);

@@ -480,6 +480,33 @@ class DevCluster(Cluster):
             server.get("version", "?") for server in self.api("GET", "/v1/cluster")["servers"]
         )
 
+    def restore(self, snapshot):
+        """Replaces the only server by one that is restored from the file. Returns when all agents
+        have registered with it."""
+        home, old = (
+            os.path.join(self.data, "server-1"),
+            self.api("GET", "/v1/cluster")["servers"][0],
+        )
+        where = [
+            "--data-dir",
+            f"{home}.new",
+            "--id",
+            "1",
+            "--http",
+            old["http"],
+            "--raft",
+            old["raft"],
+        ]
+        done = self.run("snapshot", "restore", snapshot, *where)
+        expect(done.returncode == 0, done.stderr)
+        self.programs["dev"].freeze()
+        pid = self.kill("server-1")
+        wait_until("the server has exited", lambda: not process_alive(pid))
+        shutil.rmtree(home)
+        os.rename(f"{home}.new", home)
+        self.programs["dev"].thaw()
+        self.wait_ready()
+
     def leader(self):
         """The number of the leader, according to the first server that names a running leader."""
         for server in self.numbers():

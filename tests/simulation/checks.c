@@ -337,6 +337,8 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
+        /* An adopted process needs no state from the copy. */
+        if (checks.recovered_at != 0) fake_channels_recovered(state);
     } else if (command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST) {
         if (command->child_request->rebind) history_of(command->child_request->name)->rebinds++;
     } else if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {

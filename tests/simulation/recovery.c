@@ -1,8 +1,11 @@
 #include "tests/simulation/recovery.h"
+#include "lib/base/message.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/store/era.h"
 #include "tests/simulation/checks.h"
+#include "tests/simulation/node.h"
 #include "tests/simulation/server.h"
+#include "tests/simulation/workload.h"
 
 #define RECOVERY_DURATION (2 * SECOND)
 
@@ -51,6 +54,48 @@ static void write_era(struct raft_disk *disk, const Brood__Command *era)
     disk->durable = disk->entries->len;
 }
 
+static Brood__Command *cluster_patch_new(void)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
+    command->put_cluster = message_new(&brood__put_cluster__descriptor);
+    return command;
+}
+
+/* The operator confirms the list of nodes as soon as it is complete. */
+static void confirm_nodes(void *data)
+{
+    const struct state *state = servers_leader() != NULL ? server_state(servers_leader()) : NULL;
+    if (state != NULL && state_era(state).nodes_confirmed && !state_era(state).settling) return;
+    if (state != NULL && !state_era(state).nodes_confirmed &&
+        state_node_count(state) == nodes_count()) {
+        Brood__Command *command = cluster_patch_new();
+        MESSAGE_SET(command->put_cluster, confirm_nodes, true);
+        workload_submit(command, NULL, NULL);
+    }
+    world_in(SECOND, NULL, confirm_nodes, NULL, data);
+}
+
+void recovery_assist(const struct state *state)
+{
+    g_autoptr(GPtrArray) strays = state_strays(state, NULL, NULL);
+    for (guint i = 0; i < strays->len; i++) {
+        const Brood__Stray *stray = strays->pdata[i];
+        if (stray->fate != FATE(KEEP)) continue;
+        Brood__Command *command = cluster_patch_new();
+        command->put_cluster->stop_stray = g_strdup(stray->name);
+        workload_submit(command, NULL, NULL);
+    }
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (!child_is_in_doubt(child) || child->removing || child->spec->service != NULL) continue;
+        Brood__Command *command = message_new(&brood__command__descriptor);
+        command->kind_case = BROOD__COMMAND__KIND_PUT_CHILD;
+        command->put_child = message_new(&brood__put_child__descriptor);
+        command->put_child->spec = spec_unpack(child->spec);
+        workload_submit(command, NULL, NULL);
+    }
+}
+
 static void recover(void *data)
 {
     const struct recovery *recovery = data;
@@ -73,6 +118,7 @@ static void recover(void *data)
         write_era(disk, recovery->era);
         server_boot(i);
     }
+    confirm_nodes(NULL);
     recovery->done();
     recovery_free(data);
 }

@@ -3,6 +3,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/history.h"
 #include "tests/simulation/faults.h"
 #include "tests/simulation/node.h"
@@ -362,7 +363,7 @@ static char *nodes_unsettled(const struct state *state)
     return has_room ? NULL : g_strdup("no node accepts children");
 }
 
-char *rollouts_unsettled(const struct state *state)
+static char *requests_unsettled(const struct state *state)
 {
     if (rollouts.until == 0) return NULL;
     if (!workload_is_idle()) return g_strdup("a request has no response yet");
@@ -373,6 +374,29 @@ char *rollouts_unsettled(const struct state *state)
         EACH_CHILD (child, walk_children(state, NULL))
             if (!find_surge_replica(child, &search)) break;
     return search.why != NULL ? search.why : nodes_unsettled(state);
+}
+
+static bool awaits_apply(const struct state *state)
+{
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (child->spec->service != NULL && child_risks_downgrade(child)) return true;
+    return false;
+}
+
+char *rollouts_unsettled(const struct state *state)
+{
+    return awaits_apply(state) ? g_strdup("a recovered replica waits for an apply")
+                               : requests_unsettled(state);
+}
+
+void rollouts_assist(const struct state *state)
+{
+    g_autofree char *busy = requests_unsettled(state);
+    if (busy != NULL || !awaits_apply(state)) return;
+    Brood__Command *apply = draw_apply();
+    for (; rollouts.release_is_broken; apply = draw_apply())
+        message_free(apply);
+    workload_submit(apply, NULL, NULL);
 }
 
 /* Any whose program exists, whether or not it has ever run; 0 if there is none. */

@@ -13,6 +13,8 @@ void rollouts_begin(moment until, moment deadly_lease);
 
 /* After the last fault: describes what has not settled (free with g_free), or returns NULL. */
 char *rollouts_unsettled(const struct state *state);
+/* Applies a good release if bound replicas wait for one after a recovery. */
+void rollouts_assist(const struct state *state);
 /* Once all has settled: rolls each service back to a revision whose program exists. From then on,
  * a rollback that is refused or does not succeed fails the world. Returns false if there is nothing
  * to roll back. */

@@ -6,6 +6,7 @@
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/process_behaviour.h"
+#include "tests/simulation/recovery.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
@@ -147,9 +148,11 @@ static void assist_node(const struct node_record *node, void *state)
 static void assist_all(void)
 {
     const struct server *leader = servers_leader();
-    if (leader != NULL)
-        EACH_NODE (node, server_state(leader), NULL)
-            assist_node(node, (void *)server_state(leader));
+    if (leader == NULL) return;
+    recovery_assist(server_state(leader));
+    rollouts_assist(server_state(leader));
+    EACH_NODE (node, server_state(leader), NULL)
+        assist_node(node, (void *)server_state(leader));
 }
 
 /* A child that exhausted its restart budget waits up to LIMIT_RESTART_WAIT_MS longer. */

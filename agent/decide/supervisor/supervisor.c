@@ -272,6 +272,7 @@ bool supervisor_next(const struct supervisor *supervisor, struct supervisor_chil
         .next_epoch = child->next != NULL ? child->next->epoch : 0,
         .status = disowned ? NULL : child->status,
         .spec = child->assignment != NULL ? child->assignment->spec : NULL,
+        .assignment = child->assignment,
         .position = at,
     };
     return true;

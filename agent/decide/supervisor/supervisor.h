@@ -174,8 +174,9 @@ struct supervisor_child_view {
     bool conflict;       /* replaced: its state is requested before it is killed */
     uint64_t next_epoch; /* while disowned: the epoch that replaces it; 0: none */
     const Brood__ChildStatus *status;
-    const Brood__ChildSpec *spec; /* of its assignment; NULL if it has none */
-    GTreeNode *position;          /* of the loop */
+    const Brood__ChildSpec *spec;        /* of its assignment; NULL if it has none */
+    const Brood__Assignment *assignment; /* or NULL */
+    GTreeNode *position;                 /* of the loop */
 };
 /* A loop over the children, by name. Its body must not step the supervisor. */
 #define EACH_LOCAL_CHILD(view, supervisor)                                                         \

@@ -82,6 +82,7 @@ static void change_epoch(struct supervisor *supervisor, struct child *child,
     }
     if (later && child->state == CHILD_STOPPING && !was_up)
         supervisor_add_effect(supervisor, child, EFFECT_EXTEND)->kill_after_ms = tighter_ms;
+    if (now->adopted) supervisor_save_and_report(supervisor, child);
     supervisor_deliver_signal(supervisor, child);
 }
 
@@ -92,7 +93,8 @@ static bool check_assignment(const Brood__Assignment *assignment, GError **error
         return supervisor_refuse(error, ERROR_INVALID, "?", "the assignment has no valid name");
     if (assignment->epoch == 0)
         return supervisor_refuse(error, ERROR_INVALID, spec->name, "the assignment has no epoch");
-    if (spec->n_command == 0 && assignment->want == BROOD__ASSIGNMENT__WANT__UP)
+    if (spec->n_command == 0 && !assignment->keeps_spec &&
+        assignment->want == BROOD__ASSIGNMENT__WANT__UP)
         return supervisor_refuse(error, ERROR_INVALID, spec->name, "the spec has no command");
     return true;
 }
@@ -112,6 +114,21 @@ static void override_for_leave(const struct supervisor *supervisor, Brood__Assig
         MESSAGE_SET(assignment, stop_within_ms, supervisor->leave_limit_ms);
 }
 
+/* Completes an assignment with what a recovery has lost, borrowed from the current one. An epoch of
+ * which this node has no record either can only end. */
+static void keep_own_spec(const struct supervisor *supervisor, Brood__Assignment *assignment)
+{
+    const Brood__Assignment *own = supervisor_assignment(supervisor, assignment->spec->name);
+    if (own == NULL || own->epoch != assignment->epoch) {
+        MESSAGE_SET(assignment, want, BROOD__ASSIGNMENT__WANT__DOWN);
+        return;
+    }
+    assignment->spec = own->spec;
+    assignment->key = own->key;
+    MESSAGE_SET(assignment, spec_digest, own->spec_digest);
+    MESSAGE_SET(assignment, revision, own->revision);
+}
+
 bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment *assignment,
                           GError **error)
 {
@@ -121,13 +138,12 @@ bool supervisor_step_want(struct supervisor *supervisor, const Brood__Assignment
         return supervisor_stale(error, name,
                                 "the assignment arrived before the warden had listed "
                                 "its processes");
+    Brood__Assignment overridden = *assignment;
+    assignment = &overridden;
+    if (assignment->keeps_spec) keep_own_spec(supervisor, &overridden);
     /* An assignment made just before the leave is reported as ended, so that the child moves at
      * once. */
-    Brood__Assignment overridden = *assignment;
-    if (supervisor->stops_all) {
-        override_for_leave(supervisor, &overridden);
-        assignment = &overridden;
-    }
+    if (supervisor->stops_all) override_for_leave(supervisor, &overridden);
     struct child *child = g_tree_lookup(supervisor->children, name);
     if (child == NULL) {
         begin_epoch(supervisor, supervisor_add_child(supervisor, name), assignment);

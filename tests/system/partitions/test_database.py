@@ -191,3 +191,36 @@ def test_postgresql_never_starts_without_its_data(cluster):
         fault(cluster, home)
         expect_unused(cluster.cluster_directory(other))
     move_with_data(cluster, home, other)
+
+
+@pytest.mark.manual
+@pytest.mark.needs(PROGRAMS / "initdb")
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Nodes)
+def test_postgresql_keeps_its_process_through_a_restore(cluster):
+    snapshot, newer = (os.path.join(cluster.directory, name) for name in ("snapshot", "newer.yaml"))
+    pathlib.Path(newer).write_text(RECIPE.read_text() + "env: {RELEASE: newer}\n")
+    cluster.brood_does("apply", "-f", str(RECIPE))
+    cluster.brood_does("snapshot", "save", snapshot)
+    cluster.brood_does("apply", "-f", newer)
+    before = cluster.child(NAME)
+    home, server = before["node"], cluster.server(1)
+    cluster.sql(home, "create table t (n int)")
+    cluster.has_its_rows("released", home)
+    started = cluster.sql(home, "select pg_postmaster_start_time()")
+
+    server.end()
+    shutil.rmtree(server.directory)
+    where = ["--data-dir", server.directory, "--http", server.http, "--raft", server.raft]
+    call(cluster.brood, "snapshot", "restore", snapshot, "--id", "1", *where)
+    server.start()
+    cluster.wait_ready(60)
+    cluster.brood_does("nodes", "confirm-list")
+    wait_until("the era has settled", lambda: not cluster.api("GET", "/v1/cluster")["settling"])
+    (problem,) = cluster.problems()
+    expect("differs" in problem, problem)
+    expect(cluster.run("restart", NAME).returncode != 0, "a restart with the older spec succeeded")
+    cluster.brood_does("apply", "-f", newer)
+    cluster.has_its_rows("restored and applied", home)
+    expect_equal(cluster.child(NAME)["pid"], before["pid"], "its pid")
+    expect_equal(cluster.sql(home, "select pg_postmaster_start_time()"), started, "its start")

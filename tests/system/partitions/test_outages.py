@@ -268,6 +268,7 @@ class Round:
         self.wires.separate(others[: self.dice.randint(1, 4)], cluster.servers)
         cluster.boot("s1")
         self.pause(2, 3)
+        cluster.api("PATCH", "/v1/cluster", {"confirm_nodes": True})
 
 
 FAULTS = [

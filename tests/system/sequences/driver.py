@@ -52,6 +52,7 @@ class Driver:
         self.style = None
         self.deployments = {}  # ids, by the label that was passed to `apply`
         self.suspended = []  # pids
+        self.snapshot = os.path.join(cluster.directory, "snapshot")
 
     # ------------------------------------------------------------ transport
 
@@ -229,6 +230,20 @@ class Driver:
     def set_lease(self, lease_ms):
         reply = self.http("PATCH", "cluster", {"lease_ms": lease_ms})
         expect(reply.code == 200, reply.text)
+
+    def save_snapshot(self):
+        reply = self.cli(["snapshot", "save", "--plain-secrets", self.snapshot], None)
+        expect(reply.code == 0, reply.text)
+
+    def restore_and_apply(self, workloads):
+        """Follows docs/guides/recovery.md."""
+        self.cluster.restore(self.snapshot)
+        wait_until("the era has settled", lambda: not self.get("cluster")["settling"], every=0.2)
+        reply = self.apply(workloads)
+        self.send(["nodes", "confirm-list"], "PATCH", "cluster", {"confirm_nodes": True})
+        codes = {each["code"] for each in self.get("problems")["items"]}
+        expect(not codes & {"spec_differs", "stray_process", "nodes_unconfirmed"}, codes)
+        return reply
 
     def kill_agent(self, node):
         self.kill_units(f"agent-{node}")

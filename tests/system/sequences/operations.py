@@ -401,3 +401,27 @@ def crash_of_all_servers(model, rng):
 def harmless_fault(rng):
     """Returns a fault that may strike during any request, and must not change its result."""
     return rng.choice((call("kill_leader"), call("kill_agent", rng.choice(NODES))))
+
+
+# ---------------------------------------------------------------- restores
+
+
+def sequence_with_restores(model, rng):
+    """Yields steps for a cluster with one server. No secret is set between a snapshot and its
+    restore, because that would be lost."""
+    lost = [release, scale, restart, drain, crash_of_a_node, undo_a_release, broken_release]
+    yield deploy(model, edited(model, rng))
+    for _ in range(3):
+        yield Step(call("save_snapshot"), None)
+        for chosen in rng.sample(lost, 3):
+            yield from chosen(model, rng)
+        yield Step(call("restore_and_apply", model.workloads), resumable=False)
+    store = Workload(model.unique("v"), rng.choice((None, 3, "per_node")), bound=True)
+    yield deploy(model, model.workloads | {"store": store})
+    yield from change_a_secret(model, rng)
+    yield Step(call("save_snapshot"), None)
+    earlier = model.workloads
+    yield deploy(model, model.changed("store", version=model.unique("v")))
+    for workloads in model.workloads, earlier:  # the second time, the downgrade is requested
+        model.workloads = workloads
+        yield Step(call("restore_and_apply", model.workloads), resumable=False)

@@ -38,7 +38,7 @@ def perform(step, fault, driver):
         return reply.result()
 
 
-def judge(seen):
+def judge(seen, invariants=properties.INVARIANTS):
     def check_goals():
         seen.journal.read()
         for goal in properties.GOALS:
@@ -50,14 +50,14 @@ def judge(seen):
         check_goals()
     else:
         wait_until("the step is complete", check_goals, DEADLINE_S * seen.driver.cluster.slow, 0.05)
-    for invariant in properties.INVARIANTS:
+    for invariant in invariants:
         invariant(seen)
 
 
-def steps_of(seed):
+def steps_of(seed, sequence=operations.sequence):
     """Yields (step, style, fault or None, the model after the step)."""
     rng, model = random.Random(seed // 2), Model()
-    for step in operations.sequence(model, rng):
+    for step in sequence(model, rng):
         style = Style(*(rng.randrange(2) == seed % 2 for _ in Style._fields))
         has_fault = step.outcome and step.resumable and rng.random() < FAULT_PROBABILITY
         after = copy.deepcopy(model)
@@ -115,3 +115,21 @@ def test_random_sequences_have_the_expected_effects(options, directory, network,
         if time.monotonic() > deadline:
             break
     remark(f"{len(lengths)} sequences with {sum(lengths)} steps")
+
+
+@pytest.mark.manual
+@pytest.mark.timeout(300)
+@pytest.mark.cluster(servers=1)
+@pytest.mark.parametrize("lane", range(LANES), ids="restores{}".format)
+def test_restores_in_a_random_sequence_keep_the_processes(cluster, options, lane):
+    """It has no counters, because a restore loses the newer states of sleeping workers."""
+    seed, journal, before, memory = options.seed + lane, Journal(cluster.directory), Model(), {}
+    driver = Driver(cluster, journal, counted=seed % 2 == 1)
+    invariants = list(properties.INVARIANTS)
+    invariants.remove(properties.the_counters_count_every_call)
+    for step, driver.style, _, after in steps_of(seed, operations.sequence_with_restores):
+        print(step.action, driver.style)
+        journal.begin_period()
+        reply = step.action(driver)
+        judge(Observation(step, False, before, after, reply, journal, driver, memory), invariants)
+        before = after

@@ -502,7 +502,9 @@ START_TEST(a_recovery_learns_of_a_rebind_that_the_copy_has_missed)
     register_with_db("n2", later_epoch);
     must(register_node("n1", "n1", "boot"));
     must(settle_era_command(state));
+    must(put_settings("{'confirm_nodes':true}"));
     must(register_node("n2", "n2", "boot")); /* it has killed that process */
+    must(REQUEST(START));
     ck_assert_str_eq(place(), "n2");
 }
 END_TEST
@@ -517,6 +519,7 @@ START_TEST(a_recovery_learns_where_a_child_ran_that_the_copy_lacks)
     register_with_db("n2", later_epoch);
     register_with_db("n1", later_epoch - 1);
     must(settle_era_command(state));
+    must(put_settings("{'confirm_nodes':true}"));
     must(register_node("n1", "n1", "boot"));
     must(register_node("n2", "n2", "boot"));
     restore_from_snapshot();

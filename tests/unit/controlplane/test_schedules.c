@@ -425,6 +425,7 @@ START_TEST(nothing_runs_that_was_due_before_a_recovery)
     add_node("n1", "a");
     add_node("n2", "a");
     submit(settle_era_command(state));
+    submit(put_settings("{'confirm_nodes':true}"));
     lead_at(now_ms);
     ck_is_idle();
     ck_outcomes(2, 0, 3);

@@ -2,11 +2,14 @@
  */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/records.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
 
 #define HOUR_MS (60 * 60 * 1000)
+#define DO(command) ck_assert_int_eq(apply_code(state, command), FAULT_NONE)
 
 static struct state *state;
 
@@ -26,6 +29,7 @@ static void begin(void)
 {
     ck_assert_int_eq(apply_code(state, era_command_new(state, state_at_ms(state) + HOUR_MS, NULL)),
                      FAULT_NONE);
+    DO(put_settings("{'confirm_nodes':true}"));
 }
 
 static void settle(void)
@@ -155,7 +159,7 @@ START_TEST(a_recovery_skips_all_revisions_that_may_have_been_used)
     begin();
     struct era era = state_era(state);
     ck_assert_uint_eq(era.number, 2);
-    ck_assert_uint_eq(era.index, state_revision(state));
+    ck_assert_uint_eq(era.index + 1, state_revision(state)); /* after the confirmation */
     ck_assert_uint_ge(era.index, copied + LIMIT_ERA_BURST + (uint64_t)HOUR_MS * LIMIT_ERA_RATE);
     ck_assert(!state_index_is_lost(state, copied));
     ck_assert(state_index_is_lost(state, copied + 1));
@@ -241,7 +245,7 @@ START_TEST(a_stray_process_must_die_before_its_name_is_placed)
 END_TEST
 
 /* Also of a name that the copy does not know, and that is made again. */
-START_TEST(a_fenced_stray_counts_as_dead_when_its_node_is_lost)
+START_TEST(a_stray_counts_as_alive_until_its_node_is_confirmed_dead)
 {
     comes_back("n1", NULL, 0, NOTHING);
     begin();
@@ -253,7 +257,7 @@ START_TEST(a_fenced_stray_counts_as_dead_when_its_node_is_lost)
     ck_assert_int_eq(apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST)),
                      FAULT_NONE);
     ck_assert(!placed("web", "n1")); /* it may have been bound */
-    put_fenced("web");
+    DO(node_change("n2", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
     ck_assert(placed("web", "n1"));
 }
 END_TEST
@@ -266,7 +270,7 @@ START_TEST(a_held_child_that_is_made_again_waits_for_all_nodes)
     comes_back("n1", NULL, 0, NOTHING);
     settle();
     put_fenced("web"), put_held("db");
-    ck_assert(placed("web", "n1"));
+    ck_assert(!placed("web", "n1")); /* it may have had another policy */
     ck_assert(!placed("db", "n1"));
     comes_back("n2", NULL, 0, NOTHING);
     ck_assert(placed("db", "n1"));
@@ -282,7 +286,7 @@ START_TEST(a_held_child_waits_for_a_node_that_had_left)
     begin();
     comes_back("n1", NULL, 0, NOTHING);
     settle();
-    ck_assert(placed("web", "n1"));
+    ck_assert(!placed("web", "n1")); /* it may have had another policy */
     ck_assert(!placed("db", "n1"));
     ck_assert_int_eq(apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__REMOVE_NODE)),
                      FAULT_CONFLICT);
@@ -311,7 +315,7 @@ START_TEST(a_suspended_fence_is_learned_even_after_the_era_has_settled)
 {
     run_child(state, "web", "n1");
     begin();
-    settle();
+    if (_i == 1) settle();
     Brood__LeaseTerms *terms = message_copy(&state_lease_terms(state)->base);
     MESSAGE_SET(terms, version, state_era(state).index - 1);
     MESSAGE_SET(terms, fence_suspended, true);
@@ -496,6 +500,147 @@ START_TEST(a_recovery_removes_all_other_servers)
 }
 END_TEST
 
+/* ---------------------------------------------------------------- adoption */
+
+#define LOST_EPOCH 1000
+#define BOUND ",'placement':{'bind_to_data':true}"
+
+/* A manifest for "db". `fields` begins with a comma. */
+static Brood__Command *version(int number, const char *fields)
+{
+    return apply_manifest(
+        "{'update':{'stable_ms':0},'children':[{'name':'db','command':['/v%d']%s}]}", number,
+        fields);
+}
+
+static void runs(const char *name)
+{
+    DO(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
+}
+
+static void recover_with_version_1(const char *fields)
+{
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(version(1, fields));
+    ck_assert(placed("db", "n1"));
+    runs("db");
+    begin();
+    settle();
+}
+
+/* The node registers with an epoch that `manifest`, which is freed, began after the copy. */
+static void finds(const char *node, const char *name, Brood__Command *manifest, enum said said)
+{
+    struct spec *spec = spec_new(manifest->apply_manifest->children[0]);
+    Brood__Command *command = registering(node, name, LOST_EPOCH, said);
+    Brood__AgentRegistration *registration = command->register_node->registration;
+    Brood__LiveChild *live =
+        said == LIVES ? registration->children[0] : registration->past->idle[0];
+    MESSAGE_SET(live, spec_digest, spec_digest(spec));
+    MESSAGE_SET(live, partition, spec->partition);
+    MESSAGE_SET(live, bound, spec->bound);
+    string_set(&registration->boot_id, "a boot after the copy");
+    DO(command);
+    spec_unref(spec);
+    message_free(manifest);
+    restore_from_snapshot();
+}
+
+static bool keeps_running(const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    return child != NULL && child->node != NULL && child->epoch == LOST_EPOCH && !child->want_down;
+}
+
+START_TEST(an_apply_replaces_an_adopted_process_only_if_its_spec_differs)
+{
+    recover_with_version_1(BOUND);
+    finds("n1", "db", version(2, BOUND), LIVES);
+    runs("db");
+    ck_assert(keeps_running("db") && child_is_in_doubt(state_child(state, "db")));
+    DO(version(_i + 1, BOUND));
+    ck_assert(!child_is_in_doubt(state_child(state, "db")));
+    ck_assert(keeps_running("db") == (_i + 1 == 2));
+}
+END_TEST
+
+START_TEST(only_an_apply_starts_an_older_spec_on_bound_data)
+{
+    recover_with_version_1(_i == 0 ? BOUND : "");
+    finds("n1", "db", version(2, BOUND), LIVES);
+    runs("db");
+    ck_assert_int_eq(
+        apply_code(state, child_request("db", BROOD__CHILD_REQUEST__KIND__RESTART, NULL)),
+        FAULT_CONFLICT);
+    apply_code(state, service_request("{'name':'db','kind':'restart'}"));
+    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__LOST));
+    ck_assert(keeps_running("db"));
+    DO(register_node("n1", "n1", "another boot"));
+    ck_assert(!placed("db", "n1"));
+    DO(version(1, BOUND));
+    ck_assert(placed("db", "n1"));
+}
+END_TEST
+
+START_TEST(a_bound_child_without_a_process_starts_only_if_its_spec_is_known_to_be_current)
+{
+    enum { UNKNOWN, SAME, NEWER };
+    recover_with_version_1(BOUND);
+    if (_i == UNKNOWN) comes_back("n1", NULL, 0, NOTHING);
+    else finds("n1", "db", version(_i, BOUND), IDLE);
+    ck_assert(placed("db", "n1") == (_i == SAME));
+    apply_code(state, child_request("db", BROOD__CHILD_REQUEST__KIND__START, NULL));
+    ck_assert(placed("db", "n1") == (_i != NEWER));
+}
+END_TEST
+
+START_TEST(a_rollback_does_not_return_to_a_recovered_spec_on_bound_data)
+{
+    recover_with_version_1(BOUND);
+    finds("n1", "db", version(2, BOUND), LIVES);
+    DO(version(2, BOUND));
+    uint64_t deployment = state_revision(state);
+    if (_i == 1) runs("db");
+    apply_code(state, deployment_request(deployment, BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    ck_assert(keeps_running("db"));
+}
+END_TEST
+
+START_TEST(a_new_service_adopts_its_strays_or_replaces_them_one_at_a_time)
+{
+    begin();
+    settle();
+    finds("n1", "db-0", version(1, ",'count':2"), LIVES);
+    finds("n2", "db-1", version(1, ",'count':2"), LIVES);
+    ck_assert_int_eq(apply_code(state, forced_drain("n1")), FAULT_CONFLICT);
+    DO(version(_i + 1, ",'count':2"));
+    ck_assert(keeps_running("db-0") == (_i == 0));
+    ck_assert(_i == 0 ? keeps_running("db-1") : state_stray(state, "db-1")->fate == FATE(KEEP));
+}
+END_TEST
+
+START_TEST(a_stop_from_before_the_copy_does_not_end_a_newer_process)
+{
+    DO(version(1, ""));
+    if (_i == 1) begin();
+    DO(child_request("db", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    if (_i == 0) begin();
+    finds("n1", "db", version(1, ""), LIVES);
+    ck_assert(keeps_running("db") == (_i == 0));
+}
+END_TEST
+
+START_TEST(a_node_cannot_claim_a_child_that_was_found_or_placed)
+{
+    recover_with_version_1("");
+    finds("n1", "db", version(1, ""), _i == 0 ? LIVES : IDLE);
+    ck_assert(placed("db", "n1"));
+    finds("n2", "db", version(1, ""), LIVES);
+    ck_assert_str_eq(state_child(state, "db")->node, "n1");
+    ck_assert(state_stray(state, "db")->fate == FATE(KILL));
+}
+END_TEST
+
 Suite *suite_era(void)
 {
     Suite *suite = suite_create("era");
@@ -507,11 +652,11 @@ Suite *suite_era(void)
     tcase_add_test(tests, a_recovery_invalidates_earlier_sessions);
     tcase_add_test(tests, no_child_is_placed_until_leases_from_before_a_recovery_expire);
     tcase_add_test(tests, a_stray_process_must_die_before_its_name_is_placed);
-    tcase_add_test(tests, a_fenced_stray_counts_as_dead_when_its_node_is_lost);
+    tcase_add_test(tests, a_stray_counts_as_alive_until_its_node_is_confirmed_dead);
     tcase_add_test(tests, a_held_child_that_is_made_again_waits_for_all_nodes);
     tcase_add_test(tests, a_held_child_waits_for_a_node_that_had_left);
     tcase_add_test(tests, a_child_awaiting_a_restart_gets_a_new_epoch_after_a_recovery);
-    tcase_add_test(tests, a_suspended_fence_is_learned_even_after_the_era_has_settled);
+    tcase_add_loop_test(tests, a_suspended_fence_is_learned_even_after_the_era_has_settled, 0, 2);
     tcase_add_test(tests, an_unreported_exit_is_accepted_after_a_recovery);
     tcase_add_test(tests, an_agent_with_a_newer_index_raises_the_revision);
     tcase_add_test(tests, an_authenticated_node_can_report_its_past_only_once);
@@ -520,6 +665,16 @@ Suite *suite_era(void)
     tcase_add_loop_test(tests, a_node_name_that_a_held_child_waits_for_cannot_be_taken_over, 0, 3);
     tcase_add_loop_test(tests, an_unkillable_stray_is_an_event_and_its_name_waits, 0, 2);
     tcase_add_test(tests, a_recovery_removes_all_other_servers);
+    tcase_add_loop_test(tests, an_apply_replaces_an_adopted_process_only_if_its_spec_differs, 0, 3);
+    tcase_add_loop_test(tests, only_an_apply_starts_an_older_spec_on_bound_data, 0, 2);
+    tcase_add_loop_test(
+        tests, a_bound_child_without_a_process_starts_only_if_its_spec_is_known_to_be_current, 0,
+        3);
+    tcase_add_loop_test(tests, a_rollback_does_not_return_to_a_recovered_spec_on_bound_data, 0, 2);
+    tcase_add_loop_test(tests, a_new_service_adopts_its_strays_or_replaces_them_one_at_a_time, 0,
+                        2);
+    tcase_add_loop_test(tests, a_stop_from_before_the_copy_does_not_end_a_newer_process, 0, 2);
+    tcase_add_loop_test(tests, a_node_cannot_claim_a_child_that_was_found_or_placed, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }

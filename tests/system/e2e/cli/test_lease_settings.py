@@ -158,6 +158,9 @@ def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     for node in ("n2", "n3"):
         run(cluster, "nodes", "confirm-dead", node)
     expect_equal(alarm(), None, "the alarm")
+    expect("confirm-list" in cluster.run("status").stdout, "the status asks for a confirmation")
+    run(cluster, "nodes", "confirm-list")
+    expect("confirm-list" not in cluster.run("status").stdout, "the confirmation ends the alarm")
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=1)

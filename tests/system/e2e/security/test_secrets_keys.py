@@ -229,6 +229,7 @@ def test_a_sealed_backup_is_restored_and_needs_its_key(cluster):
         expect_equal(
             server.api("PUT", "/v1/children/db", again)[1]["revision"], 1, "with the same value"
         )
+        expect_equal(server.api("PATCH", "/v1/cluster", {"confirm_nodes": True})[0], 200, "PATCH")
         agent.start()
         pid = wait_until("the child runs", lambda: server.get("/v1/children/db").json["pid"])
         environment = pathlib.Path(f"/proc/{pid}/environ")

@@ -4,6 +4,7 @@ agents and children keep running."""
 import itertools
 import os
 import shutil
+import signal
 import subprocess
 import time
 
@@ -227,6 +228,10 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
             joined.start()
             wait_voters(lost.next, range(7, joined.number + 1), 40)
             wait_until("it has them all", lambda: names_at(joined) == names_at(lost.next))
+        wait_until(
+            "the nodes are confirmed",
+            lambda: lost.next.api("PATCH", "/v1/cluster", {"confirm_nodes": True})[0] == 200,
+        )
         after = wait_until(
             "all that the snapshot has runs",
             lambda: running(lost.next, CHILDREN),
@@ -236,7 +241,7 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
         for name, child in before.items():
             if name in changed:
                 expect(
-                    child["pid"] == after[name]["pid"] or after[name]["fence"] > fences[name],
+                    child["pid"] == after[name]["pid"] or after[name]["fence"] >= fences[name],
                     f"{name}: fence {after[name]['fence']} after {fences[name]}",
                 )
             else:
@@ -247,6 +252,13 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
                 )
         for number in range(3):
             pid = cluster.starts(f"later-{number}")[-1][2]
+            expect(process_alive(pid), f"later-{number} was ended unasked")
+            stop = {"stop_stray": f"later-{number}"}
+            wait_until(
+                "its stop is accepted",
+                lambda: lost.next.api("PATCH", "/v1/cluster", stop)[0] == 200
+                or not process_alive(pid),
+            )
             wait_until(
                 f"later-{number}, which it does not know, has ended",
                 lambda gone=pid: not process_alive(gone),
@@ -258,6 +270,51 @@ def test_a_cluster_whose_servers_are_lost_goes_on_from_an_older_snapshot(cluster
             f"all {CHILDREN - len(changed)} unchanged ones kept their process; index {index}, "
             f"then {restored_index}"
         )
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_node_keeps_its_newer_specs_until_the_operator_decides(cluster):
+    file = os.path.join(cluster.directory, "kept")
+
+    def spec(name, version):
+        return cluster.witness_spec(name) | {
+            "env": {"VERSION": version},
+            "secrets": {"KEY": "value"},
+            "placement": {"bind_to_data": True},
+        }
+
+    def differences():
+        codes = [each["code"] for each in cluster.api("GET", "/v1/problems")["items"]]
+        return [code for code in codes if code in ("stray_process", "spec_differs")]
+
+    def crash(name):
+        """Returns the pid of the next process, which must have the newer spec."""
+        starts = cluster.starts(name)
+        count = len(starts)
+        os.kill(starts[-1][2], signal.SIGKILL)
+        pid = wait_until("it is restarted", lambda: cluster.starts(name)[count:])[0][2]
+        with open(f"/proc/{pid}/environ", "rb") as variables:
+            expect({b"VERSION=2", b"KEY=value"} <= set(variables.read().split(b"\0")), name)
+        return pid
+
+    cluster.put(spec("db", "1"))
+    expect_equal(cluster.run("snapshot", "save", "--plain-secrets", file).returncode, 0, "save")
+    for name in "db", "extra":
+        pid = cluster.put(spec(name, "2"))["pid"]
+        wait_until("it has started", lambda: pid in [each[2] for each in cluster.starts(name)])
+    cluster.restore(file)
+    expect_equal(differences(), ["stray_process", "spec_differs"], "the problems")
+    expect_equal(cluster.run("restart", "db").returncode, 4, "exit code of a downgrade")
+    cluster.kill("agent-n1")
+    pid = crash("db")
+    wait_until("it is reported", lambda: cluster.child("db")["pid"] == pid)
+    stray = crash("extra")
+    expect_equal(cluster.put(spec("db", "2"))["pid"], pid, "the pid after the current spec")
+    expect_equal(cluster.run("nodes", "stop-stray", "db").returncode, 4, "stop-stray of a child")
+    expect_equal(cluster.run("nodes", "stop-stray", "extra").returncode, 0, "stop-stray")
+    wait_until("the stray has ended", lambda: not process_alive(stray))
+    expect_equal(differences(), [], "the remaining problems")
+    crash("db")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

@@ -56,7 +56,7 @@ def test_a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
     for command in (["move", "moves"], ["rm", "goes"], ["restart", "comes"]):
         done = cluster.run(*command)
         expect_equal(done.returncode, 0, f"exit code of {command}: {done.stderr}")
-    kept = cluster.child("stays")["pid"]
+    kept = {name: cluster.child(name)["pid"] for name in ("stays", "moves", "comes")}
     before = cluster.get("/v1/children").index
     flags = flags_of(cluster.pid("server-1"))
     lose_all_servers(cluster)
@@ -77,9 +77,10 @@ def test_a_recovery_from_an_older_copy_runs_nothing_twice(cluster):
         expect_equal(
             (lost.status, lost.json["code"]), (409, "conflict"), "answer to an index of before"
         )
-        cluster.put(cluster.witness_spec("comes"))  # its process of before dies first
+        cluster.put(cluster.witness_spec("comes"))
+        cluster.api("PATCH", "/v1/cluster", {"confirm_nodes": True})
         cluster.wait_all_running(4)
-        expect_equal(cluster.child("stays")["pid"], kept, "pid of the one that nothing had changed")
+        expect_equal({name: cluster.child(name)["pid"] for name in kept}, kept, "the pids")
         expect_equal(len(cluster.starts("stays")), 1, "starts of it")
         cluster.check_witness_logs()
     finally:

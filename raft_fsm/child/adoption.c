@@ -1,0 +1,170 @@
+#include "raft_fsm/child/adoption.h"
+#include "lib/base/message.h"
+#include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/child/run_progress.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/state_internal.h"
+#include <string.h>
+
+#define POLICY(name) BROOD__PARTITION_POLICY__##name
+
+static Brood__ChildRecovery *edit_recovery(struct child_record *next)
+{
+    if (next->rare->recovery == NULL)
+        next->rare->recovery = message_new(&brood__child_recovery__descriptor);
+    return next->rare->recovery;
+}
+
+void adoption_begin_era(struct state *state)
+{
+    g_autoptr(GPtrArray) children = children_collect(walk_children(state, NULL));
+    for (guint i = 0; i < children->len; i++) {
+        struct child_record *next = child_copy(children->pdata[i]);
+        Brood__ChildRecovery *recovery = edit_recovery(next);
+        recovery->unconfirmed = true;
+        recovery->found = false;
+        recovery->was_stopped = next->desired == BROOD__DESIRED__DESIRED_STOPPED;
+        child_store(state, next, NULL);
+    }
+}
+
+/* Whether the report is the newest that is known of the child, which may be NULL. A child that has
+ * been found or placed in this era cannot be taken over, unless it was allowed to run twice. */
+static bool is_newest(const struct state *state, const struct child_record *child,
+                      const Brood__LiveChild *live)
+{
+    if (child == NULL || !live->has_spec_digest || live->epoch < MAX(child->epoch, 1) ||
+        live->epoch >= state->revision)
+        return false;
+    const Brood__ChildRecovery *recovery = child->rare->recovery;
+    if (recovery == NULL) return child->epoch == 0;
+    if (recovery->seen == NULL) return !recovery->found;
+    return live->epoch >= recovery->seen->epoch &&
+           (!recovery->found || recovery->seen->partition == POLICY(OVERLAP));
+}
+
+static void compare_spec(struct child_record *next, const Brood__LiveChild *live)
+{
+    Brood__ChildRecovery *recovery = edit_recovery(next);
+    message_free(recovery->seen);
+    recovery->seen = message_copy(&live->base);
+    recovery->differs = live->spec_digest != spec_digest(child_assigned_spec(next));
+    recovery->unconfirmed = recovery->differs;
+}
+
+/* Whether the process may outlive its lease although the stored spec does not allow an overlap. A
+ * process that is stopping reports the policy of its successor, so its own is unknown. */
+static bool must_hold(const struct child_record *child, const Brood__LiveChild *live)
+{
+    return live->stopping || live->partition == POLICY(HOLD) ||
+           (live->partition != POLICY(FENCE) && live->partition != child->spec->partition);
+}
+
+/* Ends the child's assignment, and returns a copy of its record with the reported one. */
+static struct child_record *reassign(struct state *state, const char *node,
+                                     const Brood__LiveChild *live)
+{
+    const struct child_record *child = state_child(state, live->name);
+    if (child->node != NULL) {
+        if (strcmp(child->node, node) != 0 &&
+            !state_node_is_awaited(state, state_node(state, child->node))) {
+            Brood__LiveChild older = BROOD__LIVE_CHILD__INIT;
+            older.name = child->name;
+            older.epoch = child->epoch;
+            state_put_stray(state, child->node, &older, FATE(STOP));
+        }
+        child_release(state, child, RELEASE_NOT_FOUND, NULL);
+    }
+    struct child_record *next = child_copy(state_child(state, live->name));
+    Brood__ChildRecovery *recovery = edit_recovery(next);
+    recovery->adopted = true;
+    if ((recovery->was_stopped || next->is_worker) && live->epoch > next->epoch && !live->stopping)
+        next->desired = BROOD__DESIRED__DESIRED_RUNNING;
+    bool stops = live->stopping || next->desired == BROOD__DESIRED__DESIRED_STOPPED;
+    child_make_pending(state, next);
+    next->rare->turn = TURN(NONE);
+    child_set_handoff_state(next, NULL, 0); /* the process has a newer state */
+    if (next->spec->scheduled && !stops && child_current_run(next) == NULL)
+        run_begin(state, next, 0);
+    child_begin_assignment(state, next, node, live->epoch);
+    if (stops) {
+        shared_string_set(&next->reason, REASON_STOPPED);
+        child_want_down(state, next, -1);
+    }
+    return next;
+}
+
+bool adoption_claim(struct state *state, const char *node, const Brood__LiveChild *live)
+{
+    const struct child_record *child = state_child(state, live->name);
+    if (!is_newest(state, child, live) ||
+        (child->rare->pinned_node != NULL && strcmp(child->rare->pinned_node, node) != 0))
+        return false;
+    bool is_known = child->node != NULL && child->epoch == live->epoch;
+    if (is_known ? strcmp(child->node, node) != 0 : child->removing) return false;
+    /* A new job must not take the result of another program for its own. */
+    if (child->rare->recovery == NULL && spec_is_job(child->spec) &&
+        live->spec_digest != spec_digest(child->spec))
+        return false;
+    struct child_record *next = is_known ? child_copy(child) : reassign(state, node, live);
+    compare_spec(next, live);
+    if (next->rare->recovery->differs) child_set_prefetch(next, NULL);
+    next->rare->recovery->found = true;
+    next->rare->ends = MAX(next->rare->ends, live->ends); /* they have been counted before */
+    next->held = next->held || must_hold(next, live);
+    child_store(state, next, is_known ? NULL : "adopted");
+    return true;
+}
+
+void adoption_note_idle(struct state *state, const Brood__LiveChild *idle)
+{
+    const struct child_record *child = state_child(state, idle->name);
+    if (!is_newest(state, child, idle) || child_is_found(child)) return;
+    struct child_record *next = child_copy(child);
+    compare_spec(next, idle);
+    child_store(state, next, NULL);
+}
+
+void adoption_claim_strays(struct state *state, const char *name)
+{
+    if (g_tree_nnodes(state->strays) == 0) return;
+    g_autoptr(GPtrArray) strays = state_strays(state, name, NULL);
+    for (guint i = 0; i < strays->len; i++) {
+        const Brood__Stray *stray = strays->pdata[i];
+        const struct node_record *node = state_node(state, stray->node);
+        if (stray->fate == FATE(KEEP) && !node_is_gone(node) &&
+            !state_node_is_awaited(state, node) && adoption_claim(state, node->name, stray->live))
+            g_tree_remove(state->strays, stray);
+    }
+}
+
+bool adoption_confirm(struct state *state, const struct child_record *child)
+{
+    if (child == NULL || !child_is_in_doubt(child)) return false;
+    struct child_record *next = child_copy(child);
+    Brood__ChildRecovery *recovery = next->rare->recovery;
+    recovery->unconfirmed = false;
+    if (child_lost_spec_is(next, next->spec)) {
+        recovery->differs = false;
+        if (next->node != NULL) {
+            next->wanted_index = state->revision;
+            next->assigned_generation = next->generation;
+            next->memory_bytes = next->spec->memory_bytes;
+            next->held = must_hold(next, recovery->seen);
+            data_follow_assignment(state, next);
+        }
+    } else if (child_runs_lost_spec(next) && !child_is_left_to_finish(next)) {
+        child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
+    }
+    child_store(state, next, "state");
+    return true;
+}
+
+void adoption_end(const struct state *state, struct child_record *next)
+{
+    g_clear_pointer(&next->rare->recovery, message_free);
+    if (!state_knows_all_nodes(state)) edit_recovery(next)->found = true;
+}

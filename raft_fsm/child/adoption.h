@@ -1,0 +1,25 @@
+/* adoption.h — a recovered state adopts the processes that the lost history started. Pure.
+ *
+ * A node reports only a digest of each spec. If it is not that of the stored spec, the node keeps
+ * running its own spec until an operator writes one. See raft_fsm/store/era.h and decision 62. */
+#ifndef BROOD_RAFT_FSM_CHILD_ADOPTION_H
+#define BROOD_RAFT_FSM_CHILD_ADOPTION_H
+
+#include "raft_fsm/store/state.h"
+
+/* Marks the spec of every child as unconfirmed. */
+void adoption_begin_era(struct state *state);
+/* Makes the process that `node` reports the assignment of its child. Returns false, and changes
+ * nothing, if there is no such child, or if the state knows of a newer process. */
+bool adoption_claim(struct state *state, const char *node, const Brood__LiveChild *live);
+/* Records the spec of an epoch that has no process, as evidence of what ran last. */
+void adoption_note_idle(struct state *state, const Brood__LiveChild *idle);
+/* Lets a child that has just been created adopt the stray of its name, if there is one. */
+void adoption_claim_strays(struct state *state, const char *name);
+/* An operator has requested the child's stored spec, so a process with another spec is replaced.
+ * Accepts NULL. Returns whether the record was replaced. */
+bool adoption_confirm(struct state *state, const struct child_record *child);
+/* Updates `next`, which is being placed with its stored spec. */
+void adoption_end(const struct state *state, struct child_record *next);
+
+#endif
