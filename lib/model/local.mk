@@ -63,6 +63,9 @@ EXTRA_DIST += $(schema_protos)
 %.pb-c.c %.pb-c.h: %.proto
 	$(AM_V_GEN)rm -f $(precompiled_copies)/* && $(protoc) --c_out=. $(srcdir)/$*.proto
 
+# With the precompiled header, gcc does not list the headers that one of these includes. So they all change together.
+$(schema_sources) $(schema_headers): $(schema_protos)
+
 .PHONY: schema
 schema: $(schema_headers)
 
