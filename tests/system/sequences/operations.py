@@ -409,7 +409,7 @@ def harmless_fault(rng):
 def sequence_with_restores(model, rng):
     """Yields steps for a cluster with one server. No secret is set between a snapshot and its
     restore, because that would be lost."""
-    lost = [release, scale, restart, drain, crash_of_a_node, undo_a_release, broken_release]
+    lost = [release, scale, restart, drain, crash_of_a_node, remove_and_restore, broken_release]
     yield deploy(model, edited(model, rng))
     for _ in range(3):
         yield Step(call("save_snapshot"), None)

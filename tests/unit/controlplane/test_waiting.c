@@ -163,6 +163,7 @@ START_TEST(the_death_of_a_process_from_before_a_recovery_concerns_its_own_child_
     add_node("n1", "a");
     come_back_with("n2", 3);
     settle_era();
+    ck_assert_int_eq(apply_code(state, put_settings("{'confirm_nodes':true}")), FAULT_NONE);
     for (unsigned i = 0; i < 3; i++) {
         g_autofree char *name = g_strdup_printf("a-%u", i);
         add_child(name, NULL, NULL);
