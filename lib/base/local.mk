@@ -8,12 +8,14 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/decimal.h \
 	lib/base/size_text.h \
 	lib/base/delta.c lib/base/delta.h \
+	lib/base/each.h \
 	lib/base/error.c lib/base/error.h \
 	lib/base/fail_errno.c lib/base/fail_errno.h \
 	lib/base/hash.h \
 	lib/base/heap_trim.c lib/base/heap_trim.h \
 	lib/base/hex.h \
 	lib/base/little_endian.h \
+	lib/base/lock_scope.h \
 	lib/base/message.c lib/base/message.h \
 	lib/base/origin.c lib/base/origin.h \
 	lib/base/proxy.c lib/base/proxy.h \

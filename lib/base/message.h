@@ -2,6 +2,7 @@
 #ifndef BROOD_BASE_MESSAGE_H
 #define BROOD_BASE_MESSAGE_H
 
+#include "lib/base/each.h"
 #include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 
@@ -26,6 +27,19 @@ size_t message_value_size(const ProtobufCFieldDescriptor *field);
 /* Sets an optional number, bool or enum together with its has_ flag. */
 #define MESSAGE_SET(message, field, value)                                                         \
     ((message)->has_##field = true, (message)->field = (value))
+
+/* Appends to a repeated field that the message owns. Takes ownership of `value`, which must not
+ * depend on that field. */
+#define MESSAGE_APPEND(message, field, value)                                                      \
+    ((message)->field =                                                                            \
+         g_realloc_n((message)->field, (message)->n_##field + 1, sizeof *(message)->field),        \
+     (message)->field[(message)->n_##field++] = (value))
+/* Lets a repeated field borrow the field of the same name of `from`, or the items of a GPtrArray.
+ */
+#define MESSAGE_BORROW(message, field, from)                                                       \
+    ((message)->n_##field = (from)->n_##field, (message)->field = (from)->field)
+#define MESSAGE_BORROW_ARRAY(message, field, array)                                                \
+    ((message)->n_##field = (array)->len, (message)->field = (void *)(array)->pdata)
 
 /* As g_autofree, for a local pointer to a message. */
 #define message_autofree __attribute__((cleanup(message_cleanup)))

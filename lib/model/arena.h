@@ -23,4 +23,9 @@ struct arena {
 void arena_begin(struct arena *arena);
 void arena_end(struct arena *arena);
 
+/* Declares and begins an arena that ends with the enclosing block. */
+#define ARENA_SCOPE(name)                                                                          \
+    __attribute__((cleanup(arena_end))) struct arena name;                                         \
+    arena_begin(&name)
+
 #endif

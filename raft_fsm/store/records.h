@@ -19,8 +19,6 @@ struct child_record *child_copy(const struct child_record *child); /* without th
 struct child_record *child_with_key(struct child_record *child, const char *key);
 /* The same with another spec, to ask where that would fit. Takes ownership of `spec`. */
 struct child_record *child_copy_with_spec(const struct child_record *child, struct spec *spec);
-typedef struct child_record child_scope;
-G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
 /* Finishes editing: the record replaces its own data with shared copies where possible. Invalidates
  * earlier pointers to its shared strings and to its `rare`. */
 void child_compact(struct child_record *child, struct string_cache *strings);

@@ -48,6 +48,8 @@ struct spec {
 };
 struct spec *spec_ref(const struct spec *spec);
 void spec_unref(struct spec *spec);
+typedef struct spec spec_scope;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(spec_scope, spec_unref)
 /* Unpacks the message. For message_free. The name in it may not be its child's: see
  * child_unpack_spec. */
 Brood__ChildSpec *spec_unpack(const struct spec *spec);
@@ -145,6 +147,8 @@ struct child_record {
 };
 struct child_record *child_ref(const struct child_record *child);
 void child_unref(struct child_record *child);
+typedef struct child_record child_scope;
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
 /* The key of a worker, borrowed from the record; NULL for any other child. */
 const char *child_key(const struct child_record *child);
 /* Whether it is a worker that has no process, and gets none until it is requested. */

@@ -8,8 +8,8 @@
 #ifndef BROOD_RAFT_FSM_STORE_WALK_H
 #define BROOD_RAFT_FSM_STORE_WALK_H
 
+#include "lib/base/each.h"
 #include "raft_fsm/store/name_set.h"
-#include <glib.h>
 
 struct record_walk {
     /* Returns the next record, borrowed. Not to be called again after it has returned NULL. */
