@@ -5,6 +5,7 @@
 #include "agent/start/owner_change.h"
 #include "agent/start/runner_order.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/log/trace.h"
 #include "lib/model/json/json.h"
@@ -716,10 +717,7 @@ void agent_save_again(void *data)
 {
     struct agent *agent = data;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    GHashTableIter iterator;
-    gpointer name;
-    g_hash_table_iter_init(&iterator, agent->unsaved);
-    while (g_hash_table_iter_next(&iterator, &name, NULL))
+    EACH_HASH_KEY (const char, name, agent->unsaved)
         g_ptr_array_add(names, g_strdup(name));
     for (guint i = 0; i < names->len; i++) {
         const char *saved = g_ptr_array_index(names, i);

@@ -15,26 +15,17 @@ static void clear_report(void *data)
     g_ptr_array_unref(report->alarms);
 }
 
-static void release_report(void *report)
-{
-    g_atomic_rc_box_release_full(report, clear_report);
-}
-
 void peer_report_unref(struct peer_report *report)
 {
-    release_report(report);
-}
-
-static void free_alarm(void *alarm)
-{
-    message_free(alarm);
+    g_atomic_rc_box_release_full(report, clear_report);
 }
 
 struct peer_reports *peer_reports_new(void)
 {
     struct peer_reports *reports = g_new(struct peer_reports, 1);
     g_mutex_init(&reports->lock);
-    reports->by_server = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, release_report);
+    reports->by_server =
+        g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)peer_report_unref);
     return reports;
 }
 
@@ -51,7 +42,7 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
     *report = (struct peer_report){.server = view->answered_by,
                                    .received_ms = now_ms,
                                    .flush_ms = view->flush_ms,
-                                   .alarms = g_ptr_array_new_with_free_func(free_alarm)};
+                                   .alarms = g_ptr_array_new_with_free_func(message_free)};
     for (size_t i = 0; i < view->n_alarms; i++) {
         const Brood__Alarm *alarm = view->alarms[i];
         if (alarm->server == report->server && alarm->code != NULL &&

@@ -102,15 +102,10 @@ static void count_alarm(const Brood__Alarm *alarm, void *data)
 
 static void append_by_code(GString *out, const char *name, const char *help, GHashTable *by_code)
 {
-    GHashTableIter iterator;
-    gpointer code, count;
-
     append_head(out, name, "gauge", help);
-    g_hash_table_iter_init(&iterator, by_code);
-    while (g_hash_table_iter_next(&iterator, &code, &count)) {
-        g_string_append_printf(out, "%s{code=\"%s\"} %zu\n", name, (const char *)code,
-                               GPOINTER_TO_SIZE(count));
-    }
+    EACH_HASH_KEY (const char, code, by_code)
+        g_string_append_printf(out, "%s{code=\"%s\"} %zu\n", name, code,
+                               GPOINTER_TO_SIZE(g_hash_table_lookup(by_code, code)));
 }
 
 static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)

@@ -293,16 +293,11 @@ struct artifact_cache *artifact_cache_open(uv_loop_t *loop,
     return cache;
 }
 
-static void cancel_job(void *folder, void *job, void *data)
-{
-    (void)folder, (void)data;
-    ((struct job *)job)->cancelled = true;
-}
-
 void artifact_cache_close(struct artifact_cache *cache)
 {
     cache->closing = true;
-    g_hash_table_foreach(cache->jobs, cancel_job, NULL);
+    EACH_HASH_VALUE (struct job, job, cache->jobs)
+        job->cancelled = true;
     for (int i = 0; i < POOLS; i++) {
         job_pool_wait(cache->pools[i], JOB_POOL_FOREVER);
         job_pool_close(cache->pools[i]);

@@ -119,14 +119,9 @@ static void on_timer(void *data)
 static void list_needed(GHashTable *folders, void *data)
 {
     const struct artifact_needs *needs = data;
-    GHashTableIter children, own;
-    gpointer need, folder;
-    g_hash_table_iter_init(&children, needs->children);
-    while (g_hash_table_iter_next(&children, NULL, &need)) {
-        g_hash_table_iter_init(&own, ((struct need *)need)->folders);
-        while (g_hash_table_iter_next(&own, &folder, NULL))
+    EACH_HASH_VALUE (const struct need, need, needs->children)
+        EACH_HASH_KEY (char, folder, need->folders)
             g_hash_table_add(folders, folder);
-    }
 }
 
 static void open_cache(struct artifact_needs *needs)

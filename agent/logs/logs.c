@@ -7,6 +7,7 @@
 #include "agent/logs/log_writer.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
 #include "lib/model/limits.h"
 #include <errno.h>
@@ -388,12 +389,8 @@ bool logs_settle(struct logs *logs, const char *name)
 
 bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch)
 {
-    GHashTableIter iterator;
-    gpointer key;
     if (!log_writer_has(logs->writer, name)) return false; /* the usual case */
-    g_hash_table_iter_init(&iterator, logs->streams);
-    while (g_hash_table_iter_next(&iterator, &key, NULL)) {
-        const struct stream *stream = key;
+    EACH_HASH_KEY (const struct stream, stream, logs->streams) {
         if (stream->line.epoch <= epoch && strcmp(log_queue_name(stream->queue), name) == 0)
             return true;
     }

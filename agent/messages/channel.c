@@ -1,6 +1,7 @@
 #include "agent/messages/channel.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include "lib/base/each.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -131,11 +132,8 @@ static void wake_again(struct channels *channels)
     GSequenceIter *first = g_sequence_get_begin_iter(channels->due);
     if (!g_sequence_iter_is_end(first))
         due_ms = ((struct channel_call *)g_sequence_get(first))->due_ms;
-    GHashTableIter iterator;
-    gpointer key;
-    g_hash_table_iter_init(&iterator, channels->paused);
-    while (g_hash_table_iter_next(&iterator, &key, NULL))
-        due_ms = MIN(due_ms, ((struct connection *)key)->window_ms + CHANNEL_READ_MS);
+    EACH_HASH_KEY (const struct connection, connection, channels->paused)
+        due_ms = MIN(due_ms, connection->window_ms + CHANNEL_READ_MS);
     if (due_ms < channels->timer.due_ms)
         deadline_set(&channels->timer, due_ms); /* early is harmless */
 }

@@ -1,6 +1,7 @@
 #include "cli/notify/notifier.h"
 #include "cli/notify/notification.h"
 #include "lib/base/compare.h"
+#include "lib/base/each.h"
 #include "lib/model/limits.h"
 #include <inttypes.h>
 #include <string.h>
@@ -65,15 +66,6 @@ void notifier_free(struct notifier *notifier)
     g_tree_destroy(notifier->entries);
     g_ptr_array_unref(notifier->sending);
     g_free(notifier);
-}
-
-/* Sorted by id. The caller may remove entries while it iterates. */
-static GPtrArray *all_entries(const struct notifier *notifier)
-{
-    GPtrArray *array = g_ptr_array_new();
-    for (GTreeNode *at = g_tree_node_first(notifier->entries); at; at = g_tree_node_next(at))
-        g_ptr_array_add(array, g_tree_node_value(at));
-    return array;
 }
 
 static void remove_entry(struct notifier *notifier, struct entry *entry)
@@ -141,9 +133,7 @@ cJSON *notifier_save(const struct notifier *notifier)
 {
     cJSON *saved = cJSON_CreateObject();
     g_autoptr(GString) lines = g_string_new(NULL);
-    g_autoptr(GPtrArray) entries = all_entries(notifier);
-    for (guint i = 0; i < entries->len; i++) {
-        const struct entry *entry = entries->pdata[i];
+    EACH_TREE_VALUE (const struct entry, entry, notifier->entries) {
         if (entry->phase == PHASE_WATCHED) continue;
         g_autofree char *line = format_line(entry->problem, entry->phase, entry->since_ms);
         if (lines->len + strlen(line) > LIMIT_TEXT_BYTES) flush_lines(saved, lines);
@@ -255,14 +245,15 @@ void notifier_observe(struct notifier *notifier, const cJSON *problems, const cJ
         notifier_add_own_problem(own, OVERFLOW_ID, "too_many_problems", detail, "brood status");
         note_present(notifier, own, present, now_ms, wall_ms);
     }
-    g_autoptr(GPtrArray) entries = all_entries(notifier);
-    for (guint i = 0; i < entries->len; i++) {
-        struct entry *entry = entries->pdata[i];
+    g_autoptr(GPtrArray) absent = g_ptr_array_new();
+    EACH_TREE_VALUE (struct entry, entry, notifier->entries) {
         bool is_unknown = counts == NULL ||
                           json_number(unlisted, json_string_or_empty(entry->problem, "code")) > 0;
         if (is_unknown || g_hash_table_contains(present, entry)) entry->absent_at_ms = NOT_ABSENT;
-        else note_absent(notifier, entry, now_ms);
+        else g_ptr_array_add(absent, entry);
     }
+    EACH_POINTER (struct entry, entry, absent)
+        note_absent(notifier, entry, now_ms); /* may remove it from the tree */
 }
 
 /* ---------------------------------------------------------------- messages */
@@ -290,9 +281,8 @@ static void choose_changes(struct notifier *notifier, uint64_t now_ms)
     }
     uint64_t allowed = allowance(notifier, now_ms);
     if (allowed == 0) return;
-    g_autoptr(GPtrArray) entries = all_entries(notifier);
-    for (guint i = 0; i < entries->len; i++)
-        if (is_due(entries->pdata[i])) g_ptr_array_add(notifier->sending, entries->pdata[i]);
+    EACH_TREE_VALUE (struct entry, entry, notifier->entries)
+        if (is_due(entry)) g_ptr_array_add(notifier->sending, entry);
     if (notifier->sending->len > 1 && notifier->sending->len <= allowed)
         g_ptr_array_set_size(notifier->sending, 1);
 }

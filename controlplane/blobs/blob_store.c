@@ -360,18 +360,13 @@ static bool should_delete(struct blob_store *store, const char *sum, struct file
     return false;
 }
 
-static void add_sum(void *sum, void *file, void *sums)
-{
-    (void)file;
-    g_ptr_array_add(sums, g_strdup(sum));
-}
-
 void blob_store_sweep(struct blob_store *store)
 {
     g_autoptr(GPtrArray) sums = g_ptr_array_new_with_free_func(g_free);
     bool may_scrub = true;
     g_mutex_lock(&store->mutex);
-    g_hash_table_foreach(store->files, add_sum, sums);
+    EACH_HASH_KEY (const char, sum, store->files)
+        g_ptr_array_add(sums, g_strdup(sum));
     g_mutex_unlock(&store->mutex);
     for (guint i = 0; i < sums->len; i++) {
         const char *sum = sums->pdata[i];

@@ -478,18 +478,12 @@ static void name_children_in_detail(Brood__ClusterProblem *problem)
     problem->detail = g_strconcat(detail, names, NULL);
 }
 
-static gboolean collect_count(void *code, void *count, void *counts)
-{
-    (void)code;
-    g_ptr_array_add(counts, count);
-    return FALSE;
-}
-
 Brood__ClusterProblems *problem_search_finish(struct problem_search *search)
 {
     Brood__ClusterProblems *problems = message_new(&brood__cluster_problems__descriptor);
     g_autoptr(GPtrArray) counts = g_ptr_array_new();
-    g_tree_foreach(search->counts, collect_count, counts);
+    EACH_TREE_VALUE (Brood__CountEntry, count, search->counts)
+        g_ptr_array_add(counts, count);
     problems->counts = (Brood__CountEntry **)g_ptr_array_steal(counts, &problems->n_counts);
     problems->items =
         (Brood__ClusterProblem **)g_ptr_array_steal(search->items, &problems->n_items);

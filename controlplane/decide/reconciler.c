@@ -152,11 +152,8 @@ void reconciler_rebuild(struct reconciler *reconciler, const struct state *state
 
 static void list_unplaced(struct reconciler *reconciler)
 {
-    GHashTableIter iterator;
-    void *child;
-    g_hash_table_iter_init(&iterator, reconciler->unplaced);
-    while (g_hash_table_iter_next(&iterator, &child, NULL))
-        list_child(reconciler, ((const struct child_record *)child)->name);
+    EACH_HASH_KEY (const struct child_record, child, reconciler->unplaced)
+        list_child(reconciler, child->name);
 }
 
 /* A child has given up memory, has left a node, or may have left a group that others keep apart

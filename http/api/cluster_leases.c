@@ -94,10 +94,8 @@ void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread
         MESSAGE_SET(cluster->maintenance, duration_ms, settings.maintenance_ms);
         MESSAGE_SET(cluster->maintenance, ends_at, settings.maintenance_until);
     }
-    cluster->n_witnesses = witness_set_size(witnesses);
-    cluster->witnesses = g_new(char *, cluster->n_witnesses);
-    for (size_t i = 0; i < cluster->n_witnesses; i++)
-        cluster->witnesses[i] = g_strdup(witnesses->members[i]->name);
+    for (size_t i = 0; i < witness_set_size(witnesses); i++)
+        MESSAGE_APPEND(cluster, witnesses, g_strdup(witnesses->members[i]->name));
     if (thread->status.leads) describe_progress(cluster, thread, state, wall_ms);
     cluster->tolerance = cluster_leases_tolerance(thread, state);
 }

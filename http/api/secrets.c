@@ -48,10 +48,8 @@ static Brood__SecretsKeyUse *describe_use(const char *key, const struct key_use 
     if (key[0] != '\0') shown->key = g_strdup(key);
     shown->secrets = (uint32_t)g_tree_nnodes(use->digests);
     shown->name_count = (uint32_t)g_tree_nnodes(use->names);
-    shown->names = g_new(char *, NAMES_SHOWN);
-    for (GTreeNode *at = g_tree_node_first(use->names); at != NULL && shown->n_names < NAMES_SHOWN;
-         at = g_tree_node_next(at))
-        shown->names[shown->n_names++] = g_strdup(g_tree_node_key(at));
+    EACH_TREE_KEY (const char, name, use->names)
+        if (shown->n_names < NAMES_SHOWN) MESSAGE_APPEND(shown, names, g_strdup(name));
     return shown;
 }
 
@@ -68,10 +66,8 @@ static void reseal_done(struct request *request, struct apply_result *result)
         message_new(&brood__reseal_response__descriptor);
     response->key = g_strdup(keys[0]);
     response->complete = true;
-    response->uses = g_new(Brood__SecretsKeyUse *, (size_t)g_tree_nnodes(uses));
-    for (GTreeNode *at = g_tree_node_first(uses); at != NULL; at = g_tree_node_next(at)) {
-        const char *key = g_tree_node_key(at);
-        response->uses[response->n_uses++] = describe_use(key, g_tree_node_value(at));
+    EACH_TREE_KEY (const char, key, uses) {
+        MESSAGE_APPEND(response, uses, describe_use(key, g_tree_lookup(uses, key)));
         if (g_strcmp0(key, keys[0]) != 0) response->complete = false;
     }
     response_message(request, MHD_HTTP_OK, &response->base);

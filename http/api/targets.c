@@ -37,24 +37,17 @@ static void labels_set_node(GTree *labels, const struct node_record *node)
     }
 }
 
-static gboolean copy_label(void *name, void *value, void *data)
-{
-    Brood__TargetGroup *group = data;
-    Brood__StringEntry *entry = message_new(&brood__string_entry__descriptor);
-    entry->key = g_strdup(name);
-    entry->value = g_strdup(value);
-    group->labels[group->n_labels++] = entry;
-    return FALSE;
-}
-
 /* `out` is a JSON array without its closing bracket. */
 static void append_target(GString *out, const char *address, GTree *labels)
 {
     message_autofree Brood__TargetGroup *group = message_new(&brood__target_group__descriptor);
-    group->targets = g_new(char *, 1);
-    group->targets[group->n_targets++] = g_strdup(address);
-    group->labels = g_new(Brood__StringEntry *, g_tree_nnodes(labels));
-    g_tree_foreach(labels, copy_label, group);
+    MESSAGE_APPEND(group, targets, g_strdup(address));
+    EACH_TREE_KEY (const char, name, labels) {
+        Brood__StringEntry *entry = message_new(&brood__string_entry__descriptor);
+        entry->key = g_strdup(name);
+        entry->value = g_strdup(g_tree_lookup(labels, name));
+        MESSAGE_APPEND(group, labels, entry);
+    }
     g_autofree char *text = json_encode_text(&group->base, NULL);
     if (out->len > 1) g_string_append_c(out, ',');
     g_string_append(out, text);
