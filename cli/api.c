@@ -105,44 +105,39 @@ struct api *api_open_as(const char *token, int *exit_code)
                                   servers);
         return NULL;
     }
-    struct api *api = g_new0(struct api, 1);
+    api_autoclose struct api *api = g_new0(struct api, 1);
     api->endpoints = endpoints;
     api->by_default = by_default;
     api->deadline_ms = INT64_MAX;
-    g_autoptr(GError) error = NULL;
-    if (!open_tls(api, authority, exit_code)) goto free_endpoints;
+    if (!open_tls(api, authority, exit_code)) return NULL;
     int code = uv_loop_init(&api->loop);
     if (code != 0) {
         *exit_code =
             command_fail(EXIT_FAILED, "cannot start the event loop: %s", uv_strerror(code));
-        goto free_endpoints;
+        return NULL;
     }
+    uv_timer_init(&api->loop, &api->timer);
+    api->timer.data = api;
+    g_autoptr(GError) error = NULL;
     api->client = client_open(&api->loop, &error);
     if (api->client == NULL) {
         *exit_code = command_fail(EXIT_FAILED, "%s", error->message);
-        goto close_loop;
+        return NULL;
     }
     client_set_tls(api->client, api->tls);
     client_set_token(api->client, token);
-    uv_timer_init(&api->loop, &api->timer);
-    api->timer.data = api;
-    return api;
-close_loop:
-    uv_loop_close(&api->loop);
-free_endpoints:
-    tls_watch_close(api->tls);
-    endpoints_free(endpoints);
-    g_free(api);
-    return NULL;
+    return g_steal_pointer(&api);
 }
 
 void api_close(struct api *api)
 {
     if (api == NULL) return;
     client_close(api->client, NULL, NULL);
-    uv_close((uv_handle_t *)&api->timer, NULL);
-    uv_run(&api->loop, UV_RUN_DEFAULT);
-    uv_loop_close(&api->loop);
+    if (api->timer.data != NULL) { /* the loop was initialized */
+        uv_close((uv_handle_t *)&api->timer, NULL);
+        uv_run(&api->loop, UV_RUN_DEFAULT);
+        uv_loop_close(&api->loop);
+    }
     tls_watch_close(api->tls);
     g_free(api->token_file);
     endpoints_free(api->endpoints);

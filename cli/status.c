@@ -16,8 +16,7 @@ static void add_problem(cJSON *status, const char *subject, const char *advice, 
     cJSON_AddItemToArray(json_member(status, "problems"), problem);
 }
 
-static void add_note(cJSON *status, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void add_note(cJSON *status, const char *format, ...)
+G_GNUC_PRINTF(2, 3) static void add_note(cJSON *status, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

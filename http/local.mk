@@ -28,7 +28,7 @@ http_libhttp_a_SOURCES = \
 	http/api/health.c \
 	http/api/log_places.c http/api/log_places.h \
 	http/api/log_source.c http/api/log_source.h \
-	http/api/logs.c http/api/logs.h \
+	http/api/logs.c \
 	http/api/manifests.c \
 	http/api/messages.c http/api/messages.h \
 	http/api/names.c \

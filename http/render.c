@@ -271,11 +271,7 @@ char *render_external_name(const struct name_record *record)
     Brood__Name message = BROOD__NAME__INIT;
 
     message.name = record->name;
-    message.address = record->spec->address;
-    message.n_ports = record->spec->n_ports;
-    message.ports = record->spec->ports;
-    message.n_meta = record->spec->n_meta;
-    message.meta = record->spec->meta;
+    message_borrow_fields(&message.base, &record->spec->base);
     MESSAGE_SET(&message, ttl_ms, record->spec->ttl_ms);
     MESSAGE_SET(&message, external, true);
     /* An external name counts as ready for as long as it is refreshed. */

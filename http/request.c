@@ -526,16 +526,15 @@ void request_renew(struct request *request, const char *node, const Brood__Lease
 static bool parse_etag(const char *text, uint64_t *index)
 {
     g_autofree char *bare = g_strstrip(g_strdup(text));
-    char *digits = bare, *end = NULL;
+    char *digits = bare;
     size_t size = strlen(bare);
 
     if (size >= 2 && bare[0] == '"' && bare[size - 1] == '"') {
         bare[size - 1] = '\0';
         digits++;
     }
-    if (!g_ascii_isdigit(*digits) || strlen(digits) > 19) return false;
-    *index = g_ascii_strtoull(digits, &end, 10);
-    return *end == '\0';
+    return strlen(digits) <= 19 &&
+           g_ascii_string_to_unsigned(digits, 10, 0, UINT64_MAX, index, NULL);
 }
 
 bool request_condition(struct request *request, Brood__Condition **condition)

@@ -60,9 +60,7 @@ void probe_cancel(struct probe *probe)
     close_handles(probe);
 }
 
-static void report(struct probe *probe, bool good, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-static void report(struct probe *probe, bool good, const char *format, ...)
+G_GNUC_PRINTF(3, 4) static void report(struct probe *probe, bool good, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

@@ -228,10 +228,8 @@ static bool create(struct api *api, const struct draft *child, const char *name,
     for (size_t i = 0; i < G_N_ELEMENTS(dropped); i++)
         cJSON_DeleteItemFromObjectCaseSensitive(spec, dropped[i]);
     cJSON_AddStringToObject(spec, "restart", "temporary");
-    g_autofree char *path = api_path("/v1/children/", name, ""),
-                    *body = cJSON_PrintUnformatted(spec);
-    return api_send(api, &(struct api_request){.method = "PUT", .path = path, .body = body},
-                    response);
+    g_autofree char *body = cJSON_PrintUnformatted(spec);
+    return api_call(api, "PUT", "/v1/children/{}", name, body, response);
 }
 
 /* Puts the explanation of an outcome other than success into `response->error`. */

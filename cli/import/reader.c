@@ -7,17 +7,12 @@
 #define ITEMS_MAX 8192
 #define MATCH_GROUPS 10
 
-static void delete_tree(void *tree)
-{
-    cJSON_Delete(tree);
-}
-
 void import_begin(struct import *import)
 {
     import->children = g_ptr_array_new();
     import->losses = g_ptr_array_new();
     import->memory = g_ptr_array_new_with_free_func(g_free);
-    import->trees = g_ptr_array_new_with_free_func(delete_tree);
+    import->trees = g_ptr_array_new_with_free_func((GDestroyNotify)cJSON_Delete);
     import->reported = g_hash_table_new(g_str_hash, g_str_equal);
     import->path = "import";
     import->triggers = map_new(import);

@@ -86,15 +86,10 @@ bool manifests_add(cJSON *manifests, cJSON *document, GError **error)
     return cJSON_AddItemToArray(list, g_steal_pointer(&content));
 }
 
-static bool has_suffix(const char *path, const char *const *suffixes)
+static bool is_yaml(const char *path)
 {
-    for (; *suffixes != NULL; suffixes++)
-        if (g_str_has_suffix(path, *suffixes)) return true;
-    return false;
+    return g_str_has_suffix(path, ".yaml") || g_str_has_suffix(path, ".yml");
 }
-
-static const char *const yaml_suffixes[] = {".yaml", ".yml", NULL};
-static const char *const all_suffixes[] = {".json", ".yaml", ".yml", NULL};
 
 static bool add_yaml(cJSON *manifests, const char *text, size_t size, GError **error)
 {
@@ -107,7 +102,7 @@ static bool add_yaml(cJSON *manifests, const char *text, size_t size, GError **e
 static bool add_text(cJSON *manifests, const char *path, const char *text, size_t size,
                      GError **error)
 {
-    if (has_suffix(path, yaml_suffixes)) return add_yaml(manifests, text, size, error);
+    if (is_yaml(path)) return add_yaml(manifests, text, size, error);
     struct fault fault = {0};
     cJSON *document = json_parse(text, size, &fault);
     if (document != NULL) return manifests_add(manifests, document, error);
@@ -169,7 +164,7 @@ bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GErro
     if (folder == NULL) return false;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     for (const char *name = g_dir_read_name(folder); name != NULL; name = g_dir_read_name(folder))
-        if (name[0] != '.' && has_suffix(name, all_suffixes))
+        if (name[0] != '.' && (is_yaml(name) || g_str_has_suffix(name, ".json")))
             g_ptr_array_add(names, g_build_filename(path, name, NULL));
     if (names->len == 0)
         return error_set(error, ERROR_INVALID, "%s contains no .json, .yaml or .yml file", path);

@@ -202,8 +202,7 @@ void show_state_line(const char *name, const cJSON *child)
     printf("%s: %s\n", name, message);
 }
 
-static void field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void field(const char *label, const char *format, ...)
+G_GNUC_PRINTF(2, 3) static void field(const char *label, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);

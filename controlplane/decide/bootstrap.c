@@ -37,9 +37,7 @@ static void free_members(Brood__ServerSelf *document)
     g_free(document->members);
 }
 
-static enum bootstrap_decision refuse(char *reason, size_t size, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
+G_GNUC_PRINTF(3, 4)
 static enum bootstrap_decision refuse(char *reason, size_t size, const char *format, ...)
 {
     va_list arguments;

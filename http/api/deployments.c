@@ -2,7 +2,7 @@
 #include "http/api/deployments.h"
 #include "controlplane/decide/verdict/verdict.h"
 #include "http/api/handlers.h"
-#include "http/api/logs.h"
+#include "http/api/log_source.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"

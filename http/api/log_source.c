@@ -1,6 +1,5 @@
 #include "http/api/log_source.h"
 #include "http/api/log_places.h"
-#include "http/api/logs.h"
 #include "http/http_thread.h"
 
 #define BUFFER_BYTES ((size_t)128 * 1024) /* held here before the agent is made to wait */

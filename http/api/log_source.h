@@ -7,6 +7,7 @@
 #define BROOD_HTTP_API_LOG_SOURCE_H
 
 #include "http/request.h"
+#include "lib/client/client.h"
 
 struct log_position {
     uint64_t epoch; /* 0: no position */
@@ -69,5 +70,10 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
 /* The output that has not been consumed, followed by a NUL. Valid until the loop runs. */
 const char *log_source_peek(const struct log_source *source, size_t *size);
 void log_source_consume(struct log_source *source, size_t size);
+
+/* Sets request->call to a GET of `path`, with the callbacks and limits of `call`; their `data` is
+ * the request. False if the node is not known any more. Takes the read lock. */
+bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
+                           struct client_request call);
 
 #endif

@@ -569,8 +569,6 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     client->fd_of_ends = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     client->ends_of_fd = g_hash_table_new_full(NULL, NULL, NULL, g_free);
     client->spare = g_ptr_array_new_with_free_func((GDestroyNotify)curl_easy_cleanup);
-    g_queue_init(&client->calls);
-    g_queue_init(&client->work);
     uv_timer_init(loop, &client->timer);
     uv_idle_init(loop, &client->soon);
     uv_timer_init(loop, &client->resolving);

@@ -47,9 +47,7 @@ static char *url_of(const char *scheme, const char *address)
     size_t length = strlen(place);
     if (length > 0 && place[length - 1] == '/') place[length - 1] = '\0';
     const char *colon = strrchr(place, ':');
-    if (colon == NULL || strlen(colon) > strlen(":65535") ||
-        !g_ascii_string_to_unsigned(colon + 1, 10, 1, 65535, NULL, NULL))
-        return NULL;
+    if (colon == NULL || address_read_port(colon + 1) == 0) return NULL;
     if (!host_is_valid(place, (size_t)(colon - place))) return NULL;
     return g_strconcat(scheme, place, NULL);
 }

@@ -71,18 +71,12 @@ char *json_text_compact(const char *text, size_t size, size_t *compact_size)
     return compact;
 }
 
-/* What follows the opening bracket; 0 when the value is not of that kind. */
-static size_t open_bracket(struct json_text value, char bracket)
-{
-    size_t at = skip_blanks(value, 0);
-    return at < value.size && value.text[at] == bracket ? at + 1 : 0;
-}
-
 bool json_text_member(struct json_text object, const char *key, struct json_text *value)
 {
     size_t key_size = strlen(key);
-    size_t at = open_bracket(object, '{');
-    while (at > 0 && at < object.size) {
+    size_t at = skip_blanks(object, 0);
+    if (at == object.size || object.text[at++] != '{') return false;
+    while (at < object.size) {
         at = skip_blanks(object, at);
         if (at >= object.size || object.text[at] != '"') return false;
         size_t key_end = skip_string(object, at);
