@@ -1,4 +1,5 @@
 #include "controlplane/proposals.h"
+#include "lib/base/message.h"
 
 #include "controlplane/membership_loop.h"
 #include "controlplane/server_status.h"
@@ -96,8 +97,7 @@ static void note_command(struct operation *operation, const Brood__Command *comm
 void proposals_submit(struct proposals *proposals, struct operation *operation,
                       Brood__Command *command)
 {
-    command->has_at_ms = true;
-    command->at_ms = clock_wall_ms();
+    MESSAGE_SET(command, at_ms, clock_wall_ms());
     operation->kind = OPERATION_WRITE;
     note_command(operation, command);
     operation->changes = count_changes(command);

@@ -1,4 +1,5 @@
 #include "http/request.h"
+#include "lib/base/message.h"
 #include "raft_fsm/commands/permissions.h"
 
 #include "http/auth/sender.h"
@@ -558,8 +559,7 @@ bool request_condition(struct request *request, Brood__Condition **condition)
     if (strcmp(match, "*") == 0) {
         storage->has_present = storage->present = true;
     } else if (parse_etag(match, &index)) {
-        storage->has_modify_index = true;
-        storage->modify_index = index;
+        MESSAGE_SET(storage, modify_index, index);
     } else {
         return response_problem(request, FAULT_INVALID, "",
                                 "If-Match must be '*' or one ETag of the object, such as \"17\"");

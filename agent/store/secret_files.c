@@ -63,8 +63,7 @@ static bool write_file(struct secret_files *files, Brood__ChildSpec *spec, uint6
     Brood__ChildSpec secrets = BROOD__CHILD_SPEC__INIT;
     Brood__Assignment content = BROOD__ASSIGNMENT__INIT;
     secret_keys_seal(files->keys, spec);
-    secrets.secrets = spec->secrets;
-    secrets.n_secrets = spec->n_secrets;
+    MESSAGE_BORROW(&secrets, secrets, spec);
     content.spec = &secrets;
     MESSAGE_SET(&content, epoch, epoch);
     size_t size;

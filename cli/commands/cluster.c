@@ -4,6 +4,7 @@
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/wait/wait.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>
@@ -194,8 +195,7 @@ static int add_server(struct api *api, unsigned id, int64_t deadline_ms)
     api_learn_servers(api);
     if (server == NULL && options.raft != NULL) {
         Brood__ServerRequest server_request = BROOD__SERVER_REQUEST__INIT;
-        server_request.has_id = true;
-        server_request.id = id;
+        MESSAGE_SET(&server_request, id, id);
         server_request.raft = options.raft;
         server_request.http = options.http;
         g_autofree char *body = json_encode_text(&server_request.base, NULL);

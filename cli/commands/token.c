@@ -211,8 +211,7 @@ static int run_token_create(const struct invocation *call)
     }
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
     request.name = call->arguments[0];
-    request.rules = (Brood__Rule **)rules->pdata;
-    request.n_rules = rules->len;
+    MESSAGE_BORROW_ARRAY(&request, rules, rules);
     return make(call->api, "/v1/tokens", request);
 }
 

@@ -1,5 +1,6 @@
 #include "controlplane/consensus/raft_recovery.h"
 #include "lib/base/clock.h"
+#include "lib/base/message.h"
 
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
@@ -126,8 +127,7 @@ static void describe_server(const struct state *state, const struct raft_directo
 {
     const Brood__ServerRecord *known = state_find_server(state, mark->id);
     if (known != NULL) *server = *known;
-    server->has_id = true;
-    server->id = mark->id;
+    MESSAGE_SET(server, id, mark->id);
     server->raft = (char *)mark->address;
     if (http != NULL) server->http = (char *)http;
     server->leaving = server->awaited = false;

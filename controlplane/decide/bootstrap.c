@@ -202,8 +202,7 @@ static enum bootstrap_decision agree(Brood__ServerSelf *self, const GPtrArray *f
         free_members(&proposal);
         return BOOTSTRAP_REFUSE;
     }
-    self->members = proposal.members;
-    self->n_members = proposal.n_members;
+    MESSAGE_BORROW(self, members, &proposal);
     return BOOTSTRAP_AGREE;
 }
 

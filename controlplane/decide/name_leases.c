@@ -69,8 +69,7 @@ static void add_item(Brood__ExpireNames *expire, const struct lease *lease)
     Brood__ExpireNames__Item *item = message_new(&brood__expire_names__item__descriptor);
     item->name = g_strdup(lease->name);
     item->refreshed_index = lease->refreshed_index;
-    expire->items = g_renew(Brood__ExpireNames__Item *, expire->items, expire->n_items + 1);
-    expire->items[expire->n_items++] = item;
+    MESSAGE_APPEND(expire, items, item);
 }
 
 void name_leases_tick(struct name_leases *leases, const struct state *state, uint64_t now_ms,

@@ -1,4 +1,5 @@
 #include "controlplane/server/cluster_client.h"
+#include "lib/base/message.h"
 
 #include <signal.h>
 
@@ -160,8 +161,7 @@ void cluster_client_add_server(struct cluster_client *client, const char *addres
 {
     g_assert(self->token != NULL);
     Brood__ServerRequest body = BROOD__SERVER_REQUEST__INIT;
-    body.has_id = true;
-    body.id = self->id;
+    MESSAGE_SET(&body, id, self->id);
     body.raft = self->raft;
     body.http = self->http;
     body.token = self->token;

@@ -248,8 +248,7 @@ static bool write_successor(const char *data_dir, const char *aside, const Brood
     self->phase = g_strdup(BOOTSTRAP_PREPARED);
     g_free(self->token);
     self->token = g_strdup(kept->token);
-    self->former_ids = g_renew(uint64_t, self->former_ids, self->n_former_ids + 1);
-    self->former_ids[self->n_former_ids++] = kept->old_id;
+    MESSAGE_APPEND(self, former_ids, kept->old_id);
     self->id = kept->new_id;
     return json_file_write(data_dir, IDENTITY_FILE, &self->base, error);
 }

@@ -1,4 +1,5 @@
 #include "controlplane/server/removal_watch.h"
+#include "lib/base/message.h"
 
 #include "controlplane/decide/bootstrap.h"
 #include "controlplane/server/cluster_client.h"
@@ -79,8 +80,7 @@ static void report_release(struct removal_watch *watch, const char *leader)
 {
     Brood__ServerRelease release = BROOD__SERVER_RELEASE__INIT;
     release.version = (char *)watch->version;
-    release.has_format = true;
-    release.format = STATE_FORMAT;
+    MESSAGE_SET(&release, format, STATE_FORMAT);
     release.secrets_keys = watch->secrets_keys;
     release.n_secrets_keys = g_strv_length(watch->secrets_keys);
     watch->release_pause = RELEASE_PAUSE_TICKS;

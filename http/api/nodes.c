@@ -206,8 +206,7 @@ static void respond_moves(struct request *request, struct apply_result *result)
     Brood__RebalancePlan message = BROOD__REBALANCE_PLAN__INIT;
     const struct rebalance_moves *found = request->data;
 
-    message.n_moves = found->moves->len;
-    message.moves = (Brood__Move **)found->moves->pdata;
+    MESSAGE_BORROW_ARRAY(&message, moves, found->moves);
     MESSAGE_SET(&message, complete, found->after == NULL && !found->cut_short);
     if (wait_begin(request, result, MHD_HTTP_OK, &message.base)) return;
     response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, &message.base);

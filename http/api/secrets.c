@@ -114,8 +114,7 @@ void secrets_reseal(struct request *request)
     }
     Brood__ResealSecrets reseal = BROOD__RESEAL_SECRETS__INIT;
     reseal.key = ids[0];
-    reseal.items = (Brood__ResealSecrets__Item **)items->pdata;
-    reseal.n_items = items->len;
+    MESSAGE_BORROW_ARRAY(&reseal, items, items);
     /* A repetition is harmless, but has other items: it would count as a misuse of the idempotency
      * key. */
     request->idempotency_key = NULL;

@@ -132,8 +132,7 @@ static void respond(struct survey *survey)
     Brood__Usage response = BROOD__USAGE__INIT;
     response.n_nodes = count;
     response.nodes = nodes;
-    response.n_children = children->len;
-    response.children = (Brood__ChildUsage **)children->pdata;
+    MESSAGE_BORROW_ARRAY(&response, children, children);
     request->cancel = NULL;
     response_message(request, MHD_HTTP_OK, &response.base);
 }

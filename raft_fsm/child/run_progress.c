@@ -24,8 +24,7 @@ static Brood__Run *add_run(const struct state *state, struct child_record *next,
     run->state = RUN(PENDING);
     run->create_index = state->revision;
     if (due_at_ms != 0) MESSAGE_SET(run, due_at, due_at_ms);
-    rare->runs = g_renew(Brood__Run *, rare->runs, rare->n_runs + 1);
-    rare->runs[rare->n_runs++] = run;
+    MESSAGE_APPEND(rare, runs, run);
     return run;
 }
 

@@ -1,4 +1,5 @@
 #include "raft_fsm/child/start_elsewhere.h"
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/fit.h"
 
@@ -6,8 +7,7 @@ static void add_tried(struct child_record *next, const char *node)
 {
     Brood__ChildRare *rare = next->rare;
     if (child_has_tried(next, node)) return;
-    rare->tried_nodes = g_renew(char *, rare->tried_nodes, rare->n_tried_nodes + 1);
-    rare->tried_nodes[rare->n_tried_nodes++] = g_strdup(node);
+    MESSAGE_APPEND(rare, tried_nodes, g_strdup(node));
 }
 
 bool child_tries_elsewhere(const struct state *state, struct child_record *next)

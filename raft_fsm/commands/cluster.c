@@ -1,5 +1,6 @@
 /* cluster.c — the cluster's servers and settings. The leader makes Raft's configuration follow the
  * list of servers: see controlplane/decide/membership.h. */
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -139,8 +140,7 @@ void apply_put_server_release(struct state *state, const Brood__PutServerRelease
     }
     next.version = release->version;
     next.format = release->format;
-    next.secrets_keys = release->secrets_keys;
-    next.n_secrets_keys = release->n_secrets_keys;
+    MESSAGE_BORROW(&next, secrets_keys, release);
     state_put_server(state, &next, "release");
     result->changed = true;
 }

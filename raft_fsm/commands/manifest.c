@@ -124,8 +124,7 @@ static bool check_adoption(struct checking *checking, const struct child_record 
 
 static void add_change(Brood__PlanStep *step, const char *field)
 {
-    step->changes = g_renew(char *, step->changes, step->n_changes + 1);
-    step->changes[step->n_changes++] = g_strdup(field);
+    MESSAGE_APPEND(step, changes, g_strdup(field));
 }
 
 /* Adding or removing `count` updates the workload, and replaces all of its instances. */

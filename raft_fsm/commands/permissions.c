@@ -777,8 +777,7 @@ bool access_dry_run(const struct state *state, const Brood__Command *command, st
         Brood__Rule *rule = deployer->rules[i];
         if (!token_rule_grants(rule, READ)) continue;
         rule->right = DEPLOY;
-        rule->users = g_renew(char *, rule->users, rule->n_users + 1);
-        rule->users[rule->n_users++] = g_strdup("root");
+        MESSAGE_APPEND(rule, users, g_strdup("root"));
     }
     bool allowed = may_propose(state, deployer, command, fault);
     if (!allowed && fault != NULL)

@@ -88,8 +88,7 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
     token.id = id;
     token.name = requested->name;
     MESSAGE_SET(&token, kind, requested->kind);
-    token.rules = requested->rules;
-    token.n_rules = requested->n_rules;
+    MESSAGE_BORROW(&token, rules, requested);
     token.created_by = caller != NULL ? caller->name : NULL;
     set_expiry(state, requested, maker != NULL ? maker->token : NULL, &token);
     const struct token_record *former = state_token(state, id);

@@ -82,8 +82,7 @@ static void step_fail(struct state *state, struct step *step, const struct child
                       : step->state == STEP(WAITING) && head->unplaced != NULL)
         MESSAGE_SET(failing, unplaced, true);
     if (head->n_failing == LIMIT_FAILING) message_free(head->failing[--head->n_failing]);
-    head->failing = g_renew(Brood__FailingChild *, head->failing, head->n_failing + 1);
-    head->failing[head->n_failing++] = failing;
+    MESSAGE_APPEND(head, failing, failing);
     if (step->surge == SURGE_STARTING) remove_surge_replica(state, step);
     step->was_stranded = false;
     step->change->deployment->progress_index = state->revision;

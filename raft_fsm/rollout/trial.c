@@ -163,8 +163,7 @@ static void note_lost_node(struct state *state, struct deployment *deployment, c
 {
     Brood__Deployment *head = deployment->head;
     if (head->n_lost_nodes == LIMIT_FAILING) g_free(head->lost_nodes[--head->n_lost_nodes]);
-    head->lost_nodes = g_renew(char *, head->lost_nodes, head->n_lost_nodes + 1);
-    head->lost_nodes[head->n_lost_nodes++] = g_strdup(node);
+    MESSAGE_APPEND(head, lost_nodes, g_strdup(node));
     deployment->changed = true;
     if (head->n_lost_nodes < LOSSES_TO_HALT) return;
     g_autofree char *reason = g_strdup_printf(

@@ -89,8 +89,7 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.n_changes = count;
     message.order = deployment->order;
     message.n_order = deployment->order != NULL ? g_strv_length(deployment->order) : 0;
-    message.supervisors_before = (Brood__SupervisorSpec **)deployment->supervisors_before->pdata;
-    message.n_supervisors_before = deployment->supervisors_before->len;
+    MESSAGE_BORROW_ARRAY(&message, supervisors_before, deployment->supervisors_before);
     message.token = deployment->token;
     message.digest = deployment->digest;
     message.progress_index = deployment->progress_index;

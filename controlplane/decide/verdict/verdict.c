@@ -32,8 +32,7 @@ void judgement_note(struct judgement *judgement, const char *format, ...)
     if (verdict->n_notes == NOTES_MAX) return;
     va_list arguments;
     va_start(arguments, format);
-    verdict->notes = g_renew(char *, verdict->notes, verdict->n_notes + 1);
-    verdict->notes[verdict->n_notes++] = g_strdup_vprintf(format, arguments);
+    MESSAGE_APPEND(verdict, notes, g_strdup_vprintf(format, arguments));
     va_end(arguments);
 }
 

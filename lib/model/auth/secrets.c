@@ -65,8 +65,7 @@ void secrets_swap(Brood__ChildSpec *a, Brood__ChildSpec *b)
 {
     Brood__SecretEntry **entries = a->secrets;
     size_t count = a->n_secrets;
-    a->secrets = b->secrets;
-    a->n_secrets = b->n_secrets;
+    MESSAGE_BORROW(a, secrets, b);
     b->secrets = entries;
     b->n_secrets = count;
 }
