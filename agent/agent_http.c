@@ -254,8 +254,7 @@ static void on_tick(void *data)
 {
     struct agent_http *http = data;
     g_autoptr(GList) requests = g_hash_table_get_keys(http->requests);
-    for (GList *link = requests; link != NULL; link = link->next) {
-        const struct pending *pending = link->data;
+    EACH_LINKED (const struct pending, pending, requests) {
         if (pending->log != NULL) log_request_tick(pending->log);
     }
 }

@@ -645,9 +645,7 @@ static void carry_out(struct agent *agent, const struct supervisor_effect *effec
 static size_t count_first_starts(const GArray *effects)
 {
     size_t count = 0;
-    for (guint i = 0; i < effects->len; i++) {
-        const struct supervisor_effect *effect =
-            &g_array_index(effects, struct supervisor_effect, i);
+    EACH_ELEMENT (const struct supervisor_effect, effect, effects) {
         if (effect->kind == EFFECT_START && effect->incarnation == 1) count++;
     }
     return count;
@@ -775,8 +773,7 @@ void agent_on_registered(const Brood__AgentRegistered *response, void *data)
     feed_all(agent, &batch);
     assignment_events_close(&batch);
     report_all(agent);
-    for (size_t i = 0; i < response->n_kill; i++) {
-        const Brood__LiveChild *killed = response->kill[i];
+    EACH_REPEATED (const Brood__LiveChild, killed, response, kill) {
         if (killed->name != NULL &&
             !supervisor_is_alive(agent->supervisor, killed->name, killed->epoch))
             report_unwanted(agent, killed->name, killed->epoch, true); /* it has just exited */

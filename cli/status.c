@@ -1,6 +1,7 @@
 #include "cli/status.h"
 #include "cli/output/show.h"
 #include "cli/wait/rollout_wait.h"
+#include "lib/base/each.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include <glib.h>
@@ -33,8 +34,7 @@ static uint64_t follower_of(const struct status_known *known, const cJSON *alarm
     if (!json_is(alarm, "subject_type", "server")) return 0;
     uint64_t id = g_ascii_strtoull(json_string_or_empty(alarm, "subject"), NULL, 10);
     /* The leader also raises alarms about followers, which these do not know of. */
-    for (size_t i = 0; i < known->cluster->n_alarms; i++) {
-        const Brood__Alarm *of_leader = known->cluster->alarms[i];
+    EACH_REPEATED (const Brood__Alarm, of_leader, known->cluster, alarms) {
         if (of_leader->server == id && json_is(alarm, "code", of_leader->code)) return 0;
     }
     return id != known->cluster->answered_by ? id : 0;
@@ -66,8 +66,7 @@ static void add_leader_problems(cJSON *status, const struct status_known *known,
 /* `only_code` may be NULL. */
 static void add_warnings(cJSON *status, const Brood__Cluster *cluster, const char *only_code)
 {
-    for (size_t i = 0; i < cluster->n_warnings; i++) {
-        const Brood__Alarm *warning = cluster->warnings[i];
+    EACH_REPEATED (const Brood__Alarm, warning, cluster, warnings) {
         if (only_code != NULL && strcmp(warning->code, only_code) != 0) continue;
         cJSON_AddItemToArray(json_member(status, "warnings"), cJSON_CreateString(warning->detail));
     }
@@ -81,8 +80,7 @@ static void add_follower(cJSON *status, const struct status_server *server)
         add_note(status, "%s did not report its status: %s", subject, server->error);
         return;
     }
-    for (size_t i = 0; i < server->cluster->n_alarms; i++) {
-        const Brood__Alarm *alarm = server->cluster->alarms[i];
+    EACH_REPEATED (const Brood__Alarm, alarm, server->cluster, alarms) {
         if (alarm->server != server->id) continue;
         add_problem(status, subject, alarm->advice != NULL ? alarm->advice : "brood cluster",
                     alarm->detail);

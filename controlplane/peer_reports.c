@@ -43,8 +43,7 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
                                    .received_ms = now_ms,
                                    .flush_ms = view->flush_ms,
                                    .alarms = g_ptr_array_new_with_free_func(message_free)};
-    for (size_t i = 0; i < view->n_alarms; i++) {
-        const Brood__Alarm *alarm = view->alarms[i];
+    EACH_REPEATED (const Brood__Alarm, alarm, view, alarms) {
         if (alarm->server == report->server && alarm->code != NULL &&
             strcmp(alarm->code, "no_leader") != 0 && strcmp(alarm->code, "leader_silent") != 0)
             g_ptr_array_add(report->alarms, message_copy(&alarm->base));

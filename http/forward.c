@@ -63,8 +63,7 @@ static void relay_response(struct request *request, const struct call_response *
     struct MHD_Response *response = MHD_create_response_from_buffer(
         received->size, (void *)received->body, MHD_RESPMEM_MUST_COPY);
 
-    for (guint i = 0; i < forwarded->headers->len; i++) {
-        char *name = forwarded->headers->pdata[i];
+    EACH_POINTER (char, name, forwarded->headers) {
         char *value = strchr(name, ':');
         *value++ = '\0';
         g_strstrip(value);

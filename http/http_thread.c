@@ -25,8 +25,7 @@ static void on_wait_timer(uv_timer_t *timer);
 
 static void wake(GPtrArray *woken, enum wake_reason reason)
 {
-    for (guint i = 0; i < woken->len; i++) {
-        struct waiter *waiter = woken->pdata[i];
+    EACH_POINTER (struct waiter, waiter, woken) {
         struct request *request = waiter->data;
         void (*then)(struct request *, enum wake_reason) = request->woken;
         request->woken = NULL;

@@ -136,8 +136,7 @@ static enum pool pool_of(const struct job *job)
 {
     if (job->kind != JOB_FETCH) return POOL_DISK;
     enum pool pool = POOL_DISK;
-    for (guint i = 0; i < job->order->artifacts->len; i++) {
-        const Brood__Artifact *artifact = job->order->artifacts->pdata[i];
+    EACH_POINTER (const Brood__Artifact, artifact, job->order->artifacts) {
         if (artifact->url != NULL) return POOL_URLS;
         if (artifact->blob != NULL) pool = POOL_BLOBS;
     }

@@ -1,4 +1,5 @@
 #include "agent/decide/assignment_events.h"
+#include "lib/base/each.h"
 
 void assignment_events_open(struct assignment_events *batch)
 {
@@ -30,8 +31,7 @@ static void disown_what_is_missing(struct assignment_events *batch,
                                    const Brood__Assignments *response)
 {
     g_autoptr(GHashTable) wanted = g_hash_table_new(g_str_hash, g_str_equal);
-    for (size_t i = 0; i < response->n_assignments; i++) {
-        Brood__Assignment *assignment = response->assignments[i];
+    EACH_REPEATED (Brood__Assignment, assignment, response, assignments) {
         if (is_usable(assignment)) g_hash_table_insert(wanted, assignment->spec->name, assignment);
     }
     EACH_LOCAL_CHILD (view, supervisor) {
@@ -47,8 +47,7 @@ static void disown_what_is_missing(struct assignment_events *batch,
 static void add_wanted(struct assignment_events *batch, const Brood__Assignments *response,
                        Brood__Assignment__Want want)
 {
-    for (size_t i = 0; i < response->n_assignments; i++) {
-        const Brood__Assignment *assignment = response->assignments[i];
+    EACH_REPEATED (const Brood__Assignment, assignment, response, assignments) {
         if (!is_usable(assignment) || assignment->want != want) continue;
         struct supervisor_event event = {
             .kind = EVENT_WANT,

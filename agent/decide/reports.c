@@ -132,8 +132,7 @@ void reports_arrived(struct reports *reports,
     /* `ended` may queue a new status, so the batch must be finished first. */
     g_autoptr(GPtrArray) batch = reports->under_way;
     reports->under_way = g_ptr_array_new_with_free_func(message_free);
-    for (guint i = 0; i < batch->len; i++) {
-        const Brood__ChildStatus *status = g_ptr_array_index(batch, i);
+    EACH_POINTER (const Brood__ChildStatus, status, batch) {
         bool reported = status->conflict != NULL && status->conflict->index != 0;
         if (status->ended || reported) ended(status, data);
     }

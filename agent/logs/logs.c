@@ -71,8 +71,7 @@ struct logs_watch {
 
 void logs_notify(struct logs *logs, const char *name)
 {
-    for (guint i = 0; i < logs->watches->len; i++) {
-        struct logs_watch *watch = g_ptr_array_index(logs->watches, i);
+    EACH_POINTER (struct logs_watch, watch, logs->watches) {
         if (strcmp(watch->name, name) == 0) watch->changed(watch->data);
     }
 }

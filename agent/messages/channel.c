@@ -150,8 +150,7 @@ static void watch(struct connection *connection);
 static void resume_paused(struct channels *channels, uint64_t now_ms)
 {
     g_autoptr(GList) paused = g_hash_table_get_keys(channels->paused);
-    for (GList *link = paused; link != NULL; link = link->next) {
-        struct connection *connection = link->data;
+    EACH_LINKED (struct connection, connection, paused) {
         if (connection->window_ms + CHANNEL_READ_MS > now_ms) continue;
         connection->window_bytes = 0;
         g_hash_table_remove(channels->paused, connection);

@@ -174,8 +174,7 @@ static bool is_overdue(const struct renewer *renewer)
 
 static void supersede_others(const struct attempt *granted, bool has_terms)
 {
-    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
-        struct attempt *other = &granted->renewer->attempts[i];
+    EACH_IN (struct attempt, other, granted->renewer->attempts, LEASE_REQUESTS_MAX) {
         if (other->slot.call == NULL) continue;
         other->is_superseded |= has_terms || other->slot.sent_ms <= granted->slot.sent_ms;
         if (granted->is_overdue && client_call_is_stalled(other->slot.call))
@@ -269,8 +268,7 @@ static char *get_credentials_error(const struct renewer *renewer)
 /* Whether the server is working on a request that was sent within the last `within_ms`. */
 static bool is_busy(struct renewer *renewer, const char *server, uint64_t within_ms)
 {
-    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
-        struct attempt *attempt = &renewer->attempts[i];
+    EACH_IN (struct attempt, attempt, renewer->attempts, LEASE_REQUESTS_MAX) {
         if (is_awaited(attempt) && g_str_equal(attempt->server, server) &&
             clock_boot_ms() < attempt->slot.sent_ms + within_ms &&
             !client_call_is_stalled(attempt->slot.call))
@@ -283,8 +281,7 @@ static bool is_busy(struct renewer *renewer, const char *server, uint64_t within
 static struct attempt *take_attempt(struct renewer *renewer)
 {
     struct attempt *oldest = renewer->attempts;
-    for (size_t i = 0; i < LEASE_REQUESTS_MAX; i++) {
-        struct attempt *attempt = &renewer->attempts[i];
+    EACH_IN (struct attempt, attempt, renewer->attempts, LEASE_REQUESTS_MAX) {
         if (attempt->slot.call == NULL) return attempt;
         if (attempt->slot.sent_ms < oldest->slot.sent_ms) oldest = attempt;
     }

@@ -189,8 +189,7 @@ static void on_timer(void *data)
     struct cleanups *cleanups = data;
     g_autoptr(GList) active = g_hash_table_get_keys(cleanups->active);
     cleanups->due_ms = NEVER;
-    for (GList *link = active; link != NULL; link = link->next) {
-        struct cleanup *cleanup = link->data;
+    EACH_LINKED (struct cleanup, cleanup, active) {
         if (cleanup->due_ms > clock_boot_ms() || cleanups->link == NULL)
             wake_at(cleanups, cleanup->due_ms);
         else if (cleanup->state == CLEANUP_WAITING) attempt(cleanups, cleanup);
@@ -341,8 +340,7 @@ void cleanups_begin(struct cleanups *cleanups, struct warden_link *link, bool we
     g_autoptr(GList) all = g_hash_table_get_values(cleanups->all);
     cleanups->link = link;
     cleanups->weak = weak;
-    for (GList *item = all; item != NULL; item = item->next) {
-        struct cleanup *cleanup = item->data;
+    EACH_LINKED (struct cleanup, cleanup, all) {
         if (cleanup->state != CLEANUP_OWED) begin(cleanups, cleanup);
     }
 }

@@ -4,6 +4,7 @@
 #include "agent/warden/kernel/kernel_files.h"
 #include "agent/warden/kernel/own_cgroup.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -252,8 +253,7 @@ static GArray *read_all_processes(void)
 static GHashTable *find_members(const GArray *targets)
 {
     GHashTable *members = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_array_unref);
-    for (guint i = 0; i < targets->len; i++) {
-        const struct sampler_target *target = &g_array_index(targets, struct sampler_target, i);
+    EACH_ELEMENT (const struct sampler_target, target, targets) {
         if (target->cgroup == NULL && target->subject.pid != 0)
             g_hash_table_insert(members, GINT_TO_POINTER(target->subject.pid),
                                 g_array_new(FALSE, FALSE, sizeof(struct process_stat)));
@@ -271,8 +271,7 @@ static GArray *sum_members(struct meter *meter, const GArray *members, struct us
     GArray *pids = g_array_new(FALSE, FALSE, sizeof(pid_t));
     if (members->len == 0) return pids;
     GArray *counts = new_counts();
-    for (guint i = 0; i < members->len; i++) {
-        const struct process_stat *stat = &g_array_index(members, struct process_stat, i);
+    EACH_ELEMENT (const struct process_stat, stat, members) {
         struct process_count count = {stat->pid, stat->own_ticks, stat->reaped_ticks};
         g_array_append_val(counts, count);
         if (!stat->is_zombie) g_array_append_val(pids, count.pid);
@@ -320,8 +319,7 @@ GArray *sampler_read_children(struct sampler *sampler, const GArray *targets)
     g_autoptr(GHashTable) members = find_members(targets);
     uint64_t scanned_ms = clock_boot_ms();
     sampler->meters = new_meters();
-    for (guint i = 0; i < targets->len; i++) {
-        const struct sampler_target *target = &g_array_index(targets, struct sampler_target, i);
+    EACH_ELEMENT (const struct sampler_target, target, targets) {
         struct meter *meter = take_meter(previous, &target->subject);
         g_hash_table_insert(sampler->meters, meter->subject.name, meter);
         struct usage_sample sample = read_child(

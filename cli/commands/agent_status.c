@@ -60,8 +60,7 @@ static void print_witnesses(const Brood__LocalStatus *status)
     if (status->n_witnesses == 0) return;
     struct table *table = table_new(headings);
     unsigned reached = 0;
-    for (size_t i = 0; i < status->n_witnesses; i++) {
-        const Brood__LocalWitness *witness = status->witnesses[i];
+    EACH_REPEATED (const Brood__LocalWitness, witness, status, witnesses) {
         g_autofree char *since = human_format_duration(witness->since_response_ms);
         reached += witness->reachable;
         table_add(table, witness->name);

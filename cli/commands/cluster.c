@@ -33,8 +33,7 @@ static void print_servers(const Brood__Cluster *cluster)
     static const char *const headings[] = {"ID",   "ROLE",    "REACHABLE", "HTTP",
                                            "RAFT", "VERSION", "LEADER",    NULL};
     struct table *table = table_new(headings);
-    for (size_t i = 0; i < cluster->n_servers; i++) {
-        const Brood__ClusterServer *server = cluster->servers[i];
+    EACH_REPEATED (const Brood__ClusterServer, server, cluster, servers) {
         table_add_format(table, "%" G_GUINT64_FORMAT, server->id);
         table_add(table, server->role);
         if (!server->has_reachable) table_add(table, "?");

@@ -2,6 +2,7 @@
  * (SIGCHLD), restart timers, stop signals (SIGINT, SIGTERM, SIGHUP) and the shutdown timeout. */
 #include "cli/command.h"
 #include "cli/dev_unit.h"
+#include "lib/base/each.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/log/log.h"
 #include <errno.h>
@@ -54,8 +55,7 @@ struct dev {
 static unsigned dev_count_running(struct dev *dev, enum dev_kind kind)
 {
     unsigned count = 0;
-    for (guint i = 0; i < dev->units->len; i++) {
-        const struct unit *unit = g_ptr_array_index(dev->units, i);
+    EACH_POINTER (const struct unit, unit, dev->units) {
         count += unit->kind == kind && unit->pid != 0;
     }
     return count;
@@ -63,8 +63,7 @@ static unsigned dev_count_running(struct dev *dev, enum dev_kind kind)
 
 static void dev_signal_all(struct dev *dev, enum dev_kind kind, int number)
 {
-    for (guint i = 0; i < dev->units->len; i++) {
-        struct unit *unit = g_ptr_array_index(dev->units, i);
+    EACH_POINTER (struct unit, unit, dev->units) {
         if (unit->kind == kind && unit->pid != 0) kill(unit->pid, number);
     }
 }
@@ -106,8 +105,7 @@ static void dev_end(struct dev *dev, int exit_code)
     g_message("stopping (press Ctrl-C again to kill the remaining processes)");
     dev->exit_code = exit_code;
     dev->phase = PHASE_AGENTS_LEAVE;
-    for (guint i = 0; i < dev->units->len; i++) {
-        struct unit *unit = g_ptr_array_index(dev->units, i);
+    EACH_POINTER (struct unit, unit, dev->units) {
         uv_timer_stop(&unit->timer);
     }
     dev_signal_all(dev, DEV_AGENT, SIGTERM); /* each child has its own stop timeout */
@@ -197,8 +195,7 @@ static void unit_ended(struct unit *unit, int status)
 
 static struct unit *dev_find_unit(struct dev *dev, pid_t pid)
 {
-    for (guint i = 0; i < dev->units->len; i++) {
-        struct unit *unit = g_ptr_array_index(dev->units, i);
+    EACH_POINTER (struct unit, unit, dev->units) {
         if (unit->pid == pid) return unit;
     }
     return NULL;
@@ -268,8 +265,7 @@ static bool dev_lock(const char *directory, int *lock)
  * received the parent-death signal, or get SIGTERM now. */
 static void dev_await_leftovers(struct dev *dev)
 {
-    for (guint i = 0; i < dev->units->len; i++) {
-        const struct unit *unit = g_ptr_array_index(dev->units, i);
+    EACH_POINTER (const struct unit, unit, dev->units) {
         g_autofree char *data = g_strdup_printf("%s/%s", dev->settings.directory, unit->name);
         g_autofree char *file =
             unit->kind == DEV_SERVER

@@ -160,8 +160,7 @@ static const struct cli_option reseal_options[] = {
 static void print_key_uses(const Brood__ResealResponse *reseal)
 {
     struct table *table = table_new((const char *const[]){"KEY", "SECRETS", "USED BY", NULL});
-    for (size_t i = 0; i < reseal->n_uses; i++) {
-        const Brood__SecretsKeyUse *use = reseal->uses[i];
+    EACH_REPEATED (const Brood__SecretsKeyUse, use, reseal, uses) {
         g_autoptr(GString) names = g_string_new(NULL);
         for (size_t j = 0; j < use->n_names; j++)
             g_string_append_printf(names, "%s%s", j > 0 ? ", " : "", use->names[j]);

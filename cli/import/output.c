@@ -1,6 +1,7 @@
 /* output.c — manifests and losses as text. The YAML is written by hand, because libyaml writes no
  * comments. */
 #include "cli/import/reader.h"
+#include "lib/base/each.h"
 #include "lib/model/json/yaml.h"
 
 #define COMMENT_BYTES 160
@@ -94,8 +95,7 @@ static void write_fields(GString *yaml, const struct draft *child, const cJSON *
 const char *import_yaml(struct import *import)
 {
     GString *yaml = g_string_new("---\nchildren:");
-    for (guint i = 0; i < import->children->len; i++) {
-        const struct draft *child = import->children->pdata[i];
+    EACH_POINTER (const struct draft, child, import->children) {
         write_fields(g_string_append_c(yaml, '\n'), child, child->spec, "", 4);
     }
     return text_keep(import, g_string_free(yaml, FALSE));
@@ -137,8 +137,7 @@ static cJSON *merge_rows(struct import *import, const cJSON *rows, const char *c
 static cJSON *loss_rows(struct import *import)
 {
     cJSON *rows = list_new(import);
-    for (guint i = 0; i < import->losses->len; i++) {
-        const struct import_loss *loss = import->losses->pdata[i];
+    EACH_POINTER (const struct import_loss, loss, import->losses) {
         cJSON *row = cJSON_CreateObject();
         map_set(row, "kind", kind_names[loss->kind]);
         map_set(row, "child", loss->child->name);

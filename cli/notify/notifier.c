@@ -311,8 +311,7 @@ void notifier_delivered(struct notifier *notifier, bool succeeded, uint64_t now_
         notifier->back_off_ms = 0;
         if (allowance(notifier, now_ms) > 0)
             notifier->refilled_at_ms = MAX(notifier->refilled_at_ms, now_ms) + NOTIFIER_REFILL_MS;
-        for (guint i = 0; i < notifier->sending->len; i++) {
-            struct entry *entry = notifier->sending->pdata[i];
+        EACH_POINTER (struct entry, entry, notifier->sending) {
             if (entry->phase == PHASE_BEGINNING) entry->phase = PHASE_REPORTED;
             else remove_entry(notifier, entry);
         }

@@ -1,5 +1,6 @@
 #include "cli/options/options.h"
 #include "cli/output/human.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include <string.h>
 
@@ -187,8 +188,7 @@ enum options_result options_parse(const struct cli_option *table, int *argc, cha
     if (!g_option_context_parse(context, argc, &argv, error)) return OPTIONS_MALFORMED;
     if (scan.help) return OPTIONS_HELP;
     for (const struct cli_option *option = table; option->name != NULL; option++) {
-        for (guint i = 0; i < uses->len; i++) {
-            const struct use *use = &g_array_index(uses, struct use, i);
+        EACH_ELEMENT (const struct use, use, uses) {
             if (use->option == option && !option->value.parse(option, use->text, error))
                 return OPTIONS_INVALID;
         }

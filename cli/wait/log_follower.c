@@ -1,4 +1,5 @@
 #include "cli/wait/log_follower.h"
+#include "lib/base/each.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -90,8 +91,7 @@ void log_follower_begin_again(struct log_follower *follower)
         putchar('\n');
         ((struct cursor *)follower->cursors.head->data)->lines -= 1;
     }
-    for (GList *at = follower->cursors.head; at != NULL; at = at->next) {
-        struct cursor *cursor = at->data;
+    EACH_LINKED (struct cursor, cursor, follower->cursors.head) {
         cursor->again = cursor->lines;
     }
     follower->mark_size = 0;

@@ -368,8 +368,7 @@ void blob_store_sweep(struct blob_store *store)
     EACH_HASH_KEY (const char, sum, store->files)
         g_ptr_array_add(sums, g_strdup(sum));
     g_mutex_unlock(&store->mutex);
-    for (guint i = 0; i < sums->len; i++) {
-        const char *sum = sums->pdata[i];
+    EACH_POINTER (const char, sum, sums) {
         struct file *file = claim(store, sum);
         if (should_delete(store, sum, file, &may_scrub)) delete_file(store, sum, file);
         unclaim(store, sum);

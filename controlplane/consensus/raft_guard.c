@@ -559,8 +559,7 @@ bool raft_guard_heartbeat(struct raft_guard *guard)
     struct raft *raft = guard->raft;
     bool one_writes = false;
     if (!guard_is_in(guard, RAFT_LEADER)) return false;
-    for (unsigned i = 0; i < raft->configuration.n; i++) {
-        struct raft_progress *progress = &raft->leader_state.progress[i];
+    EACH_IN (struct raft_progress, progress, raft->leader_state.progress, raft->configuration.n) {
         if (progress->state != PIPELINING) continue;
         progress->last_send = 0;
         one_writes = one_writes || progress->match_index < raft->commit_index;
@@ -575,8 +574,7 @@ void raft_guard_greet_voters(struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
     if (!guard_is_in(guard, RAFT_FOLLOWER)) return;
-    for (unsigned i = 0; i < raft->configuration.n; i++) {
-        const struct raft_server *server = &raft->configuration.servers[i];
+    EACH_IN (const struct raft_server, server, raft->configuration.servers, raft->configuration.n) {
         struct raft_message greeting = {.type = RAFT_IO_REQUEST_VOTE_RESULT,
                                         .server_id = server->id,
                                         .server_address = server->address,

@@ -61,8 +61,7 @@ static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id reque
 {
     const struct raft *raft = guard->raft;
     unsigned voters = 0, confirmed = 0;
-    for (unsigned i = 0; i < raft->configuration.n; i++) {
-        const struct raft_server *server = &raft->configuration.servers[i];
+    EACH_IN (const struct raft_server, server, raft->configuration.servers, raft->configuration.n) {
         if (server->role != RAFT_VOTER) continue;
         const struct peer *peer = raft_guard_find_peer(guard, server->id);
         voters++;
@@ -77,8 +76,7 @@ static bool has_majority(struct raft_guard *guard, uint64_t round, raft_id reque
 static void send_round(struct raft_guard *guard)
 {
     const struct raft *raft = guard->raft;
-    for (unsigned i = 0; i < raft->configuration.n; i++) {
-        const struct raft_server *server = &raft->configuration.servers[i];
+    EACH_IN (const struct raft_server, server, raft->configuration.servers, raft->configuration.n) {
         const struct peer *peer = raft_guard_find_peer(guard, server->id);
         bool spared = guard->sparing && (peer == NULL || !peer->prompt);
         if (server->role == RAFT_VOTER && server->id != raft->id && !spared)

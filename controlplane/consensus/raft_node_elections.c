@@ -15,8 +15,7 @@ static bool has_turn(const struct raft_node *node)
 {
     const struct raft_configuration *members = &node->raft.configuration;
     unsigned voters = 0, rank = UINT_MAX;
-    for (unsigned i = 0; i < members->n; i++) {
-        const struct raft_server *server = &members->servers[i];
+    EACH_IN (const struct raft_server, server, members->servers, members->n) {
         if (server->role != RAFT_VOTER || server->id == node->election.leader) continue;
         if (server->id == node->raft.id) rank = voters;
         voters++;

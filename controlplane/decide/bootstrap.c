@@ -176,8 +176,7 @@ static enum bootstrap_decision compare_with_all(const Brood__ServerSelf *self,
 {
     size_t agreeing = 0;
     bool initialised = false;
-    for (guint i = 0; i < found->len; i++) {
-        const Brood__ServerSelf *other = g_ptr_array_index(found, i);
+    EACH_POINTER (const Brood__ServerSelf, other, found) {
         if (other->n_members == 0 || find_member(self, other->id) == NULL) continue;
         if (!same_members(self, other)) {
             return refuse(reason, size,

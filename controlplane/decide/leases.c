@@ -442,8 +442,7 @@ bool leases_era_is_stuck(const struct leases *leases, uint64_t now_ms)
 
 bool leases_all_acknowledged(const struct leases *leases)
 {
-    for (guint i = 0; i < leases->items->len; i++) {
-        const struct lease *lease = g_ptr_array_index(leases->items, i);
+    EACH_POINTER (const struct lease, lease, leases->items) {
         if (!lease->over && !is_acknowledged(leases, lease)) return false;
     }
     return true;
@@ -475,8 +474,7 @@ void leases_each(struct leases *leases, uint64_t now_ms, lease_visitor visit, vo
 {
     leases_tick(leases, now_ms);
     leases->first_stale_ms = UINT64_MAX;
-    for (guint i = 0; i < leases->items->len; i++) {
-        struct lease *lease = g_ptr_array_index(leases->items, i);
+    EACH_POINTER (struct lease, lease, leases->items) {
         enum lease_state state = state_of(leases, lease, now_ms);
         lease->over = state == LEASE_OVER;
         watch_staleness(leases, lease);

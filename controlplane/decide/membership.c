@@ -1,4 +1,5 @@
 #include "controlplane/decide/membership.h"
+#include "lib/base/each.h"
 #include <glib.h>
 
 static const struct membership_peer *find_peer(const struct membership_view *view, uint64_t id)
@@ -26,8 +27,7 @@ static unsigned count_voters(const struct membership_view *view, uint64_t withou
 {
     unsigned voters = 0;
     *live = 0;
-    for (size_t i = 0; i < view->peer_count; i++) {
-        const struct membership_peer *peer = &view->peers[i];
+    EACH_IN (const struct membership_peer, peer, view->peers, view->peer_count) {
         if (peer->role != MEMBERSHIP_VOTER || peer->id == without) continue;
         voters++;
         if (peer->reachable || peer->id == view->self) *live += 1;
@@ -52,8 +52,7 @@ uint64_t membership_awaited_voter(const struct membership_view *view, uint64_t i
 {
     unsigned voters = 0, confirmed = 0;
     uint64_t awaited = 0;
-    for (size_t i = 0; i < view->peer_count; i++) {
-        const struct membership_peer *peer = &view->peers[i];
+    EACH_IN (const struct membership_peer, peer, view->peers, view->peer_count) {
         if (peer->role != MEMBERSHIP_VOTER || peer->id == id) continue;
         voters++;
         if (peer->id == view->self || (peer->reachable && peer->behind <= since)) confirmed++;
@@ -65,8 +64,7 @@ uint64_t membership_awaited_voter(const struct membership_view *view, uint64_t i
 /* A voter that does not respond and is to stay; 0: none. */
 static uint64_t find_silent_voter(const struct membership_view *view)
 {
-    for (size_t i = 0; i < view->peer_count; i++) {
-        const struct membership_peer *peer = &view->peers[i];
+    EACH_IN (const struct membership_peer, peer, view->peers, view->peer_count) {
         if (peer->role == MEMBERSHIP_VOTER && !peer->reachable && peer->id != view->self &&
             !is_leaving(view, peer->id)) {
             return peer->id;
@@ -86,8 +84,7 @@ static struct membership_step step(enum membership_action action, uint64_t id)
 static uint64_t find_successor(const struct membership_view *view)
 {
     const struct membership_peer *successor = NULL;
-    for (size_t i = 0; i < view->peer_count; i++) {
-        const struct membership_peer *peer = &view->peers[i];
+    EACH_IN (const struct membership_peer, peer, view->peers, view->peer_count) {
         bool fits = peer->role == MEMBERSHIP_VOTER && peer->reachable && peer->id != view->self &&
                     !is_leaving(view, peer->id);
         if (fits && (successor == NULL || peer->behind < successor->behind)) successor = peer;
@@ -143,8 +140,7 @@ struct membership_step membership_next(const struct membership_view *view)
 static bool is_quiet(const struct membership_view *view, uint64_t but, bool removes_silent,
                      struct fault *fault)
 {
-    for (size_t i = 0; i < view->server_count; i++) {
-        const struct membership_server *server = &view->servers[i];
+    EACH_IN (const struct membership_server, server, view->servers, view->server_count) {
         if (server->id == but) continue;
         /* A removal that would break the quorum may wait forever. It must not block the remedy:
          * removing a dead server, or adding one. */

@@ -103,8 +103,7 @@ static void drop_finished(struct rebalance *rebalance, const struct state *state
 
 static bool is_busy(const struct rebalance *rebalance, const char *from)
 {
-    for (guint i = 0; i < rebalance->moving->len; i++) {
-        const struct moving *moving = g_ptr_array_index(rebalance->moving, i);
+    EACH_POINTER (const struct moving, moving, rebalance->moving) {
         if (!moving->waits && strcmp(moving->from, from) == 0) return true;
     }
     return false;

@@ -155,8 +155,7 @@ static struct place *find_target(const struct search *search, const struct mover
                                  const struct place *from)
 {
     struct place *best = NULL;
-    for (guint i = 0; i < search->places->len; i++) {
-        struct place *place = g_ptr_array_index(search->places, i);
+    EACH_POINTER (struct place, place, search->places) {
         if (place == from || !improves(mover, from, place) || !is_open(search, mover, place))
             continue;
         if (best == NULL || is_better(mover, place, best)) best = place;
@@ -265,8 +264,7 @@ static bool visit_particular(const struct child_record *child, struct search *se
 static struct place *find_fullest(const struct search *search)
 {
     struct place *fullest = NULL;
-    for (guint i = 0; i < search->places->len; i++) {
-        struct place *place = g_ptr_array_index(search->places, i);
+    EACH_POINTER (struct place, place, search->places) {
         if (place->done) continue;
         if (fullest == NULL || compare_load(place, 0, fullest, 0) > 0) fullest = place;
     }
@@ -275,8 +273,7 @@ static struct place *find_fullest(const struct search *search)
 
 static bool has_failed(const struct search *search, const struct child_record *child)
 {
-    for (guint i = 0; i < search->places->len; i++) {
-        const struct place *place = g_ptr_array_index(search->places, i);
+    EACH_POINTER (const struct place, place, search->places) {
         if (state_node_penalty(search->state, place->load.node->name, child->name,
                                state_at_ms(search->state)) > 0) {
             return true;
@@ -287,8 +284,7 @@ static bool has_failed(const struct search *search, const struct child_record *c
 
 static bool has_emptier(const struct search *search, const struct place *from)
 {
-    for (guint i = 0; i < search->places->len; i++) {
-        const struct place *place = g_ptr_array_index(search->places, i);
+    EACH_POINTER (const struct place, place, search->places) {
         if (compare_load(from, 0, place, 1) > 0 &&
             state_node_refuses(place->load.node, NULL, NULL) == NULL)
             return true;

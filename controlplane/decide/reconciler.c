@@ -506,9 +506,7 @@ GPtrArray *reconciler_work(const struct reconciler *reconciler)
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
     for (const GList *at = reconciler->list.head; at != NULL; at = at->next)
         g_ptr_array_add(names, g_strdup(at->data));
-    for (GTreeNode *at = g_tree_node_first(reconciler->due); at != NULL;
-         at = g_tree_node_next(at)) {
-        const struct due *due = g_tree_node_key(at);
+    EACH_TREE_KEY (const struct due, due, reconciler->due) {
         if (!g_hash_table_contains(reconciler->listed, due->name))
             g_ptr_array_add(names, g_strdup(due->name));
     }

@@ -81,8 +81,7 @@ static void find_next_due(struct timer *timer, const struct deployment *deployme
     uint64_t index = UINT64_MAX;
     timer->deadline_ms = (uint64_t)deployment_deadline_ms(deployment);
     timer->due_ms = UINT64_MAX;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
+    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
         uint64_t stable_ms = (uint64_t)step->change->update->stable_ms;
         if (step->state != STEP(WATCHING) ||
             (step->since_index >= index && stable_ms >= timer->stable_ms))

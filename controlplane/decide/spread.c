@@ -3,8 +3,7 @@
 
 const char *node_zone(const struct node_record *node)
 {
-    for (size_t i = 0; i < node->registration->n_labels; i++) {
-        const Brood__StringEntry *label = node->registration->labels[i];
+    EACH_REPEATED (const Brood__StringEntry, label, node->registration, labels) {
         if (g_strcmp0(label->key, "zone") == 0) return label->value;
     }
     return "";

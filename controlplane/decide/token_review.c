@@ -35,8 +35,7 @@ static char *succession_key(const Brood__Token *token, size_t rule)
 static GHashTable *index_latest(const GPtrArray *tokens)
 {
     GHashTable *latest = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    for (guint i = 0; i < tokens->len; i++) {
-        Brood__Token *token = tokens->pdata[i];
+    EACH_POINTER (Brood__Token, token, tokens) {
         for (size_t rule = 0; rule < token->n_rules; rule++) {
             g_autofree char *key = succession_key(token, rule);
             const Brood__Token *other = g_hash_table_lookup(latest, key);
@@ -68,8 +67,7 @@ static GPtrArray *find_unreplaced(const struct state *state, uint64_t now_ms, bo
     g_autoptr(GPtrArray) valid = tokens_valid(state, now_ms);
     g_autoptr(GHashTable) latest = NULL;
     GPtrArray *found = g_ptr_array_new();
-    for (guint i = 0; i < valid->len; i++) {
-        Brood__Token *token = valid->pdata[i];
+    EACH_POINTER (Brood__Token, token, valid) {
         if (token->kind != BROOD__TOKEN__KIND__USER || !token->has_expires_at ||
             lifetime_ms(token) <= TOKEN_SHORT_LIFETIME_MS)
             continue;
@@ -100,8 +98,7 @@ GPtrArray *tokens_unconfirmed(const struct state *state, uint64_t now_ms)
     GPtrArray *found = g_ptr_array_new();
     if (era.number == 1 || era.tokens_confirmed) return found;
     g_autoptr(GPtrArray) valid = tokens_valid(state, now_ms);
-    for (guint i = 0; i < valid->len; i++) {
-        Brood__Token *token = valid->pdata[i];
+    EACH_POINTER (Brood__Token, token, valid) {
         if (token->kind != BROOD__TOKEN__KIND__NODE && token_revision(token) < era.index)
             g_ptr_array_add(found, token);
     }

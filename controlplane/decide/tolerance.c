@@ -55,8 +55,7 @@ static bool shares_machines(const struct tolerance_input *input, uint32_t down)
     for (unsigned i = 0; i <= spare_servers(input); i++) {
         char **worst = NULL;
         uint32_t most = 0;
-        for (size_t j = 0; j < input->server_count; j++) {
-            const struct tolerance_server *server = &input->servers[j];
+        EACH_IN (const struct tolerance_server, server, input->servers, input->server_count) {
             uint32_t slots = witnesses_beside(input->terms, server->hosts) & ~down;
             if (!server->reachable || count_slots(slots) <= count_slots(most)) continue;
             worst = server->hosts;
@@ -124,8 +123,7 @@ static void find_nodes_at_risk(Brood__Tolerance *tolerance, const struct toleran
         MESSAGE_SET(tolerance, survives_outage, true);
         return;
     }
-    for (size_t i = 0; i < input->node_count; i++) {
-        const struct tolerance_node *node = &input->nodes[i];
+    EACH_IN (const struct tolerance_node, node, input->nodes, input->node_count) {
         if (terms->max_outage_ms == 0)
             add_node_at_risk(tolerance, terms, node, CAUSE(WITNESSES_OFF), 0);
         else if (too_few) add_node_at_risk(tolerance, terms, node, CAUSE(WITNESS_DOWN), down);

@@ -1,6 +1,7 @@
 #include "controlplane/peers/peer_stream.h"
 #include "controlplane/peers/peer_internal.h"
 #include "lib/base/address.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/threads/resolver.h"
 
@@ -133,8 +134,7 @@ static unsigned close_oldest(struct peer_connection *connection)
     const struct peer_stream *stream = connection->stream;
     struct peer_connection *oldest = NULL;
     unsigned pumps = 0, of_this_peer = 0;
-    for (guint i = 0; i < stream->connections->len; i++) {
-        struct peer_connection *other = stream->connections->pdata[i];
+    EACH_POINTER (struct peer_connection, other, stream->connections) {
         if (other->role != PEER_ACCEPTOR || other->pump == NULL || other->closing) continue;
         pumps++;
         if (other->id != connection->id) continue;
@@ -187,8 +187,7 @@ static void make_room(struct peer_stream *stream)
 {
     struct peer_connection *oldest = NULL;
     unsigned count = 0;
-    for (guint i = 0; i < stream->connections->len; i++) {
-        struct peer_connection *other = stream->connections->pdata[i];
+    EACH_POINTER (struct peer_connection, other, stream->connections) {
         if (other->role != PEER_ACCEPTOR || other->pump != NULL || other->closing) continue;
         if (oldest == NULL) oldest = other;
         count++;
@@ -253,8 +252,7 @@ static void notify_reloaded(void *async)
 static void on_reloaded(uv_async_t *async)
 {
     const struct peer_stream *stream = async->data;
-    for (guint i = 0; i < stream->connections->len; i++) {
-        struct peer_connection *connection = stream->connections->pdata[i];
+    EACH_POINTER (struct peer_connection, connection, stream->connections) {
         if (connection->ticket != 0 && !connection->closing &&
             tls_watch_has_reloaded(stream->credentials, connection->ticket)) {
             peer_handshake_resume(connection);
@@ -360,8 +358,7 @@ static void dial(struct peer_connection *connection, const char *address)
 
 static struct peer_connection *find_spare(const struct peer_stream *stream, raft_id id)
 {
-    for (guint i = 0; i < stream->connections->len; i++) {
-        struct peer_connection *connection = stream->connections->pdata[i];
+    EACH_POINTER (struct peer_connection, connection, stream->connections) {
         if (connection->spare && !connection->closing && connection->id == id) return connection;
     }
     return NULL;

@@ -88,8 +88,7 @@ static char *find_contradiction(const Brood__ServerSelf *kept,
     }
     if (kept->token != NULL && g_strcmp0(kept->http, options->http) != 0)
         return other_http(kept->http, options->http);
-    for (size_t i = 0; i < kept->n_members; i++) {
-        const Brood__Server *member = kept->members[i];
+    EACH_REPEATED (const Brood__Server, member, kept, members) {
         if (member->id == options->id && g_strcmp0(member->http, options->http) != 0)
             return other_http(member->http, options->http);
     }

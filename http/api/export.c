@@ -176,8 +176,7 @@ static void add_initial_state(cJSON *object, const struct entry *entry)
         return;
     }
     g_autoptr(cJSON) replicas = cJSON_CreateObject();
-    for (guint i = 0; i < entry->children->len; i++) {
-        const struct child_record *child = entry->children->pdata[i];
+    EACH_POINTER (const struct child_record, child, entry->children) {
         Brood__InitialState__Kind kind = initial_state_of(child);
         /* Only a stop carries over to another revision. */
         if (kind == INITIALLY(RUNNING) ||
@@ -238,8 +237,7 @@ static void encode_section(cJSON *manifests, const struct section *section)
     cJSON *children = add_manifest(manifests, section->supervisor);
     int32_t total = 0;
     g_array_sort(section->entries, compare_entries);
-    for (guint i = 0; i < section->entries->len; i++) {
-        const struct entry *entry = &g_array_index(section->entries, struct entry, i);
+    EACH_ELEMENT (const struct entry, entry, section->entries) {
         int32_t size = entry->service != NULL ? MAX(entry->service->count, 1) : 1;
         total += size;
         if (total > LIMIT_MANIFEST_CHILDREN) {
@@ -254,8 +252,7 @@ static void respond(struct request *request, const GArray *sections)
 {
     g_autoptr(cJSON) document = cJSON_CreateObject();
     cJSON *manifests = cJSON_AddArrayToObject(document, "manifests");
-    for (guint i = 0; i < sections->len; i++) {
-        const struct section *section = &g_array_index(sections, struct section, i);
+    EACH_ELEMENT (const struct section, section, sections) {
         if (section->supervisor != NULL || section->entries->len > 0)
             encode_section(manifests, section);
     }

@@ -199,8 +199,7 @@ static void update_inputs(struct log_stream *log, const struct state *state, con
         g_ptr_array_add(children, (void *)state_child(state, name));
     EACH_CHILD (child, walk_replicas(state, name, NULL))
         g_ptr_array_add(children, (void *)child);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
         log->broken |= log->inputs->len == LIMIT_MERGED_LOGS;
         if (log->broken) break;

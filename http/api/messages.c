@@ -386,8 +386,7 @@ static void attempt(struct request *request, enum wake_reason reason)
     uint64_t now_ms = now_ms_of(delivery);
     if (delivery->count == 0 && !find_members(delivery)) return;
     delivery->retry_ms = UINT64_MAX;
-    for (size_t i = 0; i < delivery->count; i++) {
-        struct recipient *recipient = &delivery->recipients[i];
+    EACH_IN (struct recipient, recipient, delivery->recipients, delivery->count) {
         if (recipient->finished) continue;
         if (recipient->message.link != NULL) {
             if (now_ms < delivery->end_ms + GRACE_MS) continue;

@@ -31,8 +31,7 @@ static void labels_set(GTree *labels, const char *prefix, const char *key, const
 static void labels_set_node(GTree *labels, const struct node_record *node)
 {
     labels_set(labels, "", "node", node->name);
-    for (size_t i = 0; i < node->registration->n_labels; i++) {
-        const Brood__StringEntry *label = node->registration->labels[i];
+    EACH_REPEATED (const Brood__StringEntry, label, node->registration, labels) {
         labels_set(labels, "node_label_", label->key, label->value);
     }
 }
@@ -160,8 +159,7 @@ void targets_agents(struct request *request)
     }
     request_read_unlock(request);
     GString *out = g_string_new("[");
-    for (guint i = 0; i < nodes->len; i++) {
-        const struct node_record *node = nodes->pdata[i];
+    EACH_POINTER (const struct node_record, node, nodes) {
         g_autoptr(GTree) labels = labels_new();
         labels_set_node(labels, node);
         append_target(out, node->registration->http, labels);

@@ -68,8 +68,8 @@ size_t message_value_size(const ProtobufCFieldDescriptor *field)
 
 void message_borrow_fields(ProtobufCMessage *to, const ProtobufCMessage *from)
 {
-    for (unsigned i = 0; i < from->descriptor->n_fields; i++) {
-        const ProtobufCFieldDescriptor *source = &from->descriptor->fields[i];
+    EACH_IN (const ProtobufCFieldDescriptor, source, from->descriptor->fields,
+             from->descriptor->n_fields) {
         const ProtobufCFieldDescriptor *target =
             protobuf_c_message_descriptor_get_field_by_name(to->descriptor, source->name);
         if (target == NULL || target->type != source->type || target->label != source->label ||

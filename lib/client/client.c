@@ -1,5 +1,6 @@
 #include "lib/client/client.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
@@ -619,8 +620,7 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
     client->closing = true;
     client->closed = closed;
     client->closed_data = data;
-    for (GList *link = client->calls.head; link != NULL; link = link->next) {
-        struct client_call *call = link->data;
+    EACH_LINKED (struct client_call, call, client->calls.head) {
         if (call->state != CALL_DEAD)
             call_finish(call, CLIENT_CANCELLED, "the client is being closed");
     }

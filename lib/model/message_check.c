@@ -55,8 +55,7 @@ static bool check_message(const ProtobufCMessage *message, const struct json_pat
                           struct fault *fault)
 {
     const ProtobufCMessageDescriptor *type = message->descriptor;
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i];
+    EACH_IN (const ProtobufCFieldDescriptor, field, type->fields, type->n_fields) {
         if (!needs_check(field, message)) continue;
         struct json_path step = json_path_key(path, field->name);
         if (!check_field(field, message, &step, fault)) return false;

@@ -24,8 +24,7 @@ char *place_refusal_text(const char *node, const char *unmet, const char *apart_
 static const char *find_neighbour(const struct state *state, const struct child_record *child,
                                   const Brood__Placement *placement)
 {
-    for (size_t i = 0; i < placement->n_apart_from; i++) {
-        const char *entry = placement->apart_from[i];
+    EACH_REPEATED (const char, entry, placement, apart_from) {
         bool by_node = g_str_has_prefix(entry, "group:") &&
                        state_member_count(state, entry + strlen("group:")) >=
                            state_node_child_count(state, child->node);
@@ -87,8 +86,7 @@ static void review_node(struct state *state, const char *node, enum place_change
         if ((affected || child->rare->misplaced != NULL) && !child->want_down)
             g_ptr_array_add(children, child_ref(child));
     }
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         uint64_t cause;
         g_autofree char *reason = misplaced_reason(state, child, &cause);
         if (cause == child->rare->misplaced_by) continue;

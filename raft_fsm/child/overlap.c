@@ -48,8 +48,7 @@ void overlaps_end(struct state *state, const char *node, Brood__LiveChild *const
         if (overlap_conflicts(state, node, live[i])) g_hash_table_add(lives, live[i]->name);
     EACH_CHILD (child, walk_children(state, NULL))
         if (child_overlap_on(child, node) != 0) g_ptr_array_add(children, child_ref(child));
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(lives, child->name))
             state_note_child(state, child, "conflict", "the older process is still running");
         else store_without(state, child, node);

@@ -54,8 +54,7 @@ static void trim(struct child_record *next)
         ended += 1;
         if (!run_is_omission(rare->runs[i])) executed = rare->runs[i];
     }
-    for (size_t i = 0; i < rare->n_runs; i++) {
-        Brood__Run *run = rare->runs[i];
+    EACH_REPEATED (Brood__Run, run, rare, runs) {
         bool is_old = !run_is_open(run) && ended-- > next->spec->keep_runs && !ran_early(next, run);
         if (is_old && run != executed && run->number != rare->failed_run) message_free(run);
         else rare->runs[kept++] = run;
@@ -143,8 +142,7 @@ void run_replace(struct state *state, struct child_record *next, const char *rea
 
 void runs_cancel_waiting(struct state *state, struct child_record *next, const char *reason)
 {
-    for (size_t i = 0; i < next->rare->n_runs; i++) {
-        Brood__Run *run = next->rare->runs[i];
+    EACH_REPEATED (Brood__Run, run, next->rare, runs) {
         if (run->state != RUN(PENDING)) continue;
         end_run(state, next, run, RUN(STOPPED), reason);
         announce(state, next, run);

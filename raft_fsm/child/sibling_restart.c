@@ -44,8 +44,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     g_autoptr(GPtrArray) children = state_supervised(state, name);
     struct child_record *first = child_ref(cause);
     begin(state, name, SIBLINGS_STOPPING, reason, not_before_ms, "restarting");
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         if (!child->ordered || (rest && child_compare_order(child, first) < 0)) continue;
         if (child->node != NULL || child_wants_to_run(child)) wait_for_turn(state, child, reason);
     }
@@ -86,8 +85,7 @@ static void gather(struct state *state, const struct supervisor_record *supervis
 {
     g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
     g_autofree char *reason = g_strdup(supervisor->restart_reason);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         bool placeable = child->ordered && child->node == NULL && child_wants_to_run(child);
         /* An update during the wait has cleared its reason. */
         bool lacks_reason = child->rare->turn == TURN(WAITS) && child->reason[0] == '\0';
@@ -181,9 +179,8 @@ void sibling_restarts_advance(struct state *state)
 {
     if (g_tree_nnodes(state->restarting) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (GTreeNode *at = g_tree_node_first(state->restarting); at != NULL;
-         at = g_tree_node_next(at))
-        g_ptr_array_add(names, g_strdup(g_tree_node_key(at)));
+    EACH_TREE_KEY (const char, name, state->restarting)
+        g_ptr_array_add(names, g_strdup(name));
     for (guint i = 0; i < names->len; i++) {
         while (advance(state, g_ptr_array_index(names, i))) {}
     }

@@ -106,8 +106,7 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
         EACH_CHILD (child, walk_apart(puts->state, entry))
             if (child->node != NULL && !is_put(puts, child->name))
                 g_hash_table_insert(nodes, (void *)child->node, (void *)entry);
-        for (size_t j = 0; j < puts->count; j++) {
-            const struct put *other = &puts->items[j];
+        EACH_IN (const struct put, other, puts->items, puts->count) {
             if (other != put && other->node != NULL && will_be_named(entry, other))
                 g_hash_table_insert(nodes, (void *)other->node, (void *)entry);
         }

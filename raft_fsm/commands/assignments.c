@@ -31,8 +31,7 @@ bool check_report(const struct state *state, const Brood__Report *command,
         return fault_set(&result->fault, FAULT_CONFLICT, "",
                          "node '%s' is lost or has left: register again", command->node);
     }
-    for (size_t i = 0; i < command->report->n_children; i++) {
-        const Brood__ChildStatus *status = command->report->children[i];
+    EACH_REPEATED (const Brood__ChildStatus, status, command->report, children) {
         if (!data_marks_are_valid(status->marks, status->n_marks))
             return fault_set(&result->fault, FAULT_INVALID, "/children",
                              "the report has invalid data directory marks for '%s'", status->name);
@@ -81,8 +80,7 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
         node_begins_to_leave(state, command->node);
         result->changed = true;
     }
-    for (size_t i = 0; i < command->report->n_children; i++) {
-        const Brood__ChildStatus *status = command->report->children[i];
+    EACH_REPEATED (const Brood__ChildStatus, status, command->report, children) {
         result->changed |= child_apply_status(state, command->node, status);
         result->changed |= worker_stop_idle(state, command->node, status);
     }
@@ -117,8 +115,7 @@ static void release_forbidden_memory(const struct state *state, struct child_rec
 
 void apply_assign(struct state *state, const Brood__Assign *command, struct apply_result *result)
 {
-    for (size_t i = 0; i < command->n_items; i++) {
-        const Brood__Assign__Item *item = command->items[i];
+    EACH_REPEATED (const Brood__Assign__Item, item, command, items) {
         const struct child_record *child = state_child(state, item->name);
         if (child == NULL || child->node != NULL || child->removing ||
             child->desired != BROOD__DESIRED__DESIRED_RUNNING ||

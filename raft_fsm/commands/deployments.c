@@ -38,8 +38,7 @@ static const struct deployment *rollback_under_way(const struct state *state,
 static bool check_still_undone(const struct state *state, const struct deployment *undone,
                                struct fault *fault)
 {
-    for (size_t i = 0; i < undone->change_count; i++) {
-        const struct change *change = &undone->changes[i];
+    EACH_IN (const struct change, change, undone->changes, undone->change_count) {
         struct workload now;
         if (change->unchanged || change_is_irreversible(change) ||
             !state_workload(state, change->name, &now) ||
@@ -179,8 +178,7 @@ static void resume(struct state *state, struct deployment *deployment)
     bool returns = deployment_is_rollback(deployment);
     deployment_set_token(state, deployment);
     rollout_restart_siblings(state, deployment);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
+    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !returns))
             step_enter(state, step, STEP(WAITING));
     }

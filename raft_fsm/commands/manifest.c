@@ -63,8 +63,7 @@ static bool check_canary(const struct checking *checking, const struct workload 
         (rule->count == COUNT_PER_NODE) == (old->count == COUNT_PER_NODE))
         return true;
     g_autoptr(GPtrArray) children = workload_children(checking->state, spec->name);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) continue;
         return fault_set(&checking->result->fault, FAULT_CONFLICT, "/children",
                          "this change of 'count' replaces every instance of '%s', so it cannot "
@@ -264,8 +263,7 @@ static bool plan_entries(struct checking *checking)
 static bool is_stopped(const struct state *state, const char *name)
 {
     g_autoptr(GPtrArray) children = workload_children(state, name);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         if (child->desired == BROOD__DESIRED__DESIRED_RUNNING ||
             child->state == BROOD__CHILD_STATE__COMPLETED)
             return false;
@@ -685,8 +683,7 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
 /* A log entry need not come from manifest_from_json. */
 static bool check_form(const struct checking *checking)
 {
-    for (size_t i = 0; i < checking->command->n_children; i++) {
-        const Brood__ChildSpec *spec = checking->command->children[i];
+    EACH_REPEATED (const Brood__ChildSpec, spec, checking->command, children) {
         const Brood__EntryRule *rule = g_hash_table_lookup(checking->rules, spec->name);
         bool is_counted = rule != NULL && rule->has_count;
         if (g_strcmp0(spec->service, is_counted ? spec->name : NULL) != 0 ||

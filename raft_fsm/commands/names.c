@@ -88,8 +88,7 @@ void apply_delete_name(struct state *state, const Brood__DeleteName *command,
 void apply_expire_names(struct state *state, const Brood__ExpireNames *command,
                         struct apply_result *result)
 {
-    for (size_t i = 0; i < command->n_items; i++) {
-        const Brood__ExpireNames__Item *item = command->items[i];
+    EACH_REPEATED (const Brood__ExpireNames__Item, item, command, items) {
         if (state_name(state, item->name) == NULL ||
             external_names_refreshed_index(state->external, item->name) != item->refreshed_index) {
             continue; /* it has been refreshed meanwhile */

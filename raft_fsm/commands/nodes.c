@@ -147,8 +147,7 @@ static Brood__AgentRegistered *registration_response(const struct state *state,
 static void note_unkillable(struct state *state, const Brood__RegisterNode *command,
                             struct node_record *next)
 {
-    for (size_t i = 0; i < command->registration->n_children; i++) {
-        const Brood__LiveChild *live = command->registration->children[i];
+    EACH_REPEATED (const Brood__LiveChild, live, command->registration, children) {
         if (!live->unkillable || live->name == NULL) continue;
         g_autofree char *reason =
             g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
@@ -187,8 +186,7 @@ static void reject_claims(struct state *state, const struct node_record *old,
 static void stop_newer_children(struct state *state, const char *node)
 {
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         if (child->want_down || !node_is_too_old(state_node(state, node), child->spec->level))
             continue;
         struct child_record *next = child_copy(child);
@@ -210,8 +208,7 @@ static void note_dead_children(struct state *state, const char *node,
         if (is_adopted(state, node, registration->past->idle[i]))
             g_hash_table_remove(alive, registration->past->idle[i]->name);
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         if (child->reported_state != BROOD__CHILD_STATE__RUNNING ||
             g_hash_table_contains(alive, child->name))
             continue;

@@ -174,8 +174,7 @@ static bool may_replace_all(struct trial *trial, const char *name)
     if (service == NULL) return true;
     g_autoptr(GPtrArray) replicas = workload_children(trial->state, name);
     const struct spec *checked = service->spec;
-    for (guint i = 0; i < replicas->len; i++) {
-        const struct child_record *replica = replicas->pdata[i];
+    EACH_POINTER (const struct child_record, replica, replicas) {
         if (spec_equal(replica->spec, checked) || spec_equal(replica->spec, service->spec))
             continue;
         checked = replica->spec;
@@ -373,8 +372,7 @@ static bool may_apply(struct trial *trial, const Brood__Command *command)
 
 static bool may_restore_supervisors(struct trial *trial, const struct deployment *deployment)
 {
-    for (guint i = 0; i < deployment->supervisors_before->len; i++) {
-        const Brood__SupervisorSpec *spec = deployment->supervisors_before->pdata[i];
+    EACH_POINTER (const Brood__SupervisorSpec, spec, deployment->supervisors_before) {
         if (!may_change_supervisor(trial, spec->name)) return false;
     }
     return true;
@@ -383,8 +381,7 @@ static bool may_restore_supervisors(struct trial *trial, const struct deployment
 /* Running a deployment, forwards or as a rollback, counts as writing the resulting specs. */
 static bool may_carry_out(struct trial *trial, const struct deployment *deployment, bool returns)
 {
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         const struct spec *spec = returns ? change->before : change->target;
         if (!may_write(trial, change->name, spec)) return false;
         if (spec != NULL && spec->service != NULL &&
@@ -418,8 +415,7 @@ static bool may_return_to(struct trial *trial, const struct deployment *ended,
                           const struct release_filter *filter)
 {
     g_autoptr(GPtrArray) later = releases_after(trial->state, filter, ended->head->create_index);
-    for (guint i = 0; i < later->len; i++) {
-        const struct deployment *undone = later->pdata[i];
+    EACH_POINTER (const struct deployment, undone, later) {
         if (!access_deployment(trial->state, trial->token, DEPLOY, undone->head->create_index,
                                trial->fault) ||
             !may_halt(trial, undone))
@@ -453,8 +449,7 @@ static bool may_steer(struct trial *trial, const Brood__Command *command)
 static bool may_purge(struct trial *trial, const char *name)
 {
     g_autoptr(GPtrArray) changes = workload_stored_changes(trial->state, name);
-    for (guint i = 0; i < changes->len; i++) {
-        const struct change *change = changes->pdata[i];
+    EACH_POINTER (const struct change, change, changes) {
         const struct spec *spec = change->target != NULL ? change->target : change->before;
         if (!access_change(trial->state, trial->token, DEPLOY, change, trial->fault) ||
             (spec != NULL && !may_replace(trial, name, spec, state_child(trial->state, name))))
@@ -773,8 +768,7 @@ bool access_dry_run(const struct state *state, const Brood__Command *command, st
     if (record == NULL || record->token->kind != BROOD__TOKEN__KIND__USER)
         return access_command(state, command, fault);
     message_autofree Brood__Token *deployer = message_copy(&record->token->base);
-    for (size_t i = 0; i < deployer->n_rules; i++) {
-        Brood__Rule *rule = deployer->rules[i];
+    EACH_REPEATED (Brood__Rule, rule, deployer, rules) {
         if (!token_rule_grants(rule, READ)) continue;
         rule->right = DEPLOY;
         MESSAGE_APPEND(rule, users, g_strdup("root"));

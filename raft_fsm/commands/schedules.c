@@ -19,8 +19,7 @@ static bool is_in_order(const Brood__ScheduleRecord *record,
 void apply_advance_schedules(struct state *state, const Brood__AdvanceSchedules *command,
                              struct apply_result *result)
 {
-    for (size_t i = 0; i < command->n_items; i++) {
-        const Brood__AdvanceSchedules__Item *item = command->items[i];
+    EACH_REPEATED (const Brood__AdvanceSchedules__Item, item, command, items) {
         const struct child_record *child = state_child(state, item->name);
         if (child == NULL || child->rare->schedule == NULL) continue;
         /* An earlier leader has handled these due times, or the schedule has changed. */

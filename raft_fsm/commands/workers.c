@@ -23,8 +23,7 @@ static bool refuse_at_limit(const struct service_record *service, const char *li
 static const struct child_record *find_broken(const struct state *state, const char *service)
 {
     g_autoptr(GPtrArray) workers = workload_children(state, service);
-    for (guint i = 0; i < workers->len; i++) {
-        const struct child_record *worker = workers->pdata[i];
+    EACH_POINTER (const struct child_record, worker, workers) {
         if (worker->node == NULL && state_step(state, worker->name) == NULL &&
             !worker->rare->stopped_by_supervisor &&
             (worker->state == BROOD__CHILD_STATE__FAILED ||

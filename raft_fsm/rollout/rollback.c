@@ -207,8 +207,7 @@ uint64_t rollback_begin(struct state *state, struct deployment *draft)
 {
     g_autoptr(GPtrArray) settings = draft->supervisors_before;
     draft->supervisors_before = g_ptr_array_new_with_free_func(message_free);
-    for (guint i = 0; i < settings->len; i++) {
-        const Brood__SupervisorSpec *spec = settings->pdata[i];
+    EACH_POINTER (const Brood__SupervisorSpec, spec, settings) {
         const struct supervisor_record *now = state_supervisor(state, spec->name);
         if (now != NULL) g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
     }
@@ -233,8 +232,7 @@ static void returning_begin_like(struct returning *returning, const struct state
 static bool check_has_past(const struct deployment *ended, struct fault *fault)
 {
     const char *created = NULL;
-    for (size_t i = 0; i < ended->change_count; i++) {
-        const struct change *change = &ended->changes[i];
+    EACH_IN (const struct change, change, ended->changes, ended->change_count) {
         if (change->unchanged || change_is_irreversible(change)) continue;
         if (change->before == NULL) created = change->name;
         else if (change->target == NULL || !spec_equal(change->before, change->target) ||
@@ -338,8 +336,7 @@ GPtrArray *releases_after(const struct state *state, const struct release_filter
 /* A release of several manifests may list the selected entries, but change only others. */
 static bool changes_selected(const struct release_filter *filter, const struct deployment *release)
 {
-    for (size_t i = 0; i < release->change_count; i++) {
-        const struct change *change = &release->changes[i];
+    EACH_IN (const struct change, change, release->changes, release->change_count) {
         const struct spec *spec = change->target != NULL ? change->target : change->before;
         if (spec == NULL || !filter_matches(filter, spec->owner, spec->supervisor)) continue;
         Brood__SupervisorSpec own = {.name = (char *)spec->supervisor};
@@ -354,8 +351,7 @@ const struct deployment *release_latest(const struct state *state,
                                         const struct release_filter *filter)
 {
     g_autoptr(GPtrArray) all = releases_after(state, filter, 0);
-    for (guint i = 0; i < all->len; i++) {
-        const struct deployment *deployment = all->pdata[i];
+    EACH_POINTER (const struct deployment, deployment, all) {
         if (deployment->head->release && changes_selected(filter, deployment)) return deployment;
     }
     return NULL;
@@ -367,8 +363,7 @@ static uint64_t generation_made(const struct state *state, const struct change *
     struct workload workload;
     if (!state_workload(state, change->name, &workload)) return 0;
     g_autoptr(GArray) list = history_list(&workload.newest);
-    for (guint i = 0; i < list->len; i++) {
-        const struct generation *generation = &g_array_index(list, struct generation, i);
+    EACH_ELEMENT (const struct generation, generation, list) {
         if (spec_equal(generation->spec, change->target) &&
             generation->lineage.deployment <= change->deployment->head->create_index)
             return generation->number;
@@ -381,8 +376,7 @@ static uint64_t generation_made(const struct state *state, const struct change *
 static bool was_reversed(const struct deployment *ended)
 {
     if (ended->head->kind == DEPLOYMENT_KIND(ROLLBACK)) return false;
-    for (size_t i = 0; i < ended->change_count; i++) {
-        const struct change *change = &ended->changes[i];
+    EACH_IN (const struct change, change, ended->changes, ended->change_count) {
         if (change->unchanged) continue;
         if (change->returns_to != 0 || (change->before == NULL && change->target == NULL))
             return true;
@@ -412,8 +406,7 @@ struct deployment *rollback_to_deployment(const struct state *state, const struc
     g_autoptr(GPtrArray) later = releases_after(state, filter, ended->head->create_index);
     for (guint i = 0; i < later->len; i++)
         undo_deployment(&returning, later->pdata[i], filter);
-    for (size_t i = 0; i < ended->change_count; i++) {
-        const struct change *own = &ended->changes[i];
+    EACH_IN (const struct change, own, ended->changes, ended->change_count) {
         if (own->target == NULL || change_is_job(own) || !selects_change(filter, own)) continue;
         struct change *change = change_of(&returning, own->name, own);
         /* It was removed in between, so the later releases do not know its count. */
@@ -486,8 +479,7 @@ static bool find_former_count(const struct state *state, const char *name, int32
                               struct fault *fault)
 {
     g_autoptr(GPtrArray) changes = workload_stored_changes(state, name);
-    for (guint i = 0; i < changes->len; i++) {
-        const struct change *change = changes->pdata[i];
+    EACH_POINTER (const struct change, change, changes) {
         if (change->before == NULL || change->before->service == NULL) continue;
         *count = change->count_before;
         return true;

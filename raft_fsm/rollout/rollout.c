@@ -209,15 +209,13 @@ static void request_child(struct state *state, const char *name, Brood__ChildReq
 
 void rollout_restart_siblings(struct state *state, const struct deployment *deployment)
 {
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
+    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
         if (step->state != STEP(FAILED) || step_target(step) == NULL) continue;
         const struct supervisor_record *supervisor =
             state_supervisor(state, step_target(step)->supervisor);
         if (supervisor == NULL || supervisor->reason[0] == '\0') continue;
         g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
-        for (guint j = 0; j < children->len; j++) {
-            const struct child_record *child = children->pdata[j];
+        EACH_POINTER (const struct child_record, child, children) {
             if (child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
                 child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
                 child->rare->stopped_by_supervisor)
@@ -372,8 +370,7 @@ static void begin_steps(struct state *state, struct deployment *deployment, stru
     for (size_t i = 0; i < deployment->step_count; i++)
         stop_if_fetched(state, pacer, &deployment->steps[i]);
     for (int sound = 0; sound <= 1; sound++) {
-        for (size_t i = 0; i < deployment->step_count; i++) {
-            struct step *step = &deployment->steps[i];
+        EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
             if (step->state != STEP(WAITING)) continue;
             bool is_sound = step->failures == 0 && child_is_up(state_child(state, step->name));
             if (is_sound != sound) continue;
@@ -416,8 +413,7 @@ static void record_outcome(struct state *state, const struct deployment *deploym
     if (end == DEPLOYMENT(ABORTED) || kind == DEPLOYMENT_KIND(SCALE) ||
         kind == DEPLOYMENT_KIND(RESTART))
         return;
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (!change->unchanged && has_run_well(state, change) && !change_starts_no_run(change))
             workload_record_good_run(state, change->name, change->target);
     }
@@ -429,8 +425,7 @@ static void remove_emptied_services(struct state *state, const struct deployment
 {
     bool is_complete = ended->head->state == DEPLOYMENT(SUCCEEDED) ||
                        ended->head->state == DEPLOYMENT(ROLLED_BACK);
-    for (size_t i = 0; i < ended->change_count; i++) {
-        const struct change *change = &ended->changes[i];
+    EACH_IN (const struct change, change, ended->changes, ended->change_count) {
         const struct service_record *service = state_service(state, change->name);
         if (service == NULL || (service->count == COUNT_ON_DEMAND && !is_complete)) continue;
         if (!change->unchanged && (change->target == NULL || change->target->service == NULL) &&
@@ -443,8 +438,7 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
                  const char *reason)
 {
     record_outcome(state, deployment, end);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
+    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         remove_surge_replica(state, step);
         /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
          * child. */
@@ -457,8 +451,7 @@ void rollout_end(struct state *state, struct deployment *deployment, Brood__Depl
 
 void rollout_restore_supervisors(struct state *state, const GPtrArray *settings)
 {
-    for (guint i = 0; i < settings->len; i++) {
-        Brood__SupervisorSpec *spec = settings->pdata[i];
+    EACH_POINTER (Brood__SupervisorSpec, spec, settings) {
         const struct supervisor_record *supervisor = state_supervisor(state, spec->name);
         if (supervisor != NULL && !supervisor->removing && !supervisor_has_spec(supervisor, spec))
             supervisor_put(state, spec, true);
@@ -492,15 +485,13 @@ void deployment_discard_states(struct state *state, uint64_t number)
     struct deployment *deployment = deployment_edit(state, state_deployment(state, number));
     MESSAGE_SET(deployment->head, discard_state, true);
     g_autoptr(GPtrArray) children = g_ptr_array_new();
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (change->unchanged) continue;
         collect_with_state(state_child(state, change->name), children);
         EACH_CHILD (child, walk_service_children(state, change->name, NULL))
             collect_with_state(child, children);
     }
-    for (guint i = 0; i < children->len; i++) {
-        struct child_record *next = children->pdata[i];
+    EACH_POINTER (struct child_record, next, children) {
         if (next->rare->handoff_index != 0) child_want_down(state, next, -1);
         handoff_discard(state, next);
         child_store(state, next, NULL);
@@ -551,8 +542,7 @@ static void succeed(struct state *state, struct deployment *deployment)
  * fault, so it is not rolled back, but it does not count as a success either. */
 static void end_stranded(struct state *state, struct deployment *deployment)
 {
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
+    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         if (step->state != STEP(STARTING)) continue;
         const struct child_record *child = subject_of(state, step);
         g_autofree char *condition = child_condition(child);
@@ -589,8 +579,7 @@ static bool keeps_token(struct state *state, struct deployment *deployment, cons
 /* A stranded canary does not count as moving, but has not passed either. */
 static bool have_canaries_passed(const struct deployment *deployment)
 {
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (trial_needs_promotion(change) && change->trial.has_begun && !change->trial.has_passed &&
             change->count != 0)
             return false;
@@ -708,8 +697,7 @@ static void miss_deadline(struct state *state, struct deployment *deployment)
         if (deployment->steps[i].state == STEP(STARTING) ||
             deployment->steps[i].state == STEP(WATCHING))
             late = STEP(STARTING);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
+    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         if (step->state != late) continue;
         const struct child_record *child = late == STEP(STARTING) ? subject_of(state, step) : NULL;
         g_autofree char *why =
@@ -727,8 +715,7 @@ bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *co
     const struct deployment *found = state_deployment(state, command->deployment);
     if (found == NULL || !deployment_is_active(found)) return false;
     struct deployment *deployment = deployment_edit(state, found);
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        struct step *step = &deployment->steps[i];
+    EACH_IN (struct step, step, deployment->steps, deployment->step_count) {
         if (step->state == STEP(WATCHING) && step->since_index <= command->stable_index &&
             (!command->has_stable_ms || step->change->update->stable_ms <= command->stable_ms))
             step_pass(state, step);

@@ -65,8 +65,7 @@ static void begin_revision(const struct state *state, struct service_record *nex
 static void renumber_replicas(struct state *state, const struct service_record *service)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, service->name);
-    for (guint i = 0; i < replicas->len; i++) {
-        const struct child_record *replica = replicas->pdata[i];
+    EACH_POINTER (const struct child_record, replica, replicas) {
         if (!spec_equal(replica->spec, service->spec) && !child_is_asleep(replica)) continue;
         struct child_record *next = child_copy(replica);
         child_set_revision(next, service->revision);
@@ -196,8 +195,7 @@ static bool check_none_serves(const struct state *state, const struct spec *spec
                               const struct replica_plan *plan, struct fault *fault)
 {
     g_autoptr(GPtrArray) present = workload_children(state, spec->service);
-    for (guint i = 0; i < present->len; i++) {
-        const struct child_record *child = present->pdata[i];
+    EACH_POINTER (const struct child_record, child, present) {
         if (!child_serves(child)) continue;
         return fault_set(fault, FAULT_CONFLICT, plan->field,
                          "this would remove '%s' and leave '%s' without a running replica: %s",

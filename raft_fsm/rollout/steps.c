@@ -348,8 +348,7 @@ void deployment_reverse(struct state *state, struct deployment *deployment)
 {
     struct replacement replacement;
     replacement_begin(&replacement, state, deployment);
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        struct change *change = &deployment->changes[i];
+    EACH_IN (struct change, change, deployment->changes, deployment->change_count) {
         if (change->unchanged || change_is_irreversible(change))
             keep_steps(&replacement, change, true);
         else reverse_change(&replacement, change);

@@ -178,8 +178,7 @@ void deployments_note_node_loss(struct state *state, const char *node)
     if (g_tree_nnodes(state->deployments->active) == 0) return;
     g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     g_autoptr(GHashTable) noted = g_hash_table_new(NULL, NULL);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         const struct step *step = state_step(state, child->name);
         if (step == NULL || child->assigned_generation != child->generation ||
             !step_is_testing(step, child->spec))
@@ -228,8 +227,7 @@ struct spec *trial_accepted_spec(const struct state *state, const struct workloa
 
 void trial_inherit(const struct state *state, struct deployment *draft)
 {
-    for (size_t i = 0; i < draft->change_count; i++) {
-        struct change *change = &draft->changes[i];
+    EACH_IN (struct change, change, draft->changes, draft->change_count) {
         const struct change *older = state_change(state, change->name);
         if (older == NULL || change->unchanged || deployment_is_rollback(older->deployment) ||
             deployment_is_rollback(draft) || !spec_is_same_release(older->target, change->target))
@@ -250,8 +248,7 @@ const struct child_record *trial_find_proven_replica(const struct state *state,
     const struct generation *good = history_last_good(list, NULL);
     if (good == NULL) return NULL;
     g_autoptr(GPtrArray) replicas = workload_children(state, service->name);
-    for (guint i = 0; i < replicas->len; i++) {
-        const struct child_record *replica = replicas->pdata[i];
+    EACH_POINTER (const struct child_record, replica, replicas) {
         if (spec_equal(replica->spec, good->spec)) return replica;
     }
     return NULL;

@@ -22,8 +22,7 @@ static void restore_era(struct state *state, const Brood__SnapshotEra *message)
                               .settling = message->settling,
                               .nodes_confirmed = message->nodes_confirmed,
                               .tokens_confirmed = message->tokens_confirmed};
-    for (size_t i = 0; i < message->n_strays; i++) {
-        const Brood__Stray *stray = message->strays[i];
+    EACH_REPEATED (const Brood__Stray, stray, message, strays) {
         if (stray->name == NULL || stray->node == NULL) continue;
         Brood__Stray *copy = message_copy(&stray->base);
         g_tree_replace(state->strays, copy, copy);

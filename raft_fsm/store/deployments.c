@@ -293,8 +293,7 @@ char *child_condition(const struct child_record *child)
 int64_t deployment_deadline_ms(const struct deployment *deployment)
 {
     int64_t begun_ms = 0, waiting_ms = 0;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
+    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
         int64_t own_ms = step->change->update->deadline_ms;
         if (step->state == STEP(WAITING)) waiting_ms = MAX(waiting_ms, own_ms);
         else if (step->state == STEP(STARTING) || step->state == STEP(WATCHING))
@@ -311,8 +310,7 @@ static bool matches(const char *wanted, const char *value)
 bool deployment_concerns(const struct deployment *deployment, const char *owner,
                          const char *supervisor)
 {
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         const struct spec *spec = change->target != NULL ? change->target : change->before;
         if (spec != NULL && matches(owner, spec->owner) && matches(supervisor, spec->supervisor))
             return true;
@@ -333,8 +331,7 @@ uint64_t deployment_grace_ms(const struct state *state, const struct deployment 
 {
     int64_t grace_ms = 0;
     const struct spec *seen = NULL;
-    for (size_t i = 0; i < deployment->step_count; i++) {
-        const struct step *step = &deployment->steps[i];
+    EACH_IN (const struct step, step, deployment->steps, deployment->step_count) {
         const struct child_record *child =
             step->state == STEP(STARTING) ? state_child(state, step->name) : NULL;
         if (child == NULL || !child->want_down || child->spec == seen) continue;
@@ -393,8 +390,7 @@ void deployments_free(struct deployments *deployments)
 static size_t ended_bytes(const struct deployment *deployment)
 {
     size_t bytes = (1 + deployment->head->n_failing) * LIMIT_TEXT_BYTES;
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (change->rule != NULL)
             bytes += (1 + change->rule->n_after + change->rule->n_initial) * OVERHEAD_BYTES;
         if (change->target != NULL) bytes += OVERHEAD_BYTES + change->target->size;
@@ -731,8 +727,7 @@ const char *deployments_check_invariants(const struct state *state)
     size_t changes = 0, steps = 0;
     if (g_tree_nnodes(store->touched) > 0)
         return "a deployment has a pending step that was not processed";
-    for (GTreeNode *at = g_tree_node_first(store->all); at != NULL; at = g_tree_node_next(at)) {
-        const struct deployment *deployment = g_tree_node_key(at);
+    EACH_TREE_KEY (const struct deployment, deployment, store->all) {
         const Brood__Deployment *head = deployment->head;
         if (head->create_index > head->modify_index || head->modify_index > state->revision)
             return "a deployment has a modification index that is before its creation or in the "

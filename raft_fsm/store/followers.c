@@ -124,8 +124,7 @@ struct following state_following(const struct state *state, const struct child_r
     g_autoptr(GPtrArray) found = g_ptr_array_new();
     EACH_CHILD (follower, walk_followers(state->followers, child->name))
         g_ptr_array_add(found, (void *)follower);
-    for (guint i = 0; i < found->len; i++) {
-        const struct child_record *follower = found->pdata[i];
+    EACH_POINTER (const struct child_record, follower, found) {
         /* Each child has one target, so any reachable cycle includes the first child. */
         if (strcmp(follower->name, child->name) == 0 || !child_wants_to_run(follower)) continue;
         bool is_there = child->node != NULL && g_strcmp0(follower->node, child->node) == 0;

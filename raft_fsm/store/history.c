@@ -317,8 +317,7 @@ struct history *history_map(const struct generation *newest, spec_mapper map, vo
     if (old == NULL) return NULL;
     g_autoptr(GArray) list = history_list(newest);
     bool replaced = false;
-    for (guint i = 0; i < list->len; i++) {
-        struct generation *generation = &g_array_index(list, struct generation, i);
+    EACH_ELEMENT (struct generation, generation, list) {
         struct spec *next = spec_ref(map(generation->spec, data));
         replaced = replaced || next != generation->spec;
         spec_unref(generation->spec);
@@ -341,8 +340,7 @@ const struct generation *history_find(const GArray *list, uint64_t number)
 const struct generation *history_last_good(const GArray *list, const struct spec *unlike)
 {
     uint64_t at_most = UINT64_MAX;
-    for (guint i = 0; i < list->len; i++) {
-        const struct generation *generation = &g_array_index(list, struct generation, i);
+    EACH_ELEMENT (const struct generation, generation, list) {
         if (generation->number > at_most) continue;
         if (generation->lineage.ran_well && !spec_is_same_release(generation->spec, unlike))
             return generation;

@@ -93,8 +93,7 @@ void penalties_note(struct state *state, const struct child_record *child,
 
 void penalties_forget(struct state *state, const char *child)
 {
-    for (GTreeNode *at = g_tree_node_first(state->nodes); at != NULL; at = g_tree_node_next(at)) {
-        const struct node_slot *slot = g_tree_node_value(at);
+    EACH_TREE_VALUE (const struct node_slot, slot, state->nodes) {
         bool found;
         guint i = place_of(slot->penalties, child, &found);
         if (found) g_ptr_array_remove_index(slot->penalties, i);

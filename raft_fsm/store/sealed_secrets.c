@@ -54,8 +54,7 @@ void state_each_secret(const struct state *state, secret_visitor visit, void *da
         if (child->prefetch != NULL) visit_spec(walk, name, child->prefetch->outgoing);
     }
     EACH_DEPLOYMENT (deployment, state, UINT64_MAX) {
-        for (size_t i = 0; i < deployment->change_count; i++) {
-            const struct change *change = &deployment->changes[i];
+        EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
             visit_spec(walk, change->name, change->target);
             visit_spec(walk, change->name, change->before);
         }

@@ -120,8 +120,7 @@ static bool judge_by_runs(const struct child_record *job, bool presumed)
 {
     /* Unless the kept runs say otherwise, a success after the change was one of this spec. */
     bool has_succeeded = job->rare->succeeded_at_ms > job->lineage.at_ms, has_failed = false;
-    for (size_t i = 0; i < job->rare->n_runs; i++) {
-        const Brood__Run *run = job->rare->runs[i];
+    EACH_REPEATED (const Brood__Run, run, job->rare, runs) {
         bool is_own = run->revision == job->generation;
         if (run->state == RUN(SUCCEEDED) && is_own) return true;
         if (run->state == RUN(SUCCEEDED)) has_succeeded = false;
@@ -207,8 +206,7 @@ struct spec *spec_follow_secrets(const struct spec *spec, const struct spec *fro
 /* Do the generations after `number` differ from `spec` in nothing but secrets? */
 static bool only_secrets_followed(const GArray *list, const struct spec *spec, uint64_t number)
 {
-    for (guint i = 0; i < list->len; i++) {
-        const struct generation *generation = &g_array_index(list, struct generation, i);
+    EACH_ELEMENT (const struct generation, generation, list) {
         if (generation->number > number && !spec_is_same_release(generation->spec, spec))
             return false;
     }

@@ -1,4 +1,5 @@
 #include "agent/decide/usage/process_sums.h"
+#include "lib/base/each.h"
 #include <stdlib.h>
 
 #define ANCESTORS_MAX 256     /* the list is not read atomically, so it may contain a cycle */
@@ -8,12 +9,10 @@
 void process_sums_assign(const GArray *processes, GHashTable *children)
 {
     g_autoptr(GHashTable) by_pid = g_hash_table_new(NULL, NULL);
-    for (guint i = 0; i < processes->len; i++) {
-        struct process_stat *process = &g_array_index(processes, struct process_stat, i);
+    EACH_ELEMENT (struct process_stat, process, processes) {
         g_hash_table_insert(by_pid, GINT_TO_POINTER(process->pid), process);
     }
-    for (guint i = 0; i < processes->len; i++) {
-        const struct process_stat *process = &g_array_index(processes, struct process_stat, i);
+    EACH_ELEMENT (const struct process_stat, process, processes) {
         const struct process_stat *ancestor = process;
         GArray *members = NULL;
         for (unsigned depth = 0; members == NULL && ancestor != NULL && depth < ANCESTORS_MAX;
@@ -52,8 +51,7 @@ uint64_t process_counter_update(struct process_counter *counter, GArray *counts)
         ended += count->own + count->reaped;
     }
     g_array_sort(counts, compare_pids);
-    for (guint i = 0; i < counts->len; i++) {
-        const struct process_count *count = &g_array_index(counts, struct process_count, i);
+    EACH_ELEMENT (const struct process_count, count, counts) {
         const struct process_count *before = find_previous(counter->previous, count);
         if (before == NULL) before = &nothing;
         counter->total += count->own - before->own;

@@ -93,8 +93,7 @@ void usage_table_add(struct usage_table *table, uint64_t at, const struct usage_
     uint64_t round = table->rounds++;
     table->at[round % USAGE_HISTORY_POINTS] = at;
     add_sample(&table->node, round, node);
-    for (guint i = 0; i < children->len; i++) {
-        const struct usage_sample *sample = &g_array_index(children, struct usage_sample, i);
+    EACH_ELEMENT (const struct usage_sample, sample, children) {
         struct series *series = g_hash_table_lookup(table->children, sample->subject.name);
         if (series == NULL) {
             series = g_new0(struct series, 1);

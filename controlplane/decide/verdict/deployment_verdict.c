@@ -15,8 +15,7 @@ static bool is_untried(const struct state *state, const struct change *change)
         workload.newest.number == 1 || !spec_is_same_release(workload.newest.spec, change->target))
         return false;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         if (child->has_run || child->desired == BROOD__DESIRED__DESIRED_RUNNING) return false;
     }
     return children->len > 0;
@@ -119,8 +118,7 @@ static char *explain(const struct state *state, const struct deployment *deploym
 static void review_entries(struct judgement *judgement, const struct deployment *deployment)
 {
     unsigned unchecked = 0, jobs = 0;
-    for (size_t i = 0; i < deployment->change_count; i++) {
-        const struct change *change = &deployment->changes[i];
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
         if (change->target == NULL || change->target->scheduled) continue;
         const struct service_record *service = state_service(judgement->state, change->name);
         g_autoptr(GPtrArray) children = workload_children(judgement->state, change->name);

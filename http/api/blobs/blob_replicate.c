@@ -144,8 +144,7 @@ static void watch_peers(struct request *request, enum wake_reason reason)
     struct replication *replication = request->data;
     (void)reason;
     reading_pause(request, POLL_MS, watch_peers);
-    for (size_t i = 0; i < replication->peer_count; i++) {
-        struct peer *peer = &replication->peers[i];
+    EACH_IN (struct peer, peer, replication->peers, replication->peer_count) {
         peer->silent_polls = server_status_reaches(request->thread->plane->status, peer->id)
                                  ? 0
                                  : peer->silent_polls + 1;

@@ -147,8 +147,7 @@ void agents_blob(struct request *request)
     const char *node = request->arguments[0], *sum = request->arguments[1];
     g_autoptr(GPtrArray) children = state_assigned(request_read_lock(request), node, 0);
     request_read_unlock(request);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = children->pdata[i];
+    EACH_POINTER (const struct child_record, child, children) {
         if (!names_blob(child->spec, sum) && !names_blob(child_assigned_spec(child), sum)) continue;
         send_blob(request, sum);
         return;

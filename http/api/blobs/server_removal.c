@@ -42,8 +42,7 @@ static const struct holder *find_obstacle(const struct removal *removal)
 {
     const struct holder *behind = NULL;
     size_t complete = 0;
-    for (size_t i = 0; i < removal->count; i++) {
-        const struct holder *holder = &removal->holders[i];
+    EACH_IN (const struct holder, holder, removal->holders, removal->count) {
         if (holder == removal->leaving) continue;
         if (has_all_of(holder, removal->leaving)) complete += 1;
         else behind = holder;

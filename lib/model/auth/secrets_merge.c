@@ -50,8 +50,7 @@ static bool merge_entries(Brood__ChildSpec *spec, const Brood__ChildSpec *stored
     struct json_path path = json_path_start("/secrets");
     if (stored != NULL) add_unmentioned(spec, stored);
     drop_removed(spec);
-    for (size_t i = 0; i < spec->n_secrets; i++) {
-        Brood__SecretEntry *entry = spec->secrets[i];
+    EACH_REPEATED (Brood__SecretEntry, entry, spec, secrets) {
         if (merge_entry(entry, secrets_find(stored, entry->key), at_ms)) continue;
         return json_path_refuse_key(&path, entry->key, fault,
                                     "'%s' has no stored secret '%.64s' to keep: specify the "

@@ -1,4 +1,5 @@
 #include "lib/model/auth/token_rules.h"
+#include "lib/base/each.h"
 
 #include "lib/base/compare.h"
 #include "lib/model/json/json.h"
@@ -221,8 +222,7 @@ bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right)
 bool token_allows_user(const Brood__Token *token, const struct subject *subject, const char *user)
 {
     if (token_allows_all(token, BROOD__RULE__RIGHT__ADMIN)) return true;
-    for (size_t i = 0; i < token->n_rules; i++) {
-        const Brood__Rule *rule = token->rules[i];
+    EACH_REPEATED (const Brood__Rule, rule, token, rules) {
         if (token_rule_grants(rule, BROOD__RULE__RIGHT__DEPLOY) && covers(rule, subject) &&
             has_user(rule, user))
             return true;

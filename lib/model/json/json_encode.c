@@ -303,8 +303,7 @@ static void put_message(struct text *text, const ProtobufCMessage *message)
     }
     bool omits_unset = text->form == FORM_FOR_AGENT && text->size > 0;
     char before = '{';
-    for (unsigned i = 0; i < type->n_fields; i++) {
-        const ProtobufCFieldDescriptor *field = &type->fields[i];
+    EACH_IN (const ProtobufCFieldDescriptor, field, type->fields, type->n_fields) {
         if (json_field_hidden(field) || is_absent_value(field, message)) continue;
         /* Defaults are written out: those of an agent of another release may differ. */
         if (omits_unset && field->default_value == NULL && !is_set(field, message)) continue;
