@@ -196,7 +196,7 @@ static bool may_run_here(const struct draft *child)
     if (fifo >= 0) close(fifo);
     if (fifo >= 0 || errno == EACCES) return true;
     g_autoptr(GString) command = g_string_new(NULL);
-    for (const cJSON *word = json_member(child->spec, "command")->child; word; word = word->next)
+    JSON_EACH (word, json_member(child->spec, "command"))
         g_string_append_printf(command, "%s ", word->valuestring);
     g_auto(GStrv) processes = machine->find("/proc", "[0-9]*");
     for (char **process = processes; *process != NULL; process++)

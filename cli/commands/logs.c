@@ -79,7 +79,7 @@ static bool confirm_service_end(struct api *api, const struct resource *service)
     g_auto(api_response) list = {0};
     if (!pages_get(api, path, 0, 0, &list) || cJSON_GetArraySize(pages_items(&list)) == 0)
         return false;
-    for (const cJSON *replica = pages_items(&list)->child; replica != NULL; replica = replica->next)
+    JSON_EACH (replica, pages_items(&list))
         if (!has_finished(replica)) return false;
     fprintf(stderr, "brood: '%s' has ended: every replica has completed or failed\n",
             service->name);

@@ -52,7 +52,7 @@ static void print_due_times(const cJSON *list)
     if (global_options.output == OUTPUT_JSON) show_json(list);
     else if (output_is_for_people()) show_table(columns_table(due_columns, items));
     else
-        for (const cJSON *item = items->child; item != NULL; item = item->next)
+        JSON_EACH (item, items)
             puts(json_string(item, "due_at"));
 }
 

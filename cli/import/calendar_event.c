@@ -15,7 +15,7 @@ static uint64_t parse_numbers(struct import *import, const char *text, int min, 
 {
     if (strcmp(text, "*") == 0) text = text_format(import, "%d..%d", min, max);
     uint64_t values = 0;
-    for (const cJSON *item = text_split(import, text, ",")->child; item; item = item->next) {
+    JSON_EACH (item, text_split(import, text, ",")) {
         const char **parts = text_match(import, item->valuestring,
                                         "^(\\d{1,4})(?:\\.\\.(\\d{1,4}))?(?:/(\\d{1,4}))?$");
         if (parts == NULL) return 0;
@@ -44,7 +44,7 @@ static unsigned parse_weekday(const char *name)
 static uint64_t parse_weekdays(struct import *import, const char *text)
 {
     uint64_t values = 0;
-    for (const cJSON *item = text_split(import, text, ",")->child; item; item = item->next) {
+    JSON_EACH (item, text_split(import, text, ",")) {
         const char **parts =
             text_match(import, item->valuestring, "^(\\w+)(?:(?:\\.\\.|-)(\\w+))?$");
         if (parts == NULL) return 0;

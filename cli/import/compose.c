@@ -112,7 +112,7 @@ static void flatten(struct service *service, const cJSON *value, const char *key
 {
     if (value == NULL || service->import->error != NULL) return;
     if (cJSON_IsObject(value)) {
-        for (const cJSON *item = value->child; item != NULL; item = item->next)
+        JSON_EACH (item, value)
             flatten(service, item, text_format(service->import, "%s.%s", key, item->string));
         return;
     }
@@ -140,7 +140,7 @@ static cJSON *convert_environment(struct service *service)
 {
     struct import *import = service->import;
     cJSON *env = map_new(import);
-    for (const cJSON *file = tree_first(take(service, "env_file")); file; file = file->next) {
+    JSON_EACH (file, take(service, "env_file")) {
         const char *path = json_string(file, "path");
         bool optional = text_among(json_string(file, "required"), "false");
         if (optional && !file_exists(import, "/", path)) continue;
@@ -149,7 +149,7 @@ static cJSON *convert_environment(struct service *service)
                        "'format' is ignored; check the imported env");
         compose_read_variables(service->compose, file_text(import, path), env);
     }
-    for (const cJSON *item = tree_first(take(service, "environment")); item; item = item->next) {
+    JSON_EACH (item, take(service, "environment")) {
         const char *value =
             item->valuestring ?: json_string(service->compose->variables, item->string);
         if (item->child != NULL) refuse(service, "environment");
@@ -193,7 +193,7 @@ static void convert_program(struct service *service)
     convert_limit(service, "cpus", "limits.cpu_millis", thousandths);
     convert_limit(service, "mem_limit", "limits.memory_bytes", bytes);
     convert_limit(service, "pids_limit", "limits.pids", ones);
-    for (const cJSON *item = tree_first(take(service, "ulimits")); item; item = item->next) {
+    JSON_EACH (item, take(service, "ulimits")) {
         if (!text_among(item->string, RLIMIT_NAMES)) {
             refuse(service, "ulimits");
             return;
@@ -231,7 +231,7 @@ static void add_option(struct service *service, cJSON *words, const char *key, c
     const cJSON *value = take(service, key);
     if (cJSON_IsString(value))
         list_append(words, text_format(import, "--%s=%s", option, value->valuestring));
-    for (const cJSON *item = tree_first(value); item != NULL; item = item->next) {
+    JSON_EACH (item, value) {
         const char *text = item->valuestring;
         if (text == NULL) {
             draft_lose(service->child, LOSS_LOST, key,
@@ -268,7 +268,7 @@ static void convert_container(struct service *service, const cJSON *env)
     for (size_t i = 0; i < G_N_ELEMENTS(docker_options); i++)
         add_option(service, words, docker_options[i][0], docker_options[i][1]);
     /* Pass only the names, which keeps the values out of the process list. */
-    for (const cJSON *item = env->child; item != NULL; item = item->next)
+    JSON_EACH (item, env)
         list_append(words, text_format(import, "--env=%s", item->string));
     if (entrypoint != NULL) {
         list_append(words, text_format(import, "--entrypoint=%s", list_text(entrypoint, 0) ?: ""));
@@ -370,7 +370,7 @@ static void convert_life(struct service *service)
     const cJSON *grace = take(service, "stop_grace_period");
     draft_set_number(child, "shutdown_ms", number_of(service, grace, milliseconds, 10000),
                      grace != NULL ? "stop_grace_period" : "compose's default");
-    for (const cJSON *item = tree_first(take(service, "depends_on")); item; item = item->next) {
+    JSON_EACH (item, take(service, "depends_on")) {
         list_append(child->after, item->string);
         judge_keys(child, item, "depends_on", "condition required");
         if (text_among(json_string(item, "condition"), "service_healthy"))
@@ -388,14 +388,14 @@ static bool is_in_chosen_profile(struct service *service)
         text_split(import, json_string(service->compose->variables, "COMPOSE_PROFILES"), ", ");
     for (char **name = import->options->profile; name != NULL && *name != NULL; name++)
         list_append(chosen, *name);
-    for (const cJSON *name = chosen->child; name != NULL; name = name->next)
+    JSON_EACH (name, chosen)
         if (list_has(profiles, name->valuestring)) return true;
     return tree_first(profiles) == NULL || list_has(chosen, "*");
 }
 
 static bool is_awaited_as_job(const cJSON *services, const char *name)
 {
-    for (const cJSON *other = services->child; other != NULL; other = other->next) {
+    JSON_EACH (other, services) {
         const char *condition =
             json_string(json_member(json_member(other, "depends_on"), name), "condition");
         if (text_among(condition, "service_completed_successfully")) return true;
@@ -421,10 +421,10 @@ static void read_service(struct compose *compose, const cJSON *keys)
     draft_set(child, "env", env, "env_file and environment, as compose reads them");
     convert_life(&service);
     convert_health(&service);
-    for (const cJSON *item = service.keys->child; item != NULL; item = item->next)
+    JSON_EACH (item, service.keys)
         if (!text_among(item->valuestring, "false") || !loss_rules_know(rules, item->string))
             draft_lose_by_rule(child, rules, item->string);
-    for (const cJSON *name = compose->unset->child; name != NULL; name = name->next)
+    JSON_EACH (name, compose->unset)
         draft_lose(
             child, LOSS_NOTE, name->valuestring,
             "the variable is not set and was replaced by an empty string; set it with --env");

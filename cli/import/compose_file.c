@@ -135,7 +135,7 @@ static void interpolate_tree(struct compose *compose, cJSON *tree)
 {
     if (cJSON_IsString(tree) && strchr(tree->valuestring, '$') != NULL)
         cJSON_SetValuestring(tree, interpolate(compose, tree->valuestring, NULL, 0));
-    for (cJSON *item = tree_first(tree); item != NULL; item = item->next)
+    JSON_EACH (item, tree)
         interpolate_tree(compose, item);
 }
 
@@ -199,7 +199,7 @@ static void make_map(struct import *import, cJSON *service, const char *key)
         import_fail(import, "%s: '%s' must be a list or a map", service->string, key);
     if (!cJSON_IsArray(list)) return;
     cJSON *map = cJSON_CreateObject();
-    for (const cJSON *item = list->child; item != NULL; item = item->next) {
+    JSON_EACH (item, list) {
         g_auto(GStrv) parts = g_strsplit(item->valuestring ?: "", "=", 2);
         if (parts[0] == NULL)
             import_fail(import, "%s: the items of '%s' must be non-empty strings", service->string,
@@ -253,12 +253,12 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
                             "compose config | brood import -'");
     if (!cJSON_IsObject(services) || import->error != NULL) return map_new(import);
     /* A service reports the volumes, networks, secrets and configs that it uses. */
-    for (const cJSON *item = file->child; item != NULL; item = item->next)
+    JSON_EACH (item, file)
         if (!text_among(item->string, "version name services volumes networks secrets configs x-*"))
             import_lose(import, item->string, LOSS_UNKNOWN);
     set_project_name(compose, json_string(file, "name"));
     interpolate_tree(compose, services);
-    for (cJSON *service = services->child; service != NULL; service = service->next)
+    JSON_EACH (service, services)
         if (cJSON_IsObject(service)) normalise(import, service, path_directory(import, path));
         else import_fail(import, "service '%s' must be a map", service->string);
     return services;
@@ -266,7 +266,7 @@ static cJSON *parse_services(struct compose *compose, const char *path, const ch
 
 static void merge(cJSON *base, const cJSON *over)
 {
-    for (const cJSON *item = over->child; item != NULL; item = item->next) {
+    JSON_EACH (item, over) {
         cJSON *former = json_member(base, item->string);
         if (cJSON_IsObject(former) && cJSON_IsObject(item)) merge(former, item);
         else if (cJSON_IsArray(former) && cJSON_IsArray(item) &&

@@ -222,7 +222,7 @@ void crontab_read(struct import *import, const char *text)
     map_set(crontab.variables, "SHELL", "/bin/sh");
     map_set(crontab.variables, "PATH", "/usr/bin:/bin");
     const cJSON *lines = text_lines(import, text);
-    for (const cJSON *item = lines->child; item != NULL; item = item->next) {
+    JSON_EACH (item, lines) {
         const char *line = text_strip(import, item->valuestring);
         if (is_entry(import, line)) count_key(tasks, task_of(&crontab, line));
     }

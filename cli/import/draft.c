@@ -112,7 +112,7 @@ void draft_set_rlimit(struct draft *child, const char *name, double soft, double
 void draft_set_exit_codes(struct draft *child, const cJSON *codes, const char *key)
 {
     cJSON *numbers = list_new(child->import);
-    for (const cJSON *item = codes->child; item != NULL; item = item->next) {
+    JSON_EACH (item, codes) {
         double code = text_integer(item->valuestring, 10);
         if (code >= 0 && code <= 255) cJSON_AddItemToArray(numbers, cJSON_CreateNumber(code));
         else import_fail(child->import, "%s: invalid exit code '%.64s'", key, item->valuestring);

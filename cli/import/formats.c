@@ -166,7 +166,7 @@ static void read_directory(struct import *import, const char *directory)
     const cJSON *services = service_find_enabled(import, directory);
     cJSON *others = list_new(import);
     bool has_services = false;
-    for (const cJSON *entry = tree_first(entries); entry != NULL; entry = entry->next) {
+    JSON_EACH (entry, entries) {
         const char *path = entry->valuestring;
         bool is_directory = import->machine->kind(path) == FILE_DIRECTORY;
         const char *found =
@@ -181,7 +181,7 @@ static void read_directory(struct import *import, const char *directory)
                                                   : NULL);
     }
     import->path = directory;
-    for (const cJSON *entry = others->child; entry != NULL; entry = entry->next)
+    JSON_EACH (entry, others)
         if (is_unread(import, entry->valuestring, has_services, units))
             import_lose(import, path_name(entry->valuestring),
                         "not imported; check whether a service needs it");

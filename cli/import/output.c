@@ -57,7 +57,7 @@ static void write_flow(GString *yaml, const cJSON *value)
         g_string_append(yaml, json);
     } else {
         g_string_append_c(yaml, is_map ? '{' : '[');
-        for (const cJSON *item = value->child; item != NULL; item = item->next) {
+        JSON_EACH (item, value) {
             if (is_map) g_string_append_printf(yaml, "%s: ", item->string);
             write_flow(yaml, item);
             if (item->next != NULL) g_string_append(yaml, ", ");
@@ -70,7 +70,7 @@ static void write_flow(GString *yaml, const cJSON *value)
 static void write_fields(GString *yaml, const struct draft *child, const cJSON *map,
                          const char *prefix, int indent)
 {
-    for (const cJSON *item = map->child; item != NULL; item = item->next) {
+    JSON_EACH (item, map) {
         g_autofree char *field = g_strconcat(prefix, item->string, NULL);
         g_autofree char *below = g_strconcat(field, ".", NULL);
         g_autofree char *reason = g_strndup(json_string(child->reasons, field), COMMENT_BYTES);
@@ -116,7 +116,7 @@ static cJSON *merge_rows(struct import *import, const cJSON *rows, const char *c
 {
     g_autoptr(GHashTable) lists = g_hash_table_new(g_str_hash, g_str_equal);
     cJSON *merged = list_new(import);
-    for (const cJSON *row = rows->child; row != NULL; row = row->next) {
+    JSON_EACH (row, rows) {
         cJSON *rest = cJSON_Duplicate(row, true);
         cJSON_DeleteItemFromObjectCaseSensitive(rest, "file");
         cJSON_DeleteItemFromObjectCaseSensitive(rest, column);
@@ -129,7 +129,7 @@ static cJSON *merge_rows(struct import *import, const cJSON *rows, const char *c
         }
         list_append(g_hash_table_lookup(lists, key), json_string(row, column));
     }
-    for (cJSON *row = merged->child; row != NULL; row = row->next)
+    JSON_EACH (row, merged)
         map_set(row, column, list_join(import, json_member(row, column), ", "));
     return merged;
 }
@@ -153,7 +153,7 @@ const char *import_losses_text(struct import *import)
 {
     const cJSON *rows = merge_rows(import, merge_rows(import, loss_rows(import), "key"), "child");
     GString *text = g_string_new(NULL);
-    for (const cJSON *row = rows->child; row != NULL; row = row->next) {
+    JSON_EACH (row, rows) {
         g_string_append_printf(text, "%s: %s: %s: %s\n", json_string(row, "kind"),
                                json_string(row, "child"), json_string(row, "key"),
                                json_string(row, "text"));

@@ -66,7 +66,7 @@ static cJSON *get_words(struct import *import, const cJSON *app, const char *key
         "^\\s*(?|([^\\s\"'=]+=(?:\"[^\"]*\"|'[^']*'))|\"([^\"]*)\"|'([^']*)'|(\\S+))";
     cJSON *words = list_new(import);
     if (cJSON_IsArray(json_member(app, key))) {
-        for (const cJSON *item = json_member(app, key)->child; item != NULL; item = item->next)
+        JSON_EACH (item, json_member(app, key))
             list_append(words, as_text(import, item));
         return words;
     }
@@ -90,7 +90,7 @@ static const char *find_in_path(struct draft *child, const char *script)
 {
     struct import *import = child->import;
     const cJSON *path = text_split(import, json_string(import_environment(import), "PATH"), ":");
-    for (const cJSON *item = path->child; item != NULL; item = item->next) {
+    JSON_EACH (item, path) {
         if (*item->valuestring != '/') continue;
         const char *found = list_text(file_find(import, item->valuestring, script), 0);
         if (found != NULL) return found;
@@ -147,14 +147,14 @@ static void convert_environment(struct draft *child, const cJSON *app, int insta
     struct import *import = child->import;
     cJSON *given = map_new(import), *env = map_new(import);
     map_extend(given, json_member(app, "env"));
-    for (const cJSON *item = app->child; item != NULL; item = item->next) {
+    JSON_EACH (item, app) {
         if (!g_str_has_prefix(item->string, "env_")) continue;
         const char *profile = item->string + strlen("env_");
         const char *const *chosen = (const char *const *)import->options->profile;
         if (chosen != NULL && g_strv_contains(chosen, profile)) map_extend(given, item);
         else draft_lose(child, LOSS_NOTE, item->string, "imported only with --profile %s", profile);
     }
-    for (const cJSON *item = given->child; item != NULL; item = item->next)
+    JSON_EACH (item, given)
         map_set(env, item->string, as_text(import, item));
     if (get(import, app, "port") != NULL) map_set(env, "PORT", get(import, app, "port"));
     if (text_matches(list_text(json_member(child->spec, "command"), 0), "python[^/]*$"))
@@ -308,7 +308,7 @@ static void read_app(struct import *import, cJSON *app)
         if (requested <= 0)
             draft_lose(child, LOSS_NOTE, "instances",
                        "the number of instances is based on the CPU count of this machine");
-        for (const cJSON *item = app->child; item != NULL; item = item->next) {
+        JSON_EACH (item, app) {
             if (text_among(item->string, "autostart autorestart treekill") && !cJSON_IsBool(item))
                 draft_lose(child, LOSS_LOST, item->string, "must be true or false, without quotes");
             if (!cJSON_IsFalse(item) || !loss_rules_know(rules, item->string))
@@ -353,6 +353,6 @@ void pm2_read(struct import *import, const char *text)
         read_app(import, apps);
         return;
     }
-    for (cJSON *app = apps->child; app != NULL; app = app->next)
+    JSON_EACH (app, apps)
         read_app(import, app);
 }

@@ -70,7 +70,7 @@ static bool is_foreman(const struct import *import)
 static double count_of(struct import *import, const char *formation, const char *type)
 {
     double count = formation != NULL && is_foreman(import) ? 0 : 1;
-    for (const cJSON *item = text_split(import, formation, ", ")->child; item; item = item->next) {
+    JSON_EACH (item, text_split(import, formation, ", ")) {
         const char **parts = text_match(import, item->valuestring, "^(.+)=(\\d+)$");
         if (parts == NULL)
             import_fail(import, "invalid formation: expected a list such as all=1,web=2");

@@ -217,7 +217,7 @@ void list_append(cJSON *list, const char *text)
 
 void list_extend(cJSON *list, const cJSON *more)
 {
-    for (const cJSON *item = tree_first(more); item != NULL; item = item->next)
+    JSON_EACH (item, more)
         cJSON_AddItemToArray(list, cJSON_Duplicate(item, true));
 }
 
@@ -228,7 +228,7 @@ const char *list_text(const cJSON *list, int index)
 
 bool list_has(const cJSON *list, const char *text)
 {
-    for (const cJSON *item = tree_first(list); item != NULL; item = item->next)
+    JSON_EACH (item, list)
         if (g_strcmp0(item->valuestring, text) == 0) return true;
     return false;
 }
@@ -236,7 +236,7 @@ bool list_has(const cJSON *list, const char *text)
 const char *list_join(struct import *import, const cJSON *list, const char *separator)
 {
     GString *text = g_string_new(NULL);
-    for (const cJSON *item = tree_first(list); item != NULL; item = item->next)
+    JSON_EACH (item, list)
         g_string_append_printf(text, "%s%s", item->valuestring, item->next ? separator : "");
     return text_keep(import, g_string_free(text, FALSE));
 }
@@ -254,7 +254,7 @@ void map_set(cJSON *map, const char *key, const char *text)
 void map_extend(cJSON *map, const cJSON *more)
 {
     if (!cJSON_IsObject(more)) return;
-    for (const cJSON *item = more->child; item != NULL; item = item->next)
+    JSON_EACH (item, more)
         json_put(map, item->string, cJSON_Duplicate(item, true));
 }
 
@@ -331,8 +331,7 @@ const char *user_home(struct import *import, const char *root, const char *user)
 {
     g_autoptr(GString) users =
         import->machine->read(text_format(import, "%s/etc/passwd", root), NULL);
-    for (const cJSON *line = text_lines(import, users ? users->str : NULL)->child; line;
-         line = line->next) {
+    JSON_EACH (line, text_lines(import, users ? users->str : NULL)) {
         g_auto(GStrv) fields = g_strsplit(line->valuestring, ":", -1);
         if (g_strv_length(fields) == 7 && (!strcmp(fields[0], user) || !strcmp(fields[2], user)))
             return text_keep(import, g_strdup(fields[5]));

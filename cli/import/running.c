@@ -68,7 +68,7 @@ static void override_settings(struct unit *unit, const char *shown)
                               (each->usual != NULL && strcmp(value, each->usual) != 0)))
             override(unit, each->key, value);
     }
-    for (const cJSON *key = text_split(import, texts, " ")->child; key != NULL; key = key->next) {
+    JSON_EACH (key, text_split(import, texts, " ")) {
         const char *value = property(import, shown, key->valuestring);
         if (value == NULL) continue;
         if (*value == '!') value = text_format(import, "-%s", value + 1); /* may be missing */
@@ -80,7 +80,7 @@ static void override_settings(struct unit *unit, const char *shown)
     if (soft && hard && strcmp(soft, "1024") != 0)
         override(unit, "LimitNOFILE", text_format(import, "%s:%s", soft, hard));
     override(unit, "EnvironmentFile", "");
-    for (const cJSON *line = text_lines(import, shown)->child; line != NULL; line = line->next) {
+    JSON_EACH (line, text_lines(import, shown)) {
         if (!g_str_has_prefix(line->valuestring, "EnvironmentFiles=")) continue;
         const char **parts = text_match(import, line->valuestring, "=(.*) \\(ignore_errors=(y?)");
         if (parts != NULL)
@@ -101,7 +101,7 @@ static void compare_commands(struct unit *unit, const char *shown, const char *k
     cJSON *loaded = list_new(import), *written = list_new(import);
     for (; (parts = text_match(import, shown, pattern)) != NULL; shown += strlen(parts[0]))
         list_append(loaded, parts[1]);
-    for (const cJSON *command = unit_commands(unit, key)->child; command; command = command->next) {
+    JSON_EACH (command, unit_commands(unit, key)) {
         const cJSON *words = json_member(command, "command");
         const char *program = list_text(words, 0);
         list_append(written, text_format(import, "%s%s", json_string(command, "argv0") ?: program,
@@ -129,7 +129,7 @@ void import_running(struct import *import, const char *shown)
     unit_parse(unit, fragment, file_text(import, fragment));
     for (const char *path; (path = words_next(import, &drop_ins, QUOTING_SHLEX)) != NULL;)
         unit_parse(unit, path, file_optional(import, "/", path));
-    for (const cJSON *key = text_split(import, UNIT_COMMAND_KEYS, " ")->child; key; key = key->next)
+    JSON_EACH (key, text_split(import, UNIT_COMMAND_KEYS, " "))
         compare_commands(unit, shown, key->valuestring);
     if (text_among(property(import, shown, "NeedDaemonReload"), "yes")) {
         draft_lose(unit->child, LOSS_LOST, "NeedDaemonReload",

@@ -37,8 +37,7 @@ static void convert_environment(struct draft *child, const char *run)
                                   "*|envdir +)([\\w./][\\w./-]*)\\s");
     if (use == NULL) return;
     cJSON *env = map_new(import);
-    const cJSON *paths = file_find(import, path_from(import, child->path, use[1]), "*");
-    for (const cJSON *path = tree_first(paths); path != NULL; path = path->next) {
+    JSON_EACH (path, file_find(import, path_from(import, child->path, use[1]), "*")) {
         g_autoptr(GString) value = import->machine->read(path->valuestring, NULL);
         if (value == NULL || value->len == 0) continue; /* an empty file unsets */
         const char *end = memchr(value->str, '\n', value->len);
@@ -153,8 +152,7 @@ static const char *read_script(const struct draft *child, const char *name)
 {
     struct import *import = child->import;
     cJSON *kept = list_new(import);
-    for (const cJSON *line = text_lines(import, read_setting(child, name))->child; line;
-         line = line->next)
+    JSON_EACH (line, text_lines(import, read_setting(child, name)))
         if (!text_matches(line->valuestring, "^\\s*(#|$)")) list_append(kept, line->valuestring);
     return list_join(import, kept, "\n");
 }
@@ -181,8 +179,7 @@ static void convert_oneshot(struct draft *child, const char *up)
 /* Reports the entries of the directory, except unknown ones that the service's script mentions. */
 static void judge_entries(struct draft *child, const struct loss_rule *rules, const char *script)
 {
-    const cJSON *paths = file_find(child->import, child->path, "*");
-    for (const cJSON *path = tree_first(paths); path != NULL; path = path->next) {
+    JSON_EACH (path, file_find(child->import, child->path, "*")) {
         const char *name = path_name(path->valuestring);
         g_autofree char *valid = g_utf8_make_valid(name, -1);
         g_autofree char *literal = g_regex_escape_string(valid, -1);

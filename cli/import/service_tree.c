@@ -6,12 +6,10 @@
 static cJSON *read_names(struct import *import, const char *service, const char *key)
 {
     cJSON *names = list_new(import);
-    const cJSON *paths = file_find(import, service, text_format(import, "%s.d/*", key));
-    for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
+    JSON_EACH (path, file_find(import, service, text_format(import, "%s.d/*", key)))
         list_append(names, path_name(path->valuestring));
     if (names->child != NULL) return names;
-    const cJSON *lines = text_lines(import, file_optional(import, service, key));
-    for (const cJSON *line = lines->child; line != NULL; line = line->next) {
+    JSON_EACH (line, text_lines(import, file_optional(import, service, key))) {
         const char **name = text_match(import, line->valuestring, "^\\s*([^\\s#/][^/]*?)\\s*$");
         if (name != NULL) list_append(names, name[1]);
     }
@@ -26,9 +24,8 @@ static void follow(struct import *import, const char *tree, const char *keys, cJ
     for (const cJSON *name = names->child; name && !import->error && import_allows(import, ++count);
          name = name->next) {
         const char *service = path_from(import, tree, name->valuestring);
-        for (const cJSON *key = key_list->child; key != NULL; key = key->next)
-            for (const cJSON *more = read_names(import, service, key->valuestring)->child; more;
-                 more = more->next)
+        JSON_EACH (key, key_list)
+            JSON_EACH (more, read_names(import, service, key->valuestring))
                 if (!list_has(names, more->valuestring)) list_append(names, more->valuestring);
     }
 }
@@ -44,7 +41,7 @@ cJSON *service_dependencies(struct import *import, const char *path)
     const char *tree = path_directory(import, path);
     cJSON *names = read_names(import, path, "dependencies"), *services = list_new(import);
     follow(import, tree, "contents", names);
-    for (const cJSON *name = names->child; name != NULL; name = name->next)
+    JSON_EACH (name, names)
         if (!service_is_bundle(import, path_from(import, tree, name->valuestring)))
             list_append(services, name->valuestring);
     return services;
@@ -54,8 +51,7 @@ cJSON *service_dependencies(struct import *import, const char *path)
 static cJSON *find_bundled(struct import *import, const char *tree)
 {
     cJSON *names = list_new(import);
-    for (const cJSON *name = text_split(import, "user user2 default top", " ")->child; name;
-         name = name->next)
+    JSON_EACH (name, text_split(import, "user user2 default top", " "))
         if (service_is_bundle(import, path_from(import, tree, name->valuestring)))
             list_append(names, name->valuestring);
     if (names->child == NULL) return NULL;
@@ -65,7 +61,7 @@ static cJSON *find_bundled(struct import *import, const char *tree)
     for (int before = 0; before < cJSON_GetArraySize(names) && import->error == NULL;) {
         follow(import, tree, keys, names);
         before = cJSON_GetArraySize(names);
-        for (const cJSON *file = tree_first(pipelines); file != NULL; file = file->next) {
+        JSON_EACH (file, pipelines) {
             const char *last = path_name(path_directory(import, file->valuestring));
             if (list_has(names, text_strip(import, file_text(import, file->valuestring))) &&
                 !list_has(names, last))
@@ -86,8 +82,7 @@ static cJSON *find_linked(struct import *import, const char *tree)
         const char *directory = path_from(import, tree, scanned[i]);
         if (import->machine->kind(directory) != FILE_DIRECTORY) continue;
         names = names ?: list_new(import);
-        for (const cJSON *entry = tree_first(file_find(import, directory, "*")); entry;
-             entry = entry->next) {
+        JSON_EACH (entry, file_find(import, directory, "*")) {
             const char *target = text_keep(import, import->machine->link(entry->valuestring));
             if (target != NULL) list_append(names, path_name(path_from(import, directory, target)));
         }

@@ -226,7 +226,7 @@ static void find_inherited(const struct section *program, cJSON *names)
     const char *set =
         text_format(import, "%s,%s", raw(program, "environment") ?: "",
                     json_string(json_member(program->file, "supervisord"), "environment") ?: "");
-    for (const cJSON *key = text_split(import, imported_keys, " ")->child; key; key = key->next) {
+    JSON_EACH (key, text_split(import, imported_keys, " ")) {
         const char *text = raw(program, key->valuestring), **parts;
         for (; (parts = text_match(import, text, "^[^%]*+%(?:%|\\(ENV_(\\w{1,200})\\))?")) != NULL;
              text += strlen(parts[0]))
@@ -244,7 +244,7 @@ static void require_variables(const struct section *global)
     for (const cJSON *item = global->file->child; item && !import->error; item = item->next)
         if (g_str_has_prefix(item->string, "program:"))
             find_inherited(&(struct section){import, global->file, item->string, NULL}, names);
-    for (const cJSON *name = names->child; name != NULL; name = name->next) {
+    JSON_EACH (name, names) {
         const char *key = text_format(import, "ENV_%s", name->valuestring);
         if (json_member(global->names, key) == NULL) list_append(missing, key);
     }
@@ -259,7 +259,7 @@ static void note_inherited_values(struct draft *child, const struct section *pro
     find_inherited(program, names);
     for (char **each = child->import->options->env; each != NULL && *each != NULL; each++)
         list_append(given, text_format(child->import, "%.*s", (int)strcspn(*each, "="), *each));
-    for (const cJSON *name = names->child; name != NULL; name = name->next)
+    JSON_EACH (name, names)
         if (!list_has(given, name->valuestring))
             draft_lose(child, LOSS_LOST, text_format(child->import, "ENV_%s", name->valuestring),
                        "the value comes from your environment, not from supervisord's; pass --env "
@@ -394,9 +394,9 @@ static struct draft *read_process(const struct section *program, const struct se
     convert_process(child, program, global);
     convert_life(child, program);
     convert_logs(child, program);
-    for (const cJSON *key = json_member(program->file, program->name)->child; key; key = key->next)
+    JSON_EACH (key, json_member(program->file, program->name))
         draft_lose_by_rule(child, rules, key->string);
-    for (const cJSON *key = tree_first(json_member(program->file, "DEFAULT")); key; key = key->next)
+    JSON_EACH (key, json_member(program->file, "DEFAULT"))
         draft_lose_by_rule(child, rules, key->string);
     return child;
 }
@@ -405,7 +405,7 @@ static struct draft *read_process(const struct section *program, const struct se
 static struct section find_group(const struct section *global, const char *program)
 {
     struct section group = *global;
-    for (const cJSON *item = global->file->child; item != NULL; item = item->next) {
+    JSON_EACH (item, global->file) {
         group.name = item->string;
         if (g_str_has_prefix(group.name, "group:") &&
             list_has(text_split(global->import, get(&group, "programs"), "," BLANKS), program))
@@ -446,7 +446,7 @@ static void judge_section(struct import *import, const cJSON *section)
 {
     for (size_t i = 0; i < G_N_ELEMENTS(sections); i++) {
         if (!text_among(section->string, sections[i].names)) continue;
-        for (const cJSON *key = section->child; key != NULL; key = key->next)
+        JSON_EACH (key, section)
             if (!text_among(key->string, sections[i].keys))
                 import_lose(import, text_format(import, "[%s] %s", section->string, key->string),
                             LOSS_UNKNOWN);
@@ -460,15 +460,13 @@ void supervisord_read(struct import *import, const char *text)
     cJSON *file = map_new(import), *names = map_new(import);
     const struct section global = {import, file, "supervisord", names};
     const struct section include = {import, file, "include", names};
-    for (const cJSON *item = import_environment(import)->child; item != NULL; item = item->next)
+    JSON_EACH (item, import_environment(import))
         map_set(names, text_format(import, "ENV_%s", item->string), item->valuestring);
     map_set(names, "host_node_name", import->machine->host);
     parse(import, file, import->path, text);
     const char *here = path_directory(import, import->path);
-    const cJSON *patterns = text_split(import, get(&include, "files"), BLANKS);
-    for (const cJSON *pattern = patterns->child; pattern != NULL; pattern = pattern->next) {
-        const cJSON *paths = file_find(import, here, pattern->valuestring);
-        for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
+    JSON_EACH (pattern, text_split(import, get(&include, "files"), BLANKS)) {
+        JSON_EACH (path, file_find(import, here, pattern->valuestring))
             parse(import, file, path->valuestring, file_text(import, path->valuestring));
     }
     require_variables(&global);

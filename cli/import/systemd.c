@@ -49,7 +49,7 @@ static cJSON *read_environment(struct unit *unit)
 {
     struct import *import = unit->import;
     cJSON *env = map_new(import);
-    for (const cJSON *word = unit_words(unit, "Environment")->child; word; word = word->next) {
+    JSON_EACH (word, unit_words(unit, "Environment")) {
         const char **parts =
             text_match(import, word->valuestring, "(?s)^([A-Za-z_][A-Za-z_0-9]*)=(.*)");
         if (parts != NULL && g_utf8_validate(parts[2], -1, NULL)) map_set(env, parts[1], parts[2]);
@@ -57,7 +57,7 @@ static cJSON *read_environment(struct unit *unit)
             draft_lose(unit->child, LOSS_NOTE, "Environment",
                        "an entry that is not of the form NAME=VALUE is ignored, as in systemd");
     }
-    for (const cJSON *word = unit_words(unit, "UnsetEnvironment")->child; word; word = word->next) {
+    JSON_EACH (word, unit_words(unit, "UnsetEnvironment")) {
         const char **parts = text_match(import, word->valuestring, "(?s)^([^=]*)(=?)(.*)");
         if (json_member(env, parts[1]) == NULL || unit_list(unit, "EnvironmentFile") != NULL) {
             draft_lose(unit->child, LOSS_LOST, "UnsetEnvironment",
@@ -96,7 +96,7 @@ static void convert_environment_files(struct unit *unit)
         }
         draft_lose(unit->child, LOSS_NOTE, key,
                    "env_files lists only the files that currently match %s", parts[0]);
-        for (const cJSON *path = tree_first(found); path != NULL; path = path->next)
+        JSON_EACH (path, found)
             list_append(files, text_format(import, "%s%s", parts[1],
                                            path->valuestring + strlen(unit->root)));
     }
@@ -187,7 +187,7 @@ static void convert_directories(struct unit *unit)
         const char *mode = mode_text(unit, unit_number(unit, mode_key, unit_mode, NAN));
         const cJSON *paths = unit_words(unit, key);
         if (paths->child != NULL) list_append(used, text_format(import, "%s=", key));
-        for (const cJSON *path = paths->child; path != NULL; path = path->next) {
+        JSON_EACH (path, paths) {
             const char **parts = text_match(import, path->valuestring, "^([^/:][^:]*)(:?)");
             if (parts == NULL || text_matches(parts[1], "(^|/)\\.\\.(/|$)")) {
                 draft_lose(unit->child, LOSS_NOTE, key,
@@ -212,7 +212,7 @@ static void convert_directories(struct unit *unit)
 static cJSON *read_paths(struct unit *unit, const char *keys)
 {
     cJSON *paths = list_new(unit->import);
-    for (const cJSON *word = unit_words(unit, keys)->child; word != NULL; word = word->next) {
+    JSON_EACH (word, unit_words(unit, keys)) {
         const char *path = word->valuestring + strspn(word->valuestring, "-+");
         if (*path == '/') list_append(paths, path_from(unit->import, "/", path));
     }
@@ -296,8 +296,7 @@ static void convert_limits(struct unit *unit)
             draft_set_number(unit->child, limits[i].field, value.number, value.why);
         }
     }
-    for (const cJSON *name = text_split(unit->import, RLIMIT_NAMES, " ")->child; name;
-         name = name->next)
+    JSON_EACH (name, text_split(unit->import, RLIMIT_NAMES, " "))
         convert_rlimit(unit, name->valuestring);
 }
 
@@ -385,7 +384,7 @@ static void convert_start(struct unit *unit, struct unit_value type, struct unit
 static cJSON *read_statuses(struct unit *unit, const char *key)
 {
     cJSON *statuses = list_new(unit->import);
-    for (const cJSON *word = unit_words(unit, key)->child; word != NULL; word = word->next) {
+    JSON_EACH (word, unit_words(unit, key)) {
         double code = unit_exit_code(word->valuestring), signal = text_signal(word->valuestring);
         if (!isnan(code)) list_append(statuses, text_format(unit->import, "%.0f", code));
         else if (!isnan(signal)) list_append(statuses, signal_to_name((int)signal));
@@ -411,7 +410,7 @@ static void convert_successes(struct unit *unit, bool restarts, bool always)
             "SIGPIPE"))
         statuses = text_split(import, "SIGHUP SIGINT SIGTERM SIGPIPE", " ");
     list_extend(statuses, read_statuses(unit, "SuccessExitStatus"));
-    for (const cJSON *item = statuses->child; item != NULL; item = item->next) {
+    JSON_EACH (item, statuses) {
         cJSON *list = g_ascii_isdigit(*item->valuestring) ? codes : signals;
         /* A transient child is restarted only after a failure. */
         if (transient && list_has(forced, item->valuestring)) continue;
@@ -524,33 +523,31 @@ static void convert_order(struct unit *unit)
     struct import *import = unit->import;
     struct draft *child = unit->child;
     const char *here = path_directory(import, child->path);
-    for (const cJSON *name = unit_words(unit, "After")->child; name != NULL; name = name->next) {
+    JSON_EACH (name, unit_words(unit, "After")) {
         if (g_str_has_suffix(name->valuestring, ".service"))
             list_append(child->after, name->valuestring);
         if (text_matches(name->valuestring, "\\.(mount|automount|device|swap)$"))
             draft_lose(child, LOSS_LOST, "After", "%s: %s", name->valuestring, no_mounts);
     }
-    for (const cJSON *name = unit_words(unit, "Before")->child; name != NULL; name = name->next)
+    JSON_EACH (name, unit_words(unit, "Before"))
         if (g_str_has_suffix(name->valuestring, ".service"))
             list_append(child->before, name->valuestring);
     /* With `after`, a rollout does not start the other one if this one fails. */
-    for (const cJSON *name = unit_words(unit, "RequiredBy")->child; name; name = name->next)
+    JSON_EACH (name, unit_words(unit, "RequiredBy"))
         if (g_str_has_suffix(name->valuestring, ".service") &&
             !list_has(child->before, name->valuestring))
             draft_lose(child, LOSS_LOST, "RequiredBy",
                        "under brood, %s runs even if this child is not running", name->valuestring);
-    for (const cJSON *directory = unit_directories(import, here)->child; directory;
-         directory = directory->next) {
+    JSON_EACH (directory, unit_directories(import, here)) {
         const char *links =
             text_format(import, "%s/%s.requires", directory->valuestring, unit->name);
-        for (const cJSON *link = tree_first(file_find(import, links, "*")); link; link = link->next)
+        JSON_EACH (link, file_find(import, links, "*"))
             draft_lose(child, LOSS_LOST, "Requires",
                        "the child runs even if %s is not running; start that unit separately",
                        path_name(link->valuestring));
     }
-    for (const cJSON *key = text_split(unit->import, "Conflicts PartOf", " ")->child; key;
-         key = key->next)
-        for (const cJSON *name = unit_words(unit, key->valuestring)->child; name; name = name->next)
+    JSON_EACH (key, text_split(unit->import, "Conflicts PartOf", " "))
+        JSON_EACH (name, unit_words(unit, key->valuestring))
             if (!g_str_has_suffix(name->valuestring, ".target"))
                 draft_lose(child, LOSS_LOST, key->valuestring, "%s: %s", name->valuestring,
                            unrelated);
@@ -559,8 +556,7 @@ static void convert_order(struct unit *unit)
 static void convert_relations(struct unit *unit)
 {
     struct draft *child = unit->child;
-    for (const cJSON *name = unit_words(unit, "Requires Requisite BindsTo")->child; name;
-         name = name->next) {
+    JSON_EACH (name, unit_words(unit, "Requires Requisite BindsTo")) {
         if (text_matches(name->valuestring, "(?<!^dbus)\\.socket$")) {
             draft_lose(child, LOSS_LOST, "Requires", "%s: %s", name->valuestring, UNIT_NO_SOCKET);
         } else if (!g_str_has_suffix(name->valuestring, ".target")) {
@@ -569,7 +565,7 @@ static void convert_relations(struct unit *unit)
                        name->valuestring);
         }
     }
-    for (const cJSON *name = unit_words(unit, "Wants")->child; name != NULL; name = name->next)
+    JSON_EACH (name, unit_words(unit, "Wants"))
         if (!g_str_has_suffix(name->valuestring, ".target"))
             draft_lose(child, LOSS_NOTE, "Wants", "brood does not start %s with this child",
                        name->valuestring);

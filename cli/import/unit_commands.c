@@ -103,7 +103,7 @@ static const char *find_program(struct unit *unit, const char *key, const char *
     if (*name == '/') return name;
     const char *path = unit_text(unit, "ExecSearchPath").text
                            ?: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-    for (const cJSON *item = text_split(import, path, ":")->child; item; item = item->next) {
+    JSON_EACH (item, text_split(import, path, ":")) {
         const char *program = text_format(import, "%s/%s", item->valuestring, name);
         if (file_exists(import, "/", text_format(import, "%s%s", unit->root, program)))
             return program;
@@ -157,7 +157,7 @@ static void add_hooks(struct unit *unit, cJSON *hooks, const cJSON *commands, do
 {
     bool privileged =
         unit_flag(unit, "PermissionsStartOnly") && !text_among(commands->string, "ExecStart");
-    for (const cJSON *command = commands->child; command != NULL; command = command->next) {
+    JSON_EACH (command, commands) {
         cJSON *hook = cJSON_CreateObject();
         const char *privileges = privileged ? "full" : privileges_of(command);
         json_put(hook, "command", cJSON_Duplicate(json_member(command, "command"), true));
@@ -174,7 +174,7 @@ static void convert_hooks(struct unit *unit, const cJSON *all, const char *field
 {
     struct import *import = unit->import;
     cJSON *hooks = list_new(import), *used = list_new(import);
-    for (const cJSON *key = text_split(import, from, " ")->child; key != NULL; key = key->next) {
+    JSON_EACH (key, text_split(import, from, " ")) {
         const cJSON *commands = json_member(all, key->valuestring);
         if (commands->child != NULL)
             list_append(used, text_format(import, "%s=", key->valuestring));
@@ -205,9 +205,9 @@ static const char *detach_signal(struct import *import, cJSON *commands)
 static const char *script_of(struct import *import, const cJSON *commands)
 {
     cJSON *script = list_new(import);
-    for (const cJSON *command = commands->child; command != NULL; command = command->next) {
+    JSON_EACH (command, commands) {
         if (has_prefix(command, "-") || privileges_of(command) != NULL) return NULL;
-        for (const cJSON *word = json_member(command, "command")->child; word; word = word->next)
+        JSON_EACH (word, json_member(command, "command"))
             list_append(script, words_quote_for_shell(import, word->valuestring));
         if (command->next != NULL) list_append(script, "&&");
     }
@@ -273,21 +273,20 @@ void unit_convert_commands(struct unit *unit, const cJSON *env, double start_ms,
 {
     struct draft *child = unit->child;
     cJSON *all = map_new(unit->import);
-    const cJSON *keys = text_split(unit->import, UNIT_COMMAND_KEYS, " ");
-    for (const cJSON *key = keys->child; key != NULL; key = key->next)
+    JSON_EACH (key, text_split(unit->import, UNIT_COMMAND_KEYS, " "))
         json_put(all, key->valuestring,
                  cJSON_Duplicate(unit_commands(unit, key->valuestring), true));
     if (!check_starts(unit, all)) return;
     const char *signal = detach_signal(unit->import, json_member(all, "ExecReload"));
     g_autoptr(GHashTable) variables = variables_new();
-    for (const cJSON *item = env->child; item != NULL; item = item->next)
+    JSON_EACH (item, env)
         g_hash_table_insert(variables, g_strdup(item->string), g_strdup(item->valuestring));
     bool on_node = false;
-    for (const cJSON *list = all->child; list != NULL; list = list->next)
-        for (const cJSON *command = list->child; command != NULL; command = command->next)
+    JSON_EACH (list, all)
+        JSON_EACH (command, list)
             on_node = needs_node(unit, command, env) || on_node;
-    for (const cJSON *list = all->child; list != NULL; list = list->next)
-        for (cJSON *command = list->child; command != NULL; command = command->next)
+    JSON_EACH (list, all)
+        JSON_EACH (command, list)
             resolve(unit, list->string, command, on_node ? NULL : variables);
     convert_main(unit, json_member(all, "ExecStart"), on_node);
     if (on_node)

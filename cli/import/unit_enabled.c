@@ -28,8 +28,7 @@ static void add_named_in_file(struct search *search, const char *path)
     g_autoptr(GString) bytes = import->machine->read(path, NULL);
     const char *text = bytes != NULL ? bytes->str : "", **parts;
     for (; (parts = text_match(import, text, pattern)) != NULL; text += strlen(parts[0]))
-        for (const cJSON *word = text_split(import, parts[2], BLANKS)->child; word;
-             word = word->next)
+        JSON_EACH (word, text_split(import, parts[2], BLANKS))
             add(search, word->valuestring);
 }
 
@@ -46,14 +45,14 @@ static bool add_pulled_in(struct search *search, const char *name)
     if (file != NULL) add_named_in_file(search, file);
     if (found != NULL && text_matches(name, "\\.(timer|socket|path)$"))
         add(search, unit_started_by(import, found));
-    for (const cJSON *item = search->directories->child; item != NULL; item = item->next) {
+    JSON_EACH (item, search->directories) {
         const char *own = path_from(import, item->valuestring, name);
         const cJSON *paths = file_find(import, text_format(import, "%s.d", own), "*.conf");
-        for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
+        JSON_EACH (path, paths)
             add_named_in_file(search, path->valuestring);
         for (size_t i = 0; i < G_N_ELEMENTS(links); i++) {
             paths = file_find(import, text_format(import, "%s.%s", own, links[i]), "*");
-            for (const cJSON *path = tree_first(paths); path != NULL; path = path->next)
+            JSON_EACH (path, paths)
                 add(search, path_name(path->valuestring));
         }
     }

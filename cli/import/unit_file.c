@@ -21,7 +21,7 @@ const char *unit_file_or_template(struct import *import, const char *path)
 const char *unit_find(struct import *import, const cJSON *directories, const char *name)
 {
     const char *of_template = NULL;
-    for (const cJSON *directory = directories->child; directory; directory = directory->next) {
+    JSON_EACH (directory, directories) {
         const char *path = path_from(import, directory->valuestring, name);
         if (file_exists(import, "/", path)) return path;
         if (of_template == NULL && strchr(name, '@') != NULL &&
@@ -172,7 +172,7 @@ static void find_drop_ins(struct import *import, const char *directory, const ch
 {
     const cJSON *paths =
         file_find(import, text_format(import, "%s/%s.d", directory, name), "*.conf");
-    for (const cJSON *path = tree_first(paths); path != NULL; path = path->next) {
+    JSON_EACH (path, paths) {
         const char *file = path_name(path->valuestring);
         if (g_tree_lookup(found, file) == NULL)
             g_tree_insert(found, (void *)file, path->valuestring);
@@ -190,10 +190,10 @@ void unit_parse_drop_ins(struct unit *unit)
     g_autoptr(GTree) found = g_tree_new(compare_names);
     const cJSON *directories = unit_directories(import, path_directory(import, unit->path));
     const cJSON *names = names_with_drop_ins(unit);
-    for (const cJSON *directory = directories->child; directory; directory = directory->next)
-        for (const cJSON *name = names->child; name != NULL; name = name->next)
+    JSON_EACH (directory, directories)
+        JSON_EACH (name, names)
             find_drop_ins(import, directory->valuestring, name->valuestring, found);
-    for (const cJSON *directory = directories->child; directory; directory = directory->next)
+    JSON_EACH (directory, directories)
         find_drop_ins(import, directory->valuestring, unit->type, found);
     for (GTreeNode *node = g_tree_node_first(found); node != NULL; node = g_tree_node_next(node))
         unit_parse(unit, g_tree_node_value(node), file_text(import, g_tree_node_value(node)));

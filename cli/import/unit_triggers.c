@@ -61,10 +61,9 @@ static cJSON *find_triggers(struct unit *service)
     struct import *import = service->import;
     const cJSON *directories = unit_directories(import, path_directory(import, service->path));
     cJSON *paths = map_new(import);
-    for (const cJSON *directory = directories->child; directory; directory = directory->next) {
+    JSON_EACH (directory, directories) {
         for (size_t i = 0; i < G_N_ELEMENTS(patterns); i++) {
-            const cJSON *found = file_find(import, directory->valuestring, patterns[i]);
-            for (const cJSON *path = tree_first(found); path != NULL; path = path->next) {
+            JSON_EACH (path, file_find(import, directory->valuestring, patterns[i])) {
                 const char *name = path_name(path->valuestring), *at = strstr(name, "@.");
                 if (at != NULL && service->instance == NULL) continue;
                 if (at != NULL)
@@ -240,7 +239,7 @@ void unit_convert_triggers(struct unit *service)
     bool starts_at_boot = !child->is_job && unit_list(service, "WantedBy") != NULL;
     struct timing timing = {.service = service};
     cJSON *timers = list_new(import);
-    for (const cJSON *path = find_triggers(service)->child; path != NULL; path = path->next) {
+    JSON_EACH (path, find_triggers(service)) {
         const char *name = path->string, *target = unit_started_by(import, path->valuestring);
         if (strcmp(target, service->name) != 0 && strcmp(target, template) != 0) continue;
         if (g_str_has_suffix(name, ".socket")) {
