@@ -1,4 +1,5 @@
 #include "controlplane/peer_reports.h"
+#include "lib/base/lock_scope.h"
 
 #include "lib/base/message.h"
 
@@ -48,17 +49,15 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
             strcmp(alarm->code, "no_leader") != 0 && strcmp(alarm->code, "leader_silent") != 0)
             g_ptr_array_add(report->alarms, message_copy(&alarm->base));
     }
-    g_mutex_lock(&reports->lock);
+    LOCK_SCOPE(&reports->lock);
     g_hash_table_replace(reports->by_server, &report->server, report);
-    g_mutex_unlock(&reports->lock);
 }
 
 struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t server, uint64_t now_ms)
 {
-    g_mutex_lock(&reports->lock);
+    LOCK_SCOPE(&reports->lock);
     struct peer_report *report = g_hash_table_lookup(reports->by_server, &server);
     bool is_fresh = report != NULL && now_ms <= report->received_ms + PEER_REPORT_MAX_AGE_MS;
     report = is_fresh ? g_atomic_rc_box_acquire(report) : NULL;
-    g_mutex_unlock(&reports->lock);
     return report;
 }

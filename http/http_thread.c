@@ -1,4 +1,5 @@
 #include "http/http_thread.h"
+#include "lib/base/lock_scope.h"
 
 #include "http/agent_links.h"
 #include "http/forward.h"
@@ -129,11 +130,10 @@ static void notify_waiters(struct http_thread *thread)
         more = read_changes(thread, &changes);
         if (changes.missed) waiters_wake_all(thread->waiters, woken);
         for (guint i = 0; i < events->len; i++) {
-            struct child_record *child = NULL;
+            g_autoptr(child_scope) child = NULL;
             g_autoptr(GPtrArray) names = NULL;
             struct waiter_groups groups = groups_of(thread, events->pdata[i], &child, &names);
             waiters_wake_event(thread->waiters, events->pdata[i], &groups, woken);
-            child_unref(child);
         }
         g_ptr_array_set_size(events, 0);
     }
@@ -157,12 +157,11 @@ static void on_tick(void *data)
 
 void http_thread_notify(struct http_thread *thread)
 {
-    g_mutex_lock(&thread->mutex);
+    LOCK_SCOPE(&thread->mutex);
     if (!thread->closed && !thread->state_changed) {
         thread->state_changed = true;
         if (thread->done_first == NULL) uv_async_send(&thread->async);
     }
-    g_mutex_unlock(&thread->mutex);
 }
 
 static void catch_up(struct http_thread *thread)
@@ -372,10 +371,9 @@ free_waiters:
 void http_thread_stop(struct http_thread *thread)
 {
     if (thread->thread == NULL) return;
-    g_mutex_lock(&thread->mutex);
+    LOCK_SCOPE(&thread->mutex);
     thread->close_requested = true;
     uv_async_send(&thread->async);
-    g_mutex_unlock(&thread->mutex);
 }
 
 void http_thread_join(struct http_thread *thread)

@@ -1,6 +1,7 @@
 #include "agent/logs/log_journal.h"
 #include "lib/base/clock.h"
 #include "lib/base/decimal.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
 #include <inttypes.h>
 #include <string.h>
@@ -198,7 +199,7 @@ static void enqueue(struct log_source *source, const char *text, size_t size)
 {
     struct log_journal *journal = source->journal;
     size_t bytes = sizeof(struct batch) + size;
-    g_mutex_lock(&journal->lock);
+    LOCK_SCOPE(&journal->lock);
     if (source->pending + bytes > LOG_JOURNAL_SOURCE_BYTES ||
         journal->pending + bytes > LOG_JOURNAL_BYTES) {
         count_dropped(source, count_lines(text, size), "journald is too slow");
@@ -212,7 +213,6 @@ static void enqueue(struct log_source *source, const char *text, size_t size)
         g_queue_push_tail(&journal->batches, batch);
         g_cond_broadcast(&journal->changed);
     }
-    g_mutex_unlock(&journal->lock);
 }
 
 void log_source_write(struct log_source *source, const char *bytes, size_t size)

@@ -3,6 +3,7 @@
 #include "agent/logs/log_file.h"
 #include "agent/session/waits.h"
 #include "lib/base/clock.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
 #include "lib/model/limits.h"
 #include <errno.h>
@@ -227,7 +228,7 @@ void log_writer_close(struct log_writer *writer)
 
 struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
 {
-    g_mutex_lock(&writer->lock);
+    LOCK_SCOPE(&writer->lock);
     struct log_queue *queue = g_hash_table_lookup(writer->by_name, name);
     if (queue == NULL) {
         queue = g_malloc0(sizeof *queue + strlen(name) + 1);
@@ -237,18 +238,16 @@ struct log_queue *log_writer_queue(struct log_writer *writer, const char *name)
         g_hash_table_insert(writer->by_name, queue->name, queue);
     }
     queue->users += 1;
-    g_mutex_unlock(&writer->lock);
     return queue;
 }
 
 void log_queue_release(struct log_queue *queue)
 {
     struct log_writer *writer = queue->writer;
-    g_mutex_lock(&writer->lock);
+    LOCK_SCOPE(&writer->lock);
     g_assert(queue->users > 0);
     queue->users -= 1;
     release_if_unused(queue);
-    g_mutex_unlock(&writer->lock);
 }
 
 const char *log_queue_name(const struct log_queue *queue)
@@ -258,10 +257,9 @@ const char *log_queue_name(const struct log_queue *queue)
 
 void log_queue_set_limits(struct log_queue *queue, uint64_t max_bytes, unsigned keep)
 {
-    g_mutex_lock(&queue->writer->lock);
+    LOCK_SCOPE(&queue->writer->lock);
     queue->max_bytes = max_bytes;
     queue->keep = keep;
-    g_mutex_unlock(&queue->writer->lock);
 }
 
 enum log_room log_queue_room(struct log_queue *queue)
@@ -282,7 +280,7 @@ void log_queue_write(struct log_queue *queue, const char *text, size_t size)
 {
     struct log_writer *writer = queue->writer;
     if (size == 0) return;
-    g_mutex_lock(&writer->lock);
+    LOCK_SCOPE(&writer->lock);
     if (queue->pending == 0) queue->progress_ms = clock_boot_ms();
     if (queue->waiting == NULL) {
         queue->waiting =
@@ -295,38 +293,33 @@ void log_queue_write(struct log_queue *queue, const char *text, size_t size)
     writer->pending += size;
     writer->given += size;
     queue->last = writer->given;
-    g_mutex_unlock(&writer->lock);
 }
 
 bool log_writer_has(struct log_writer *writer, const char *name)
 {
-    g_mutex_lock(&writer->lock);
-    bool has = g_hash_table_contains(writer->by_name, name);
-    g_mutex_unlock(&writer->lock);
-    return has;
+    LOCK_SCOPE(&writer->lock);
+    return g_hash_table_contains(writer->by_name, name);
 }
 
 bool log_writer_settle(struct log_writer *writer, const char *name)
 {
     gint64 end = g_get_monotonic_time() + SETTLE_MS * G_TIME_SPAN_MILLISECOND;
     bool in_time = true;
-    g_mutex_lock(&writer->lock);
+    LOCK_SCOPE(&writer->lock);
     const struct log_queue *queue = g_hash_table_lookup(writer->by_name, name);
     uint64_t last = queue != NULL ? queue->last : 0;
     while (queue != NULL && queue->pending > 0 && queue->written < last && in_time) {
         in_time = g_cond_wait_until(&writer->progress, &writer->lock, end);
         queue = g_hash_table_lookup(writer->by_name, name); /* it may have gone */
     }
-    g_mutex_unlock(&writer->lock);
     return in_time;
 }
 
 void log_writer_prune(struct log_writer *writer, GHashTable *known, uint64_t age_s)
 {
-    g_mutex_lock(&writer->lock);
+    LOCK_SCOPE(&writer->lock);
     if (writer->known != NULL) g_hash_table_unref(writer->known);
     writer->known = known;
     writer->known_age_s = age_s;
     g_cond_signal(&writer->work);
-    g_mutex_unlock(&writer->lock);
 }

@@ -6,6 +6,7 @@
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/hash.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
 
@@ -113,10 +114,8 @@ static void on_lease_changed(const struct lease_view *view, void *data)
 
 struct lease_view renewer_view(struct renewer *renewer)
 {
-    g_mutex_lock(&renewer->mutex);
-    struct lease_view view = renewer->view;
-    g_mutex_unlock(&renewer->mutex);
-    return view;
+    LOCK_SCOPE(&renewer->mutex);
+    return renewer->view;
 }
 
 static void on_notified(uv_async_t *async)

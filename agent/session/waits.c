@@ -1,5 +1,6 @@
 #include "agent/session/waits.h"
 #include "lib/base/clock.h"
+#include "lib/base/lock_scope.h"
 #include <glib.h>
 #include <string.h>
 
@@ -34,9 +35,8 @@ void waits_end(unsigned number)
 {
     g_assert(number <= WAITS_MAX);
     if (number == 0) return;
-    g_mutex_lock(&mutex);
+    LOCK_SCOPE(&mutex);
     waits[number - 1].since_ms = 0;
-    g_mutex_unlock(&mutex);
 }
 
 uint64_t waits_longest(char text[static WAITS_TEXT_SIZE])

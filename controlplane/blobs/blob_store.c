@@ -3,6 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/threads/job_pool.h"
 #include "lib/client/download.h"
 #include "lib/client/summed_file.h"
@@ -56,20 +57,17 @@ struct blob_store {
 /* Waits until no other thread works on this blob. Returns its file, or NULL. */
 static struct file *claim(struct blob_store *store, const char *sum)
 {
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     while (!g_hash_table_add(store->claims, g_strdup(sum)))
         g_cond_wait(&store->unclaimed, &store->mutex);
-    struct file *file = g_hash_table_lookup(store->files, sum);
-    g_mutex_unlock(&store->mutex);
-    return file;
+    return g_hash_table_lookup(store->files, sum);
 }
 
 static void unclaim(struct blob_store *store, const char *sum)
 {
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     g_hash_table_remove(store->claims, sum);
     g_cond_broadcast(&store->unclaimed);
-    g_mutex_unlock(&store->mutex);
 }
 
 static struct file *record_file(struct blob_store *store, const char *sum, uint64_t size)
@@ -90,28 +88,23 @@ static void delete_file(struct blob_store *store, const char *sum, const struct 
 {
     g_autofree char *path = blob_store_path(store, sum);
     unlink(path); /* if that fails, the next start finds it */
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     store->stored_bytes -= file->size;
     g_hash_table_remove(store->files, sum);
-    g_mutex_unlock(&store->mutex);
 }
 
 bool blob_store_has(struct blob_store *store, const char *sum)
 {
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     const struct file *file = g_hash_table_lookup(store->files, sum);
-    bool has = file != NULL && !file->damaged;
-    g_mutex_unlock(&store->mutex);
-    return has;
+    return file != NULL && !file->damaged;
 }
 
 bool blob_store_is_damaged(struct blob_store *store, const char *sum)
 {
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     const struct file *file = g_hash_table_lookup(store->files, sum);
-    bool damaged = file != NULL && file->damaged;
-    g_mutex_unlock(&store->mutex);
-    return damaged;
+    return file != NULL && file->damaged;
 }
 
 char *blob_store_path(const struct blob_store *store, const char *sum)
@@ -149,24 +142,21 @@ bool blob_store_begin_transfer(struct blob_store *store, enum blob_transfer kind
 
 void blob_store_end_transfer(struct blob_store *store, enum blob_transfer kind, const char *caller)
 {
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     g_queue_remove(&store->transfers[kind], caller);
-    g_mutex_unlock(&store->mutex);
 }
 
 bool blob_store_has_transfers(struct blob_store *store, enum blob_transfer kind)
 {
-    g_mutex_lock(&store->mutex);
-    bool busy = store->transfers[kind].length > 0;
-    g_mutex_unlock(&store->mutex);
-    return busy;
+    LOCK_SCOPE(&store->mutex);
+    return store->transfers[kind].length > 0;
 }
 
 bool blob_store_should_throttle(struct blob_store *store)
 {
     uint64_t revision = state_revision(shared_state_read(store->plane->state));
     shared_state_done(store->plane->state);
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     uint64_t elapsed_ms = clock_boot_ms() - store->window_ms;
     uint64_t windows = MAX(elapsed_ms / BUSY_WINDOW_MS, 1);
     bool many = revision >= store->window_revision + windows * BUSY_COMMANDS;
@@ -175,9 +165,7 @@ bool blob_store_should_throttle(struct blob_store *store)
         store->window_revision = revision;
         store->log_is_busy = many;
     }
-    bool busy = store->log_is_busy;
-    g_mutex_unlock(&store->mutex);
-    return busy;
+    return store->log_is_busy;
 }
 
 bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size,
@@ -205,9 +193,8 @@ bool blob_store_reserve(struct blob_store *store, const char *sum, uint64_t size
 
 void blob_store_release(struct blob_store *store, uint64_t size)
 {
-    g_mutex_lock(&store->mutex);
+    LOCK_SCOPE(&store->mutex);
     store->reserved_bytes -= size;
-    g_mutex_unlock(&store->mutex);
 }
 
 /* ------------------------------------------------------------------ new files */

@@ -105,12 +105,11 @@ static void visit_name(const struct export *export, const char *name)
 {
     struct workload workload;
     if (!state_workload(export->state, name, &workload) || is_one_off(&workload)) return;
-    struct spec *spec = trial_accepted_spec(export->state, &workload, NULL);
+    g_autoptr(spec_scope) spec = trial_accepted_spec(export->state, &workload, NULL);
     GArray *entries = g_hash_table_lookup(export->entries, spec->supervisor);
     if (entries != NULL &&
         access_name(export->state, export->token, BROOD__RULE__RIGHT__READ, name, NULL))
         add_entry(export, entries, &workload, spec);
-    spec_unref(spec);
 }
 
 static void collect_all(struct export *export)
@@ -139,9 +138,8 @@ static bool collect_one(struct export *export, const char *name, uint64_t revisi
     if (!state_workload(export->state, name, &workload))
         return state_no_child(export->state, name, "/name", fault);
     if (revision == 0) {
-        struct spec *spec = trial_accepted_spec(export->state, &workload, NULL);
+        g_autoptr(spec_scope) spec = trial_accepted_spec(export->state, &workload, NULL);
         add_entry(export, add_section(export, NULL), &workload, spec);
-        spec_unref(spec);
         return true;
     }
     g_autoptr(GArray) history = history_list(&workload.newest);

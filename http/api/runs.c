@@ -34,10 +34,9 @@ void runs_get(struct request *request)
     if (!request_number(request, "run", 1, UINT64_MAX, &number)) return;
     const struct child_record *found =
         state_child(request_read_lock(request), request->arguments[0]);
-    struct child_record *child = found != NULL ? child_ref(found) : NULL;
+    g_autoptr(child_scope) child = found != NULL ? child_ref(found) : NULL;
     request_read_unlock(request);
     if (child == NULL) children_respond_not_found(request, request->arguments[0]);
     else if (number == 0) respond_all(request, child);
     else respond_one(request, child, number);
-    child_unref(child);
 }

@@ -1,4 +1,5 @@
 #include "http/auth/foreign_agents.h"
+#include "lib/base/lock_scope.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
@@ -65,9 +66,7 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
 
 char *foreign_agents_describe(struct foreign_agents *agents, bool authenticated, uint64_t now_ms)
 {
-    g_mutex_lock(&agents->mutex);
+    LOCK_SCOPE(&agents->mutex);
     const struct refusal *latest = &agents->latest[authenticated];
-    char *text = now_ms < latest->until_ms ? g_strdup(latest->text) : NULL;
-    g_mutex_unlock(&agents->mutex);
-    return text;
+    return now_ms < latest->until_ms ? g_strdup(latest->text) : NULL;
 }

@@ -224,8 +224,7 @@ static void update_assigned(struct state *state, struct child_record *next,
 void child_update(struct state *state, const struct child_record *old,
                   const Brood__ChildSpec *message, struct spec *spec)
 {
-    struct arena arena;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     const Brood__ChildSpec *stored = child_unpack_spec(old, old->spec, &arena.allocator);
     /* The stored spec says nothing about a process with a lost one: adoption_confirm decides. */
     bool keeps_process = child_lost_spec_is(old, spec) ||
@@ -253,17 +252,13 @@ void child_update(struct state *state, const struct child_record *old,
     data_follow_spec(state, next);
     child_store(state, next, "updated");
     g_free(step.reason);
-    arena_end(&arena);
 }
 
 void child_change_spec(struct state *state, const struct child_record *child,
                        const struct spec *spec)
 {
     if (spec_equal(child->spec, spec)) return;
-    struct arena arena;
-    arena_begin(&arena);
-    struct child_record *old = child_ref(child); /* the unpacked spec borrows its name */
+    ARENA_SCOPE(arena);
+    g_autoptr(child_scope) old = child_ref(child); /* the unpacked spec borrows its name */
     child_update(state, old, child_unpack_spec(old, spec, &arena.allocator), spec_ref(spec));
-    child_unref(old);
-    arena_end(&arena);
 }

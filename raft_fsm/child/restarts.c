@@ -52,13 +52,10 @@ static uint64_t ran_ms(const struct child_record *old, const Brood__ChildStatus 
 static uint64_t reset_after_ms(const struct spec *spec)
 {
     static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
-    struct arena arena;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     const Brood__ChildSpec *message = spec_unpack_in(spec, &arena.allocator);
-    uint64_t after_ms = (uint64_t)(message->backoff != NULL ? message->backoff->reset_after_ms
-                                                            : usual.reset_after_ms);
-    arena_end(&arena);
-    return after_ms;
+    return (uint64_t)(message->backoff != NULL ? message->backoff->reset_after_ms
+                                               : usual.reset_after_ms);
 }
 
 uint32_t child_note_ends(struct child_record *next, const struct child_record *old,
@@ -96,14 +93,12 @@ uint64_t child_wait_ms(const struct child_record *child, bool *often)
 {
     static const Brood__Backoff usual = BROOD__BACKOFF__INIT;
     static const Brood__RestartLimit default_limit = BROOD__RESTART_LIMIT__INIT;
-    struct arena arena;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     const Brood__RestartLimit *limit =
         spec->restart_limit != NULL ? spec->restart_limit : &default_limit;
     uint64_t wait_ms = wait_of(spec->backoff != NULL ? spec->backoff : &usual, child->rare->streak);
     *often = child->rare->streak > limit->max;
-    arena_end(&arena);
     return wait_ms;
 }
 
@@ -142,8 +137,7 @@ static char *last_end(const struct child_record *child)
 
 char *child_out_of_retries(const struct child_record *child)
 {
-    struct arena arena;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     const Brood__ChildSpec *spec = spec_unpack_in(child->spec, &arena.allocator);
     char *reason = NULL;
     if (spec->has_retries && child->rare->streak > spec->retries) {
@@ -151,7 +145,6 @@ char *child_out_of_retries(const struct child_record *child)
         reason = g_strdup_printf("no retries are left (%u allowed); last failure: %s",
                                  spec->retries, last);
     }
-    arena_end(&arena);
     return reason;
 }
 

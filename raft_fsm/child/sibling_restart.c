@@ -42,13 +42,12 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     g_autofree char *reason =
         g_strdup_printf("'%s' has terminated: %s", cause->name, cause->reason);
     g_autoptr(GPtrArray) children = state_supervised(state, name);
-    struct child_record *first = child_ref(cause);
+    g_autoptr(child_scope) first = child_ref(cause);
     begin(state, name, SIBLINGS_STOPPING, reason, not_before_ms, "restarting");
     EACH_POINTER (const struct child_record, child, children) {
         if (!child->ordered || (rest && child_compare_order(child, first) < 0)) continue;
         if (child->node != NULL || child_wants_to_run(child)) wait_for_turn(state, child, reason);
     }
-    child_unref(first);
 }
 
 void sibling_restart_admit(struct state *state, const struct child_record *child)

@@ -196,7 +196,7 @@ static Brood__PlanStep *service_step(struct checking *checking, const struct spe
 /* NULL with a fault. */
 static Brood__PlanStep *plan_service(struct checking *checking, const Brood__ChildSpec *message)
 {
-    struct spec *spec = spec_new(message);
+    g_autoptr(spec_scope) spec = spec_new(message);
     int32_t count = count_of(checking, message->name);
     g_autoptr(GPtrArray) adopted = g_ptr_array_new();
     struct replica_plan replicas = {.field = "/children",
@@ -206,9 +206,7 @@ static Brood__PlanStep *plan_service(struct checking *checking, const Brood__Chi
         fits = check_adoption(checking, adopted->pdata[i], message);
     add_joining(checking, message->supervisor, replicas.joining);
     checking->new_children += replicas.missing;
-    Brood__PlanStep *step = fits ? service_step(checking, spec, &replicas) : NULL;
-    spec_unref(spec);
-    return step;
+    return fits ? service_step(checking, spec, &replicas) : NULL;
 }
 
 static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
@@ -221,9 +219,8 @@ static void count_child(struct checking *checking, const Brood__ChildSpec *spec,
                 old == NULL || strcmp(old->spec->supervisor, spec->supervisor) != 0);
     if (old != NULL && !old->removing) describe_policy(checking, child_workload(old), step);
     if (replaced != NULL || (old != NULL && !old->removing && child_pending_revision(old) != 0)) {
-        struct spec *target = spec_new(spec);
+        g_autoptr(spec_scope) target = spec_new(spec);
         describe_revision(checking->state, target, step);
-        spec_unref(target);
     }
     if (replaced != NULL) {
         MESSAGE_SET(step, previous_count, state_service_counts(checking->state, replaced).replicas);

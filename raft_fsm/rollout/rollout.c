@@ -201,10 +201,9 @@ static void request_child(struct state *state, const char *name, Brood__ChildReq
     Brood__ChildRequest request = BROOD__CHILD_REQUEST__INIT;
     request.kind = kind;
     if (state_child(state, name) == NULL) return;
-    struct child_record *child = child_ref(state_child(state, name));
+    g_autoptr(child_scope) child = child_ref(state_child(state, name));
     if (child_request_check(state, child, &request, &(struct fault){0}))
         child_request_apply(state, child, &request);
-    child_unref(child);
 }
 
 void rollout_restart_siblings(struct state *state, const struct deployment *deployment)

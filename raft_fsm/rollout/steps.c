@@ -335,13 +335,12 @@ static void reverse_change(struct replacement *replacement, struct change *chang
                                   change->revision_before, .failed = 0};
     /* A secret that was added to the rollout may have caused the failure. */
     if (head->n_failing > 0) request.failed = head->create_index;
-    struct spec *target =
+    g_autoptr(spec_scope) target =
         change->before != NULL ? workload_return_spec(replacement->state, &request) : NULL;
     change->count = change->count_before;
     change->returns_to = change->revision_before;
     change->adopts = false;
     replace_steps(replacement, change, target, true);
-    spec_unref(target);
 }
 
 void deployment_reverse(struct state *state, struct deployment *deployment)

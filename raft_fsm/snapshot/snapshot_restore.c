@@ -206,11 +206,11 @@ static const char *restore_prefetch(struct child_record *child,
                                     const Brood__SnapshotPrefetch *message)
 {
     if (message == NULL) return NULL;
-    struct spec *outgoing = spec_from_packed(message->outgoing.data, message->outgoing.len);
+    g_autoptr(spec_scope) outgoing =
+        spec_from_packed(message->outgoing.data, message->outgoing.len);
     if (outgoing == NULL) return "a child's previous spec cannot be read";
     child_set_prefetch(child, &(struct prefetch){outgoing, message->index, message->error,
                                                  message->done, message->revision});
-    spec_unref(outgoing);
     return NULL;
 }
 

@@ -20,13 +20,11 @@ static Brood__History unpack(const struct history *history, struct arena *arena)
 
 static bool has_plain_secrets(const struct history *history)
 {
-    struct arena arena;
-    arena_begin(&arena);
+    ARENA_SCOPE(arena);
     Brood__History message = unpack(history, &arena);
     bool found = message.last_good != NULL && message.last_good->has_plain_secrets;
     for (size_t i = 0; i < message.n_items; i++)
         found = found || message.items[i]->has_plain_secrets;
-    arena_end(&arena);
     return found;
 }
 

@@ -1,4 +1,5 @@
 #include "lib/base/threads/background.h"
+#include "lib/base/lock_scope.h"
 
 #include <stdbool.h>
 
@@ -56,10 +57,9 @@ static void *run_periodically(void *data)
 
 static void raise_flag(struct periodic *periodic, bool *flag)
 {
-    g_mutex_lock(&periodic->mutex);
+    LOCK_SCOPE(&periodic->mutex);
     *flag = true;
     g_cond_signal(&periodic->changed);
-    g_mutex_unlock(&periodic->mutex);
 }
 
 struct periodic *periodic_start(const char *name, unsigned pause_ms, void (*run)(void *data),

@@ -1,4 +1,5 @@
 #include "lib/base/threads/job_pool.h"
+#include "lib/base/lock_scope.h"
 
 #include <glib.h>
 
@@ -104,13 +105,11 @@ void job_pool_submit(struct job_pool *pool, void (*run)(void *data),
 bool job_pool_wait(struct job_pool *pool, int64_t timeout_ms)
 {
     gint64 end_us = g_get_monotonic_time() + timeout_ms * G_TIME_SPAN_MILLISECOND;
-    g_mutex_lock(&pool->mutex);
+    LOCK_SCOPE(&pool->mutex);
     while (pool->running > 0)
         if (timeout_ms == JOB_POOL_FOREVER) g_cond_wait(&pool->idle, &pool->mutex);
         else if (!g_cond_wait_until(&pool->idle, &pool->mutex, end_us)) break;
-    bool is_idle = pool->running == 0;
-    g_mutex_unlock(&pool->mutex);
-    return is_idle;
+    return pool->running == 0;
 }
 
 static void on_closed(uv_handle_t *wake)

@@ -1,6 +1,7 @@
 #include "lib/base/threads/resolver.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
+#include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
 #include <string.h>
 
@@ -50,7 +51,7 @@ static void run_lookup(void *data, void *unused)
     (void)unused;
     struct entry *entry = data;
     struct resolution result = resolve(entry->name, 0);
-    G_GNUC_UNUSED g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
+    LOCK_SCOPE(&cache.mutex);
     entry->is_looking_up = false;
     entry->looked_up_ms = clock_boot_ms();
     entry->code = result.code;
@@ -92,7 +93,7 @@ static struct resolution find(const char *host, uint64_t refresh_ms)
 {
     if (g_hostname_is_ip_address(host)) return resolve(host, AI_NUMERICHOST);
     if (g_str_has_suffix(host, ".localhost")) host = "localhost"; /* RFC 6761, section 6.3 */
-    G_GNUC_UNUSED g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.mutex);
+    LOCK_SCOPE(&cache.mutex);
     if (cache.entries == NULL)
         cache.entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, g_free);
     struct entry *entry = g_hash_table_lookup(cache.entries, host);
