@@ -10,9 +10,7 @@
 #include "lib/base/log/trace.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
-#include <errno.h>
 #include <inttypes.h>
-#include <string.h>
 
 #define STARTING_REPORT_MS 20
 #define BURST_REPORT_MS 50

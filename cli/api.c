@@ -5,7 +5,6 @@
 #include "lib/client/call.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

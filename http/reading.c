@@ -7,8 +7,6 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/era.h"
 
-#include <string.h>
-
 #define WAIT_DEFAULT_MS 30000
 #define GRID_MS 50
 

@@ -1,6 +1,5 @@
 #include "agent/decide/last_words.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* An exception that is followed by more ordinary lines than this did not end the program. */

@@ -3,7 +3,6 @@
 #include "lib/base/fail_errno.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

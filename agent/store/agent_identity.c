@@ -8,7 +8,6 @@
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>

@@ -2,8 +2,6 @@
 #include "config.h"
 
 #include "cli/command.h"
-#include <stdio.h>
-#include <string.h>
 
 static GString *page; /* the page that is being written */
 

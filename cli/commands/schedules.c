@@ -3,7 +3,6 @@
 #include "cli/output/show.h"
 #include "cli/wait/job.h"
 #include "cli/wait/wait.h"
-#include <stdio.h>
 
 static struct {
     bool wait, attach;

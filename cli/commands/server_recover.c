@@ -8,7 +8,6 @@
 #include "controlplane/server/identity_file.h"
 #include <glib.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 static struct {

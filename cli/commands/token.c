@@ -6,7 +6,6 @@
 #include "controlplane/server/token_files.h"
 #include "lib/base/message.h"
 #include <stdio.h>
-#include <string.h>
 
 static struct {
     char *file, *data_dir;

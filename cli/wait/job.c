@@ -1,5 +1,4 @@
 #include "cli/wait/job.h"
-#include "cli/command.h"
 #include "cli/wait/log_follower.h"
 #include "cli/wait/wait.h"
 #include "lib/base/error.h"

@@ -8,7 +8,6 @@
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/waiting_moves.h"
-#include <string.h>
 
 /* The most node checks for constrained children in one search: a few milliseconds of the loop
  * thread. */

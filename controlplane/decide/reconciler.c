@@ -1,6 +1,5 @@
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/commands.h"
-#include "controlplane/decide/leases.h"
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"

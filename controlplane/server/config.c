@@ -2,7 +2,6 @@
 #include "lib/base/address.h"
 #include "lib/base/error.h"
 #include "lib/base/proxy.h"
-#include "lib/model/limits.h"
 #include <string.h>
 
 static bool refuse(GError **error, const char *flag, const char *why)

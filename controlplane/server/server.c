@@ -7,7 +7,6 @@
 #include "lib/base/log/trace.h"
 #include <signal.h>
 #include <stdio.h>
-#include <string.h>
 #include <sysexits.h>
 #include <unistd.h>
 

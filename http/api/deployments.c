@@ -12,8 +12,6 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/deployments.h"
 
-#include <string.h>
-
 #define TAIL_LINES 20
 #define TAIL_BYTES 4096
 #define TAILS_MS 2000 /* for all of one response: a dead node must not hold it up */

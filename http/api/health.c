@@ -6,8 +6,6 @@
 #include "lib/model/auth/secret_sealing.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
-#include <string.h>
-
 void health_live(struct request *request)
 {
     response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_strdup("ok\n"));

@@ -12,7 +12,6 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 /* A NULL `to` stands for any node but the child's own. */
 static bool check_destination(struct fit *fit, const char *to, struct fault *fault)

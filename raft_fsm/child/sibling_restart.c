@@ -2,7 +2,6 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 static void wait_for_turn(struct state *state, const struct child_record *child, const char *why)
 {

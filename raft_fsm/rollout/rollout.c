@@ -22,7 +22,6 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/tokens.h"
-#include <string.h>
 
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next)
 {

@@ -4,7 +4,6 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/services_internal.h"
-#include "raft_fsm/store/workload.h"
 #include <string.h>
 
 /* References to those that are not being removed, surge replicas included. */

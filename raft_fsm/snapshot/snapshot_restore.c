@@ -12,7 +12,6 @@
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
-#include <string.h>
 
 static void restore_era(struct state *state, const Brood__SnapshotEra *message)
 {

@@ -1,6 +1,5 @@
 /* groups.c — the members of each group: a secondary index of the children. */
 #include "lib/base/compare.h"
-#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #include "lib/base/size_text.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/state_internal.h"
-#include <string.h>
 
 bool child_keeps_memory(const struct child_record *child)
 {

@@ -1,6 +1,5 @@
 #include "agent/decide/usage/usage_table.h"
 #include "lib/base/message.h"
-#include <string.h>
 
 #define POINT_UNKNOWN UINT32_MAX
 

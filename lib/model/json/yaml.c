@@ -2,7 +2,6 @@
 #include "lib/base/error.h"
 #include "lib/model/json/json_tree.h"
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 #include <yaml.h>
 

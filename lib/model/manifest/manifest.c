@@ -7,7 +7,6 @@
 #include "lib/model/nearest.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
-#include <stdio.h>
 
 #define ENTRY_PREFIX "/children/"
 
