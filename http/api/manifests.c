@@ -32,14 +32,20 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     if (result->deployment != 0) response->deployment = deployment_id(result->deployment);
     response->changed = result->changed;
     response->plan_id = g_strdup_printf("%016" G_GINT64_MODIFIER "x", result->plan_id);
-    for (guint i = 0; result->plan != NULL && i < result->plan->len; i++) {
-        MESSAGE_APPEND(response, plan, message_copy(result->plan->pdata[i]));
+    response->n_plan = result->plan != NULL ? result->plan->len : 0;
+    response->plan = g_new(Brood__PlanStep *, response->n_plan);
+    for (size_t i = 0; i < response->n_plan; i++) {
+        response->plan[i] = message_copy(result->plan->pdata[i]);
         response->plan[i]->diff = diff_of(response->plan[i]);
     }
-    for (guint i = 0; result->left_over != NULL && i < result->left_over->len; i++)
-        MESSAGE_APPEND(response, left_over, g_strdup(result->left_over->pdata[i]));
-    for (guint i = 0; result->supervisors != NULL && i < result->supervisors->len; i++)
-        MESSAGE_APPEND(response, supervisors, message_copy(result->supervisors->pdata[i]));
+    response->n_left_over = result->left_over != NULL ? result->left_over->len : 0;
+    response->left_over = g_new(char *, response->n_left_over);
+    for (size_t i = 0; i < response->n_left_over; i++)
+        response->left_over[i] = g_strdup(result->left_over->pdata[i]);
+    response->n_supervisors = result->supervisors != NULL ? result->supervisors->len : 0;
+    response->supervisors = g_new(Brood__SupervisorStep *, response->n_supervisors);
+    for (size_t i = 0; i < response->n_supervisors; i++)
+        response->supervisors[i] = message_copy(result->supervisors->pdata[i]);
     response->index = result->original_revision != 0 ? result->original_revision : result->revision;
     return response;
 }
