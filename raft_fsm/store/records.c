@@ -2,7 +2,6 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
-#include "lib/model/auth/secrets.h"
 #include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
@@ -36,138 +35,6 @@ static void *record_copy_part(void *copy, const void *record, size_t first, size
 {
     memcpy((char *)copy + first, (const char *)record + first, end - first);
     return copy;
-}
-
-/* ------------------------------------------------------------------ specs */
-
-/* With room for `size` packed bytes. */
-static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
-{
-    size_t supervisor_size = strlen(message->supervisor) + 1;
-    size_t owner_size = message->owner != NULL ? strlen(message->owner) + 1 : 0;
-    size_t service_size = message->service != NULL ? strlen(message->service) + 1 : 0;
-    size_t total =
-        offsetof(struct spec, packed) + size + supervisor_size + owner_size + service_size;
-    struct spec *spec = g_malloc(MAX(total, sizeof *spec));
-    *spec = (struct spec){.size = (uint32_t)size};
-    g_atomic_ref_count_init(&spec->references);
-    spec->supervisor = memcpy(spec->packed + size, message->supervisor, supervisor_size);
-    if (message->owner != NULL)
-        spec->owner = memcpy(spec->supervisor + supervisor_size, message->owner, owner_size);
-    if (message->service != NULL)
-        spec->service =
-            memcpy(spec->supervisor + supervisor_size + owner_size, message->service, service_size);
-    return spec;
-}
-
-static void spec_copy_blobs(struct spec *spec, const Brood__ChildSpec *message)
-{
-    for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
-        if (message->artifacts[i]->blob == NULL) continue;
-        if (spec->blobs == NULL) spec->blobs = g_new0(char *, message->n_artifacts + 1);
-        spec->blobs[count++] = g_strdup(message->artifacts[i]->blob);
-    }
-}
-
-static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
-{
-    spec->restart = message->restart;
-    spec->partition = spec_partition(message);
-    spec->retain_ms = message->has_retain_ms ? message->retain_ms : -1;
-    spec->retries = message->retries;
-    spec->keep_runs = message->keep_runs;
-    spec->channel = message->channel;
-    spec->has_stop_before = message->n_stop_before > 0;
-    spec->scheduled =
-        message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;
-    spec->bound = spec_is_bound(message);
-    spec->has_state = spec_has_state_directory(message);
-    spec->level = (uint8_t)spec_level(message);
-    spec->has_secrets = message->n_secrets > 0;
-    for (size_t i = 0; i < message->n_secrets; i++)
-        spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);
-    const Brood__Ready *ready = message->ready;
-    spec->has_readiness =
-        ready != NULL && (ready->type != BROOD__READY__TYPE__EXEC || ready->stable_ms > 0);
-    spec->hands_off = spec_hands_off(message);
-    const Brood__Placement *placement = message->placement;
-    spec->apart = placement != NULL && placement->n_apart_from > 0;
-    spec->follows = placement != NULL ? g_strdup(placement->same_node_as) : NULL;
-    spec->memory_bytes = message->limits != NULL ? message->limits->memory_bytes : 0;
-    spec->constrained =
-        placement != NULL &&
-        (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
-         spec->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD);
-    spec_copy_blobs(spec, message);
-    spec->group_count = (uint32_t)message->n_groups;
-    if (message->n_groups == 0) return;
-    spec->groups = g_new0(char *, message->n_groups);
-    for (size_t i = 0; i < message->n_groups; i++)
-        spec->groups[i] = g_strdup(message->groups[i]);
-}
-
-struct spec *spec_new(const Brood__ChildSpec *message)
-{
-    /* Computing the size first would walk all fields twice. */
-    uint8_t usual[1024];
-    ProtobufCBufferSimple buffer = PROTOBUF_C_BUFFER_SIMPLE_INIT(usual);
-    size_t size = brood__child_spec__pack_to_buffer(message, &buffer.base);
-    g_assert(buffer.len == size); /* fails only if out of memory */
-    struct spec *spec = spec_alloc(message, size);
-    memcpy(spec->packed, buffer.data, size);
-    if (buffer.must_free_data) g_free(buffer.data);
-    spec_copy_facts(spec, message);
-    return spec;
-}
-
-struct spec *spec_from_packed(const uint8_t *packed, size_t size)
-{
-    struct spec *spec = NULL;
-    struct arena arena;
-    arena_begin(&arena);
-    Brood__ChildSpec *message = brood__child_spec__unpack(&arena.allocator, size, packed);
-    if (message != NULL) {
-        spec = spec_alloc(message, size);
-        if (size > 0) memcpy(spec->packed, packed, size);
-        spec_copy_facts(spec, message);
-    }
-    arena_end(&arena);
-    return spec;
-}
-
-bool spec_equal(const struct spec *a, const struct spec *b)
-{
-    return a == b || (a->size == b->size && memcmp(a->packed, b->packed, a->size) == 0);
-}
-
-struct spec *spec_ref(const struct spec *spec)
-{
-    struct spec *mutable = (struct spec *)spec;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
-void spec_unref(struct spec *spec)
-{
-    if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;
-    g_strfreev(spec->blobs);
-    g_free(spec->follows);
-    for (size_t i = 0; i < spec->group_count; i++)
-        g_free(spec->groups[i]);
-    g_free(spec->groups);
-    g_free(spec);
-}
-
-Brood__ChildSpec *spec_unpack(const struct spec *spec)
-{
-    return spec_unpack_in(spec, NULL);
-}
-
-Brood__ChildSpec *spec_unpack_in(const struct spec *spec, ProtobufCAllocator *allocator)
-{
-    Brood__ChildSpec *message = brood__child_spec__unpack(allocator, spec->size, spec->packed);
-    g_assert(message != NULL); /* it was packed here, or checked by spec_from_packed */
-    return message;
 }
 
 /* ------------------------------------------------------- handed-over state */
@@ -350,11 +217,6 @@ void child_unref(struct child_record *child)
 static bool has_joined(const struct child_record *child, const char *group)
 {
     return strings_contain(child->rare->joined, child->rare->n_joined, group);
-}
-
-bool spec_in_group(const struct spec *spec, const char *group)
-{
-    return strings_contain(spec->groups, spec->group_count, group);
 }
 
 bool child_in_group(const struct child_record *child, const char *group)
