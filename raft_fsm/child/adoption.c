@@ -165,6 +165,8 @@ bool adoption_confirm(struct state *state, const struct child_record *child)
 
 void adoption_end(const struct state *state, struct child_record *next)
 {
+    /* The starts of another spec do not show that this one can start. */
+    if (next->rare->recovery != NULL && next->rare->recovery->differs) next->has_run = false;
     g_clear_pointer(&next->rare->recovery, message_free);
     if (!state_knows_all_nodes(state)) edit_recovery(next)->found = true;
 }
