@@ -92,7 +92,6 @@ static bool set_rlimit(const Brood__StringEntry *entry, bool verbose)
     int resource = rlimit_from_name(entry->key);
     struct rlimit limit, own;
     char most[32];
-    if (resource == RLIMIT_LOCKS) return true; /* Linux ignores it, and it holds the process tag */
     errno = EINVAL;
     if (!rlimit_parse(entry->value, &limit) || getrlimit((unsigned)resource, &own) != 0)
         return false;

@@ -365,13 +365,13 @@ static void signal_once(struct stop *stop, pid_t pid, int number)
     kill(pid, SIGCONT);
 }
 
-/* `among`: only these; NULL: all. */
+/* Signals those of `among` that are still our descendants. */
 static void signal_all(struct stop *stop, const GArray *among, int number)
 {
     g_autoptr(GArray) pids = descendants_of(getpid());
     for (guint i = 0; i < pids->len; i++) {
         pid_t pid = g_array_index(pids, pid_t, i);
-        if (among == NULL || descendants_have(among, pid)) signal_once(stop, pid, number);
+        if (descendants_have(among, pid)) signal_once(stop, pid, number);
     }
 }
 

@@ -16,7 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define EMPTY_POLL_MS 10 /* how often processes outside a cgroup are polled until they exit */
+#define EMPTY_POLL_MS 10 /* how often leftover processes are polled if no cgroup can be watched */
 #define OUTPUT_POLL_MS 1000
 #define UNKILLABLE_MS 5000 /* a process that survives SIGKILL this long is reported */
 
@@ -86,7 +86,6 @@ void process_begin(struct process *process, pid_t pid)
     table_set_pid(process, pid);
     live_count++;
     process_enter(process, PROCESS_STARTING);
-    process->started_ms = clock_boot_ms();
 }
 
 void process_fail(struct process *process, enum warden_step step, int error)
@@ -142,9 +141,7 @@ static bool has_emptied(struct process *process)
     if (!process->cgroup_emptied && !remove_cgroup_if_empty(process)) return false;
     process->cgroup_emptied = true;
     process_close_one(&process->events);
-    if (!escaped_may_remain(process)) return true;
-    loop_wake_at(clock_boot_ms() + EMPTY_POLL_MS);
-    return false;
+    return !escaped_may_remain(process);
 }
 
 static void watch(struct process *process)
@@ -223,7 +220,8 @@ void process_on_tick(uint64_t now_ms)
         if (process->state == PROCESS_ENDED && process->output[0] >= 0) {
             close_drained(process);
         } else if (process->state == PROCESS_EXITED && process->events < 0) {
-            loop_wake_at(now_ms + EMPTY_POLL_MS);
+            /* Escaped processes need no polling, because reaping an orphan causes a tick. */
+            if (!process->cgroup_emptied) loop_wake_at(now_ms + EMPTY_POLL_MS);
             process_on_events(process);
         }
     }

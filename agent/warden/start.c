@@ -190,6 +190,7 @@ void start_child(const struct warden_start *start, const struct request_strings 
     enum warden_step step;
     struct pipes pipes;
     pid_t pid = -1;
+    process->started_ms = clock_boot_ms(); /* before the clone, so that no descendant is older */
     process->ends_with_lease = start->ends_with_lease != WARDEN_FENCE_NEVER;
     process->suspendable = start->ends_with_lease == WARDEN_FENCE_UNLESS_SUSPENDED;
     if (start->notify &&

@@ -106,7 +106,8 @@ void draft_set_rlimit(struct draft *child, const char *name, double soft, double
     }
     const char *text = rlimit_text(import, soft);
     if (soft != hard) text = text_format(import, "%s:%s", text, rlimit_text(import, hard));
-    draft_set_text(child, text_format(import, "process.rlimits.%s", name), text, why);
+    if (strcmp(name, "locks") == 0) draft_lose(child, LOSS_NOTE, name, "Linux ignores this limit");
+    else draft_set_text(child, text_format(import, "process.rlimits.%s", name), text, why);
 }
 
 void draft_set_exit_codes(struct draft *child, const cJSON *codes, const char *key)

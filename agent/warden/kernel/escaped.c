@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -16,6 +17,7 @@
 #define SWEEP_PASSES 3   /* a pass can miss a process that is forked meanwhile */
 #define CLEAR_PASSES 100 /* limited, because any user can keep starting processes with our tag */
 #define CLEAR_POLL_MS 1000
+#define START_FIELD 20 /* of /proc/PID/stat, counted from the name; in ticks of 10 ms */
 
 /* From the lowest bit, a tag has the slot, the enum warden_fence, and the node's id. Slot 0 is for
  * the warden, the agent and their helpers. */
@@ -74,23 +76,34 @@ static void add(pid_t pid)
     if (found_count < PROCESSES_MAX) found[found_count++] = pid;
 }
 
+/* A process that is older than a child cannot descend from it. */
+static bool predates(pid_t pid, const struct process *process)
+{
+    char path[32], line[1024], ticks[24];
+    snprintf(path, sizeof path, "/proc/%d/stat", pid);
+    const char *at =
+        kernel_file_read(AT_FDCWD, path, line, sizeof line) ? strrchr(line, ')') : NULL;
+    return at != NULL && line_field(at, START_FIELD, ticks, sizeof ticks) &&
+           strtoull(ticks, NULL, 10) < process->started_ms / 10;
+}
+
 static void add_if_owned(const struct process *process, struct orphan orphan)
 {
     bool has_tag = orphan.slot == (int)process->identity.slot;
-    if (!has_tag && orphan.slot != UNTAGGED) return;
+    if (!has_tag && (orphan.slot != UNTAGGED || predates(orphan.pid, process))) return;
     enum cgroup_place place = cgroup_place_of(process, orphan.pid);
     if (has_tag ? place != CGROUP_OF_OTHER_CHILD : place == CGROUP_OWN || place == CGROUP_OUTSIDE)
         add(orphan.pid);
 }
 
-static void find_orphans(const struct process *process)
+bool escaped_may_remain(const struct process *process)
 {
     found_count = 0;
-    if (cgroup_is_weak() || own_children < 0) return;
+    if (cgroup_is_weak() || own_children < 0) return false;
     if (orphans.is_valid) {
         for (size_t i = 0; i < orphans.count; i++)
             add_if_owned(process, orphans.list[i]);
-        return;
+        return found_count > 0;
     }
     struct lines words = {.file = own_children};
     char word[16];
@@ -104,11 +117,6 @@ static void find_orphans(const struct process *process)
         add_if_owned(process, orphan);
     }
     orphans.is_valid = orphans.count < PROCESSES_MAX;
-}
-
-bool escaped_may_remain(const struct process *process)
-{
-    find_orphans(process);
     return found_count > 0;
 }
 
@@ -128,7 +136,7 @@ static bool add_children(int threads, const char *thread, void *data)
 void escaped_each(const struct process *process, void (*visit)(pid_t pid))
 {
     if (cgroup_is_weak()) return;
-    find_orphans(process);
+    escaped_may_remain(process); /* puts the orphans into `found` */
     if (process->state < PROCESS_EXITED) add(process->pid);
     for (size_t i = 0; i < found_count; i++) {
         char path[32];

@@ -2,8 +2,8 @@
  *
  * The warden is a subreaper. So once a main process is reaped, each of its remaining descendants is
  * an orphan that the warden has adopted, or descends from one. The orphan's tag (process_tag.h)
- * names the child. An escaped orphan that has lost its tag counts for every child that is ending.
- * Where containment is weak, nothing is found. */
+ * names the child. An escaped orphan that has lost its tag counts for every older child that is
+ * ending. Where containment is weak, nothing is found. */
 #ifndef BROOD_WARDEN_KERNEL_ESCAPED_H
 #define BROOD_WARDEN_KERNEL_ESCAPED_H
 

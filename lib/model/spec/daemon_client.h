@@ -1,5 +1,5 @@
-/* daemon_client.h — recognizes commands that ask a daemon to start a container. The container is
- * then no descendant of the child, and brood cannot end it. Pure. */
+/* daemon_client.h — recognizes commands whose processes a daemon takes over, so that brood may be
+ * unable to end them: the clients of container daemons, and su (through logind). Pure. */
 #ifndef BROOD_MODEL_SPEC_DAEMON_CLIENT_H
 #define BROOD_MODEL_SPEC_DAEMON_CLIENT_H
 

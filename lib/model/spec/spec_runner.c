@@ -174,6 +174,9 @@ static bool check_rlimits(const Brood__ChildSpec *spec, const struct json_path *
                 &at, entry->key, fault,
                 "unknown resource '%.64s': use a name from prlimit(1), such as core or memlock",
                 entry->key);
+        if (resource == RLIMIT_LOCKS)
+            return json_path_refuse_key(&at, entry->key, fault,
+                                        "Linux does not enforce this limit, and brood reserves it");
         if (!rlimit_parse(entry->value, &limit))
             return json_path_refuse_key(&at, entry->key, fault,
                                         "invalid limit '%.64s': must be LIMIT or SOFT:HARD, each a "

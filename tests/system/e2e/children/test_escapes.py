@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.timeout(120)]
 
 # The grandchild is an orphan in another cgroup and session, and ignores SIGTERM.
 ESCAPER = """
-import os, resource, signal, socket, sys
+import os, resource, signal, socket, sys, time
 cgroup, pids, *options = sys.argv[1:]
 if os.fork() == 0:
     with open(cgroup + "/cgroup.procs", "w") as file:
@@ -26,6 +26,7 @@ if os.fork() == 0:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if "untagged" in options:
         resource.setrlimit(10, (-1, -1))  # RLIMIT_LOCKS, which pam_limits may reset
+        time.sleep(0.01)  # the resolution of start times: the next child must be younger
     with open(pids, "a") as file:
         print(os.getpid(), file=file)
     server = socket.create_server(("", int(os.environ["BROOD_PORT_MAIN"])))
@@ -57,6 +58,7 @@ def escape(cluster):
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_child_has_ended_only_when_its_escaped_processes_have(cluster, escape):
     bystander = escape("bystander", ready={"type": "notify"})
+    older = escape("older", "untagged")
 
     pid = escape("stopped", ready={"type": "tcp", "port": "main"}, shutdown_ms=3000)
     done = cluster.run("stop", "stopped")
@@ -73,6 +75,7 @@ def test_a_child_has_ended_only_when_its_escaped_processes_have(cluster, escape)
         cluster.wait_state(name, "failed")
         expect(not process_alive(pid), f"the {name} process has survived a crash")
     expect(process_alive(bystander), "another child's process was killed")
+    expect(process_alive(older), "an untagged process was killed with a younger child")
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
@@ -112,8 +115,11 @@ def test_a_container_that_a_daemon_would_own_causes_a_warning(cluster):
         (["env", "CONTAINER_HOST=unix:///x", "podman", "run", "app"], True),
         (["podman", "run", "app", "sh", "-c", "npm start"], False),
         (["docker", "system", "prune"], False),
+        (["sh", "-c", "cd /srv/docker && exec npm start"], False),
     ):
         expect_equal(warns("run", "box", "--dry-run", "--", *command), expected, command)
+    done = cluster.run("run", "box", "--dry-run", "--", "su", "app", "-c", "serve")
+    expect("set 'user' instead" in done.stderr, done)
     expect(warns("run", "box", "--no-wait", "--", "/none/docker", "run", "app"), "run is silent")
     manifest = pathlib.Path(cluster.directory, "other.yaml")
     manifest.write_text("{name: other, command: [/none/docker, run, app]}")

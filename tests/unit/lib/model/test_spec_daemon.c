@@ -19,6 +19,7 @@ static const struct refusal refusals[] = {
      "capability"},
     {"'process':{'supplementary_groups':['']}", "/process/supplementary_groups/0", "group"},
     {"'process':{'rlimits':{'cores':'1'}}", "/process/rlimits/cores", "resource"},
+    {"'process':{'rlimits':{'locks':'1'}}", "/process/rlimits/locks", "reserves"},
     {"'process':{'rlimits':{'core':'2:1'}}", "/process/rlimits/core", "SOFT"},
     {"'sandbox':{'read_only':['usr']}", "/sandbox/read_only/0", "absolute"},
     {"'hooks':{'stop':[{}]}", "/hooks/stop/0/command", "is required"},
