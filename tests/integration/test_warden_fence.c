@@ -420,7 +420,7 @@ static void leave_unkillable(const struct rig *rig, const char *entry)
 
 START_TEST(only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog)
 {
-    static const char *const entries[] = {"held.1.1", WARDEN_FENCED_PREFIX "web.1.1", "fenced"};
+    static const char *const entries[] = {"held.1.1", WARDEN_FENCED_PREFIX "web.1.1"};
     struct rig *rig = rig_open();
     if (rig->hello.weak) {
         rig_free(rig);
@@ -600,6 +600,6 @@ TCase *test_warden_watchdog(void)
     tcase_add_test(watchdog, an_unkillable_process_is_reported_and_starves_the_watchdog);
     tcase_add_test(watchdog, a_leave_disarms_a_starved_watchdog_if_the_process_ends_after_all);
     tcase_add_loop_test(watchdog, only_a_fenced_leftover_of_a_former_warden_starves_the_watchdog, 0,
-                        3);
+                        2);
     return watchdog;
 }

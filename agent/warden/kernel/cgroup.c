@@ -57,13 +57,7 @@ bool cgroup_is_populated(int watch)
 
 /* ---- the cgroups that end with the lease ---- */
 
-/* They have no common parent, which would compete for the CPU as one child. A warden of protocol 3
- * had one, named "fenced", and may have left it behind. */
-static bool is_fenced(const char *name)
-{
-    return strncmp(name, WARDEN_FENCED_PREFIX, strlen(WARDEN_FENCED_PREFIX)) == 0 ||
-           strcmp(name, "fenced") == 0;
-}
+/* They have no common parent, which would compete for the CPU as one child. */
 
 /* The guardian has no process table, so the sticky bit marks the cgroup of a suspendable process.
  */
@@ -77,8 +71,9 @@ struct search {
 static bool matches(const struct search *search, int at, const char *name)
 {
     struct stat status;
-    return is_fenced(name) && !(search->suspended && fstatat(at, name, &status, 0) == 0 &&
-                                (status.st_mode & S_ISVTX) != 0);
+    return strncmp(name, WARDEN_FENCED_PREFIX, strlen(WARDEN_FENCED_PREFIX)) == 0 &&
+           !(search->suspended && fstatat(at, name, &status, 0) == 0 &&
+             (status.st_mode & S_ISVTX) != 0);
 }
 
 static bool find_populated(int at, const char *name, void *data)
