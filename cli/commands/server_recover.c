@@ -131,6 +131,8 @@ static int run_server_recover(const struct invocation *call)
         (options.raft != NULL && !config_check_advertised("raft", &options.raft, &error))) {
         return command_fail(EXIT_USAGE, "%s", error->message);
     }
+    if (options.yes && !raft_directory_check_owner(options.data_dir, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
     int lock = raft_directory_lock(options.data_dir, &error);
     if (lock < 0) return command_fail(EXIT_FAILED, "stop the server first: %s", error->message);
     int exit_code = inspect_and_recover();

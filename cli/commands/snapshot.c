@@ -58,6 +58,15 @@ static void print_description(const Brood__SnapshotDescription *description)
     printf("sha256       %s\n", description->sha256);
 }
 
+/* A pipe or a device cannot be mapped, and saving would replace it. The file need not exist. */
+static bool check_regular(const char *path, GError **error)
+{
+    bool is_special =
+        g_file_test(path, G_FILE_TEST_EXISTS) && !g_file_test(path, G_FILE_TEST_IS_REGULAR);
+    if (!is_special && strcmp(path, "-") != 0) return true;
+    return error_set(error, ERROR_INVALID, "'%s' is not a regular file", path);
+}
+
 /* Returns `contents->description`, for message_free. NULL: not a snapshot, or a damaged one. */
 static Brood__SnapshotDescription *describe(GMappedFile *file,
                                             struct snapshot_file_contents *contents, GError **error)
@@ -89,6 +98,8 @@ static bool accept_missing_blob(GError **error)
 static int run_snapshot_inspect(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
+    if (!check_regular(call->arguments[0], &error))
+        return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     struct snapshot_file_contents contents;
@@ -119,33 +130,25 @@ const struct command snapshot_inspect_command = {
 
 struct saving {
     struct new_file *file;
-    GError *error; /* the first one */
+    struct summed_file *blob; /* if set, it receives the bytes instead */
+    GError *error;            /* the first one */
 };
 
 static void on_bytes(const char *bytes, size_t size, void *data)
 {
     struct saving *saving = data;
-    if (saving->error == NULL) new_file_write(saving->file, bytes, size, &saving->error);
-}
-
-struct blob_download {
-    struct summed_file *file;
-    GError *error; /* the first one */
-};
-
-static void on_blob_bytes(const char *bytes, size_t size, void *data)
-{
-    struct blob_download *download = data;
-    if (download->error == NULL) summed_file_append(download->file, bytes, size, &download->error);
+    if (saving->error != NULL) return;
+    if (saving->blob != NULL) summed_file_append(saving->blob, bytes, size, &saving->error);
+    else new_file_write(saving->file, bytes, size, &saving->error);
 }
 
 static bool download_blob(const char *sum, struct summed_file *to, void *api, GError **error)
 {
     g_autofree char *path = api_path("/v1/blobs/", sum, "/content");
     struct api_request request = {.method = "GET", .path = path};
-    struct blob_download download = {.file = to};
+    struct saving download = {.blob = to};
     g_auto(api_response) response = {0};
-    api_stream(api, &request, on_blob_bytes, &download, &response);
+    api_stream(api, &request, on_bytes, &download, &response);
     if (download.error == NULL)
         return response.exit_code == EXIT_DONE ||
                error_set(error, ERROR_FAILED, "%s", response.error);
@@ -199,6 +202,9 @@ static int run_snapshot_save(const struct invocation *call)
 {
     const char *path = call->arguments[0];
     g_autoptr(GError) error = NULL;
+    if (!check_regular(path, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
+    if (g_file_test(path, G_FILE_TEST_IS_SYMLINK)) /* such as a redirected /dev/stdout */
+        return command_fail(EXIT_USAGE, "'%s' is a symbolic link, not a regular file", path);
     struct saving saving = {.file = new_file_open(path, &error)};
     g_auto(api_response) response = {0};
     int exit_code = EXIT_DONE;
@@ -293,6 +299,7 @@ static bool make_server(const struct snapshot_file_contents *contents, const cha
 static bool restore_locked(const struct snapshot_file_contents *contents, const char *blobs,
                            GError **error)
 {
+    if (!raft_directory_check_owner(options.data_dir, error)) return false;
     int lock = raft_directory_lock(options.data_dir, error);
     if (lock < 0) return false;
     bool done = is_empty(options.data_dir, error);
@@ -366,7 +373,8 @@ static bool check_options(GError **error)
 static int run_snapshot_restore(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
-    if (!check_options(&error)) return command_fail(EXIT_USAGE, "%s", error->message);
+    if (!check_options(&error) || !check_regular(call->arguments[0], &error))
+        return command_fail(EXIT_USAGE, "%s", error->message);
     g_autoptr(GMappedFile) file = g_mapped_file_new(call->arguments[0], FALSE, &error);
     if (file == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     g_autofree char *blobs = g_strconcat(call->arguments[0], BACKUP_BLOBS_SUFFIX, NULL);

@@ -16,6 +16,16 @@
 #define MARK_GROUP "server"
 #define TRIAL_BYTES (64 * 1024)
 
+bool raft_directory_check_owner(const char *data_dir, GError **error)
+{
+    struct stat status;
+    if (geteuid() != 0 || stat(data_dir, &status) != 0 || status.st_uid == 0) return true;
+    return error_set(error, ERROR_FAILED,
+                     "the owner of '%s' could not read the files that root creates; run this "
+                     "command as that user: sudo -u '#%u' brood ...",
+                     data_dir, status.st_uid);
+}
+
 static int lock_directory(const char *data_dir, GError **error)
 {
     if (g_mkdir_with_parents(data_dir, 0700) != 0) {

@@ -13,6 +13,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Fails if the caller is root and the directory belongs to another user, such as the server's. */
+bool raft_directory_check_owner(const char *data_dir, GError **error);
 /* Creates the directory when it is missing, locks it, and finishes an installation that a crash has
  * interrupted. Returns the lock's descriptor (close-on-exec; closing it unlocks), or -1 if another
  * server uses the directory or it is not writable. */

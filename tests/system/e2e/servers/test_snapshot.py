@@ -111,6 +111,33 @@ def test_a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
         )
 
 
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_save_replaces_only_a_regular_file(cluster):
+    pipe, link = path_of(cluster, "pipe"), path_of(cluster, "link")
+    os.mkfifo(pipe)
+    save(cluster, "kept")
+    os.symlink("kept", link)
+    for arguments in (("save", "-"), ("save", pipe), ("save", link), ("inspect", pipe)):
+        done = cluster.run("snapshot", *arguments)
+        expect(done.returncode == 2 and "not a regular file" in done.stderr, f"{done}")
+
+
+@pytest.mark.root
+@pytest.mark.cluster(servers=1, agents=1)
+def test_root_does_not_restore_into_the_directory_of_another_user(cluster):
+    save(cluster, "kept")
+    home = path_of(cluster, "home")
+    os.mkdir(home)
+    os.chown(home, 1, 1)
+    identity = ("--id=2", "--http=127.0.0.1:4700", "--raft=127.0.0.1:4701")
+    restoring = ("snapshot", "restore", path_of(cluster, "kept"), *identity)
+    for arguments in (restoring, ("server", "recover", "--yes")):
+        command = [cluster.brood, *arguments, "--data-dir", home]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        expect(done.returncode == 1 and "sudo -u '#1'" in done.stderr, f"{done}")
+        expect_equal(os.listdir(home), [], "what it has created")
+
+
 @pytest.mark.cluster(servers=1, agents=1, restart=False)
 def test_a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
     save(cluster, "kept")
@@ -124,7 +151,7 @@ def test_a_save_that_fails_leaves_the_older_file_and_nothing_else(cluster):
     )
     folder = cluster.run("snapshot", "save", cluster.witness_dir)
     expect_equal(
-        (folder.returncode, folder.stdout), (1, ""), f"save in the place of a folder: {folder}"
+        (folder.returncode, folder.stdout), (2, ""), f"save in the place of a folder: {folder}"
     )
     os.kill(cluster.pid("server-1"), signal.SIGSTOP)
     command = subprocess.Popen(
