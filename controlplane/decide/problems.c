@@ -352,9 +352,8 @@ static void add_child(struct problem_search *search, const struct child_record *
             g_strdup_printf("%s: crashed %u times in a row", state, child->rare->streak);
     else problem->detail = state_and_reason(state, child->reason);
     if (child_awaits_data(child))
-        problem->advice =
-            g_strdup("fix the cause of the failed start; use --rebind only if the child's data is "
-                     "lost or you have copied the data to another node");
+        problem->advice = g_strdup("bring its node or disk back; use --rebind only if the data is "
+                                   "lost, or you have copied or restored it");
     else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
              child->state == CHILD(STARTING))
         problem->advice = g_strdup_printf("brood logs %s; brood show %s", child->name, child->name);

@@ -82,8 +82,9 @@ static bool is_owner(const Brood__DataLocation *data)
     return data != NULL && data->n_paths > 0 && !data->guest;
 }
 
-/* How reliably a claim shows where the current data is. Only those of the highest rank count. */
-enum rank { RANK_NONE, RANK_GUEST, RANK_REMOVED_OWNER, RANK_OWNER };
+/* How reliably a claim shows where the current data is. Only those of the highest rank count.
+ * The predecessor of a replica is a removed owner with the same number, as after a renaming. */
+enum rank { RANK_NONE, RANK_GUEST, RANK_REMOVED_OWNER, RANK_PREDECESSOR, RANK_OWNER };
 
 /* A claim without an existing owner only guides a first placement. For a daemon, it also yields to
  * the spec's own placement, because nothing else could ever withdraw it. */
@@ -98,6 +99,8 @@ static enum rank rank_of(const struct claim *claim, const struct node_record *no
     if (!spec_is_job(child->spec) &&
         (node == NULL || child->spec->follows != NULL || node_unmet_constraint(node, spec) != NULL))
         return RANK_NONE;
+    const char *number = child->spec->service != NULL ? strrchr(child->name, '-') : NULL;
+    if (number != NULL && g_str_has_suffix(claim->name, number)) return RANK_PREDECESSOR;
     return is_owner(claim->data) ? RANK_REMOVED_OWNER : RANK_GUEST;
 }
 
@@ -131,6 +134,8 @@ static void survey_path(struct claims_survey *survey, const struct state *state,
         if (rank == best && (survey->homes == NULL || g_hash_table_contains(survey->homes, node)))
             g_hash_table_add(homes, (void *)node);
     }
+    if (is_free && best == RANK_PREDECESSOR)
+        is_free = g_hash_table_contains(survey->taken, state_node(state, example->data->node));
     if (is_free || example == NULL) return;
     g_clear_pointer(&survey->homes, g_hash_table_unref);
     survey->homes = g_steal_pointer(&homes);

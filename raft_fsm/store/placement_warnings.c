@@ -1,4 +1,5 @@
 #include "raft_fsm/store/placement_warnings.h"
+#include "lib/base/message.h"
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
@@ -6,7 +7,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/records.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/workload.h"
 #include <string.h>
 
 void node_survey_clear(struct node_survey *survey)
@@ -96,8 +97,7 @@ static bool is_planned(const struct node_survey *survey, const char *target)
 static void check_sharing(const struct state *state, const Brood__ChildSpec *spec,
                           GPtrArray *warnings)
 {
-    if (!spec_has_state_directory(spec) || spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
-        state_child(state, spec->name) != NULL || state_service(state, spec->name) != NULL)
+    if (!spec_has_state_directory(spec) || spec->restart == BROOD__RESTART_POLICY__TEMPORARY)
         return;
     g_autoptr(child_scope) child = child_record_new(spec->name, spec_new(spec));
     struct claims_survey claims = claims_survey(state, child, NULL);
@@ -107,6 +107,25 @@ static void check_sharing(const struct state *state, const Brood__ChildSpec *spe
             g_strdup_printf("it will share the state directory '%s' with another child on '%s'",
                             claims.path, claims.node));
     claims_survey_clear(&claims);
+}
+
+/* A mistyped path would start a database without its data. */
+static void check_dropped_paths(const struct spec *current, const Brood__ChildSpec *spec,
+                                GPtrArray *warnings)
+{
+    if (!current->bound || !current->has_state) return;
+    message_autofree Brood__ChildSpec *old = spec_unpack(current);
+    EACH_REPEATED (const Brood__Directory, before, old, directories) {
+        bool is_dropped = before->type == BROOD__DIRECTORY__TYPE__STATE;
+        EACH_REPEATED (const Brood__Directory, after, spec, directories)
+            if (after->type == before->type && strcmp(after->path, before->path) == 0)
+                is_dropped = false;
+        if (is_dropped)
+            add_once(warnings,
+                     g_strdup_printf(
+                         "it no longer has the state directory '%s', whose data is not moved",
+                         before->path));
+    }
 }
 
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
@@ -122,7 +141,14 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
                                         size_text(survey->most_memory_bytes).text));
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
-    check_sharing(survey->state, spec, found);
+    struct workload current;
+    EACH_REPEATED (const char, name, spec, stop_before)
+        if (state_child(survey->state, name) == NULL &&
+            !state_workload(survey->state, name, &current) && !is_planned(survey, name))
+            add_once(found, g_strdup_printf("'%s' in stop_before does not exist", name));
+    if (state_workload(survey->state, spec->name, &current))
+        check_dropped_paths(current.newest.spec, spec, found);
+    else check_sharing(survey->state, spec, found);
     const char *uncontained = daemon_client_warning(spec);
     if (uncontained != NULL) g_ptr_array_add(found, g_strdup(uncontained));
     *count = found->len;

@@ -20,8 +20,8 @@ void node_survey_clear(struct node_survey *survey);
  * g_strfreev. */
 char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSpec *spec);
 /* The same, and about a limit above every node's memory, a target that does not exist, a shared
- * state directory, and a container that no node can end. Sets the repeated field of a message,
- * which must be empty. */
+ * or dropped state directory, and a container that no node can end. Sets the repeated field of a
+ * message, which must be empty. */
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, char ***warnings,
                         size_t *count);
 

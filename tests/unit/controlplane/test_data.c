@@ -708,6 +708,35 @@ START_TEST(a_new_name_finds_the_state_directory_of_a_removed_child)
 }
 END_TEST
 
+START_TEST(the_replicas_of_a_renamed_service_keep_their_data)
+{
+    const char *old[] = {"db-0", "db-1", "db-2"}, *nodes[] = {"n3", "n4", "n2"};
+    add_node("n1", "a"), add_node("n2", "b"), add_node("n3", "c"), add_node("n4", "d");
+    must(manifest("db", "'count':3,", STATE_DIRECTORY));
+    for (int i = 0; i < 3; i++)
+        must(assign(state, old[i], nodes[i]));
+    must(manifest("db", "'count':0,", STATE_DIRECTORY));
+    for (int i = 0; i < 3; i++)
+        must(report(state, old[i], CHILD(STOPPED), true));
+    must(manifest("store", "'count':3,", STATE_DIRECTORY));
+    ck_assert_str_eq(where("store-0"), nodes[0]);
+    ck_assert_str_eq(where("store-1"), nodes[1]);
+    ck_assert_str_eq(where("store-2"), nodes[2]);
+}
+END_TEST
+
+START_TEST(a_changed_path_and_an_unknown_dependency_cause_a_warning)
+{
+    const char *fields[] = {PATH("db") ",'stop_before':['dns']",
+                            PATH("db") ",'stop_before':['dsn']", PATH("bd")};
+    must(put_child("dns", "/bin/dns"));
+    must(manifest("db", "", PATH("db")));
+    struct apply_result result = apply(state, manifest("db", "", fields[_i]));
+    ck_assert_uint_eq(((Brood__PlanStep *)result.plan->pdata[0])->n_warnings, _i > 0);
+    apply_result_clear(&result);
+}
+END_TEST
+
 #define FOLLOWER                                                                                   \
     "{'name':'db','command':['/bin/db'],'placement':{'same_node_as':'web'}," STATE_DIRECTORY "}"
 #define TARGET "{'name':'web','command':['/bin/web']}"
@@ -766,6 +795,8 @@ TCase *data_tests(void)
     tcase_add_loop_test(tests, replicas_share_a_node_only_with_different_paths, 0, 2);
     tcase_add_loop_test(tests, a_child_with_the_same_state_directory_runs_where_the_data_is, 0,
                         G_N_ELEMENTS(neighbours));
+    tcase_add_test(tests, the_replicas_of_a_renamed_service_keep_their_data);
+    tcase_add_loop_test(tests, a_changed_path_and_an_unknown_dependency_cause_a_warning, 0, 3);
     tcase_add_test(tests, a_guest_does_not_use_the_copy_that_its_owner_has_left);
     tcase_add_loop_test(tests, a_rebind_gives_a_child_separate_data_at_the_same_path, 0, 2);
     tcase_add_loop_test(tests, a_new_name_finds_the_state_directory_of_a_removed_child, 0, 2);
