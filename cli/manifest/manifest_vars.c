@@ -120,13 +120,6 @@ static const ProtobufCMessageDescriptor *scope_of(const cJSON *value,
     return field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE ? field->descriptor : outer;
 }
 
-/* The name after the "${" at `open`, for g_free; "" if the brace is never closed. */
-static char *name_at(const char *open)
-{
-    const char *close = strchr(open, '}');
-    return g_strndup(open + 2, close == NULL ? 0 : (gsize)(close - open - 2));
-}
-
 /* ---------------------------------------------------------------- filling in */
 
 struct filling {
@@ -157,12 +150,12 @@ static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
     for (const char *open; (open = strstr(rest, "${")) != NULL;) {
         bool escaped = open > rest && open[-1] == '$';
         g_string_append_len(filled, rest, open - rest - escaped);
-        g_autofree char *name = escaped ? NULL : name_at(open);
         rest = open + 2;
         if (escaped || (in_spec && expansion_reference_size(open) > 0)) {
             g_string_append(filled, "${");
             continue;
         }
+        g_autofree char *name = g_strndup(rest, strchr(rest, '}') != NULL ? strcspn(rest, "}") : 0);
         const char *value = json_string(filling->vars, name);
         if (value == NULL) return refuse_unfilled(filling, name, at);
         filling->added_bytes += strlen(value);

@@ -210,7 +210,7 @@ static void job_run(void *data)
 
 static void on_job_done(void *data, bool abandoned);
 
-static void job_start(struct backups *backups, struct snapshot_file *copy)
+static void job_start(struct backups *backups, bool stores)
 {
     const struct state *state = shared_state_peek(backups->plane->state);
     struct job *job = g_new0(struct job, 1);
@@ -220,9 +220,11 @@ static void job_start(struct backups *backups, struct snapshot_file *copy)
     job->owner = g_strdup_printf("%s-era%" G_GUINT64_FORMAT, state_settings(state).cluster_id,
                                  state_era(state).number);
     job->server_blobs = g_build_filename(backups->options.data_dir, "blobs", NULL);
-    job->copy = copy;
-    job->stores = copy != NULL;
+    job->stores = stores;
     job->at_ms = clock_wall_ms();
+    struct snapshot_origin origin = {
+        .version = job->options.version, .server_id = backups->server_id, .at_ms = job->at_ms};
+    if (stores) job->copy = snapshot_file_new(snapshot_take(state), &origin);
     backups->job = job;
     backups->progress_ms = uv_now(backups->timer.loop);
     job_pool_submit(backups->pool, job_run, on_job_done, job);
@@ -289,14 +291,6 @@ static void publish_if_slow(struct backups *backups)
     publish(backups, error);
 }
 
-static struct snapshot_file *new_snapshot(const struct backups *backups)
-{
-    struct snapshot_origin origin = {.version = backups->options.version,
-                                     .server_id = backups->server_id,
-                                     .at_ms = clock_wall_ms()};
-    return snapshot_file_new(snapshot_take(shared_state_peek(backups->plane->state)), &origin);
-}
-
 static void on_tick(uv_timer_t *timer)
 {
     struct backups *backups = timer->data;
@@ -315,15 +309,11 @@ static void on_tick(uv_timer_t *timer)
     }
     uint64_t retry_ms = MIN(RETRY_MS, backups->options.every_ms);
     if (backups->failed_ms != 0 && !is_over(backups->failed_ms, retry_ms)) return;
-    if (!backups->listed) {
-        job_start(backups, NULL);
-    } else if (backups->published.error[0] != '\0' ||
-               is_over(backups->found.newest_ms, backups->options.every_ms)) {
-        job_start(backups, new_snapshot(backups));
-    } else if (backups->found.foreign > 0 &&
-               uv_now(timer->loop) - backups->progress_ms >= RETRY_MS) {
-        job_start(backups, NULL); /* so that the warning ends soon after they are removed */
-    }
+    bool is_due = backups->published.error[0] != '\0' ||
+                  is_over(backups->found.newest_ms, backups->options.every_ms);
+    if (!backups->listed || is_due) job_start(backups, backups->listed);
+    else if (backups->found.foreign > 0 && uv_now(timer->loop) - backups->progress_ms >= RETRY_MS)
+        job_start(backups, false); /* so that the warning ends soon after they are removed */
 }
 
 static void on_job_done(void *data, bool abandoned)

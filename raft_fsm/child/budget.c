@@ -1,11 +1,12 @@
 #include "raft_fsm/child/budget.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/runs.h"
 
 /* The replicas of one service, or the members of one group. */
 struct peers {
     size_t serving, missed, stranded;
     char awaited[LIMIT_NAME_SIZE + 1]; /* a missing peer, or else a stranded one */
-    size_t excused;                    /* bound peers that are down, but not in `missed` */
+    size_t excused;                    /* peers that only a bound child misses */
     char first_excused[LIMIT_NAME_SIZE + 1];
 };
 
@@ -39,8 +40,8 @@ static enum absence absence_of(const struct budget *budget, const struct child_r
     if (child_is_missed(peer))
         return budget->judge != NULL ? budget->judge(peer, budget->data) : ABSENCE_COUNTS;
     /* A quorum also misses a member that was stopped on purpose. */
-    return is_service && child_is_member(peer) && !peer->removing ? ABSENCE_EXCUSED
-                                                                  : ABSENCE_IGNORED;
+    return is_service && !spec_is_job(peer->spec) && !peer->removing ? ABSENCE_EXCUSED
+                                                                     : ABSENCE_IGNORED;
 }
 
 static struct peers *peers_of(struct budget *budget, const char *name, bool is_service)
@@ -54,8 +55,10 @@ static struct peers *peers_of(struct budget *budget, const char *name, bool is_s
         if (peer->is_worker) continue; /* no worker can stand in for another */
         peers->serving += child_serves(peer);
         enum absence absence = absence_of(budget, peer, is_service);
+        /* A missing member may already have a new spec that is not bound. */
+        bool may_be_member = is_service || peer->spec->bound;
         if (absence == ABSENCE_COUNTS || absence == ABSENCE_UNPLACED) add_missed(peers, peer->name);
-        else if (absence != ABSENCE_IGNORED && peer->spec->bound && peers->excused++ == 0)
+        else if (absence != ABSENCE_IGNORED && may_be_member && peers->excused++ == 0)
             g_strlcpy(peers->first_excused, peer->name, sizeof peers->first_excused);
         peers->stranded += absence == ABSENCE_UNPLACED;
         if (absence == ABSENCE_STRANDED && peers->stranded++ == 0 && peers->missed == 0)
@@ -76,8 +79,7 @@ static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool 
 static const char *ask(struct budget *budget, const struct child_record *child,
                        uint32_t max_unavailable, bool takes)
 {
-    if (max_unavailable == 0 || !child_serves(child)) return NULL;
-    if (child->is_worker) return NULL;
+    if (max_unavailable == 0 || !child_serves(child) || child->is_worker) return NULL;
     g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
     if (child->spec->service != NULL)
         g_ptr_array_add(sets, peers_of(budget, child->spec->service, true));
@@ -88,7 +90,7 @@ static const char *ask(struct budget *budget, const struct child_record *child,
     for (guint i = 0; i < (surplus ? 1 : sets->len); i++) {
         const struct peers *peers = sets->pdata[i];
         if (!can_spare(peers, max_unavailable, surplus)) return peers->awaited;
-        if (child->spec->bound && peers->missed + peers->excused >= max_unavailable)
+        if (child_assigned_spec(child)->bound && peers->missed + peers->excused >= max_unavailable)
             return peers->excused > 0 ? peers->first_excused : peers->awaited;
     }
     for (guint i = 0; takes && i < sets->len; i++) {

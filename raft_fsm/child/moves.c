@@ -145,13 +145,7 @@ void child_request_move(struct state *state, const struct child_record *old,
     budget_close(&budget);
 }
 
-/* A cache of drain_order_new for one pass over the children of several nodes. */
-static GHashTable *orders_new(void)
-{
-    return g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_hash_table_unref);
-}
-
-/* NULL if the node is not draining. */
+/* drain_order_new, cached in `orders`. NULL if the node is not draining. */
 static GHashTable *orders_get(GHashTable *orders, const struct state *state,
                               const struct node_record *node)
 {
@@ -164,11 +158,11 @@ void moves_advance(struct state *state)
 {
     if (!waiting_moves_are_touched(state->waiting_moves)) return;
     g_autoptr(GPtrArray) children = waiting_moves_take_touched(state->waiting_moves);
-    g_autoptr(GHashTable) orders = orders_new();
+    g_autoptr(GHashTable) orders =
+        g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_hash_table_unref);
     struct budget budget;
     budget_open(&budget, state, NULL, NULL);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         const struct node_record *node = state_node(state, child->node);
         /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
@@ -352,8 +346,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
     /* The drain also applies to the stops and hand-offs that have begun. */
     int64_t deadline_ms = command->has_deadline_ms ? drain_left_ms(state, next) : -1;
     g_autoptr(GPtrArray) children = state_assigned(state, command->name, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         if (is_undecided(child)) continue;
         if (child->want_down ? deadline_ms < 0 : replica_leaves_with_node(child)) continue;
         if (!child->want_down && follower_is_with_target(state, child)) continue; /* for now */
@@ -371,8 +364,7 @@ void node_undrain(struct state *state, struct node_record *next)
     next->drain_until_ms = 0;
     state_store_node(state, next, "state");
     g_autoptr(GPtrArray) children = state_assigned(state, next->name, 0);
-    for (guint i = 0; i < children->len; i++) {
-        const struct child_record *child = g_ptr_array_index(children, i);
+    EACH_POINTER (const struct child_record, child, children) {
         if (!child->rare->move_waits) continue;
         struct child_record *staying = child_copy(child);
         /* A move that was requested for the child itself still stands. */

@@ -1,4 +1,5 @@
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
@@ -78,7 +79,7 @@ void room_touch(struct state *state)
 /* Could another child now fit where it did not? */
 static bool may_make_room(const struct child_record *old, const struct child_record *next)
 {
-    if (memory_reservation_shrinks(old, next)) return true;
+    if (memory_reservation_shrinks(old, next) || claims_have_changed(old, next)) return true;
     if (old == NULL || old->node == NULL) return false;
     return next == NULL || next->node == NULL || !spec_equal(old->spec, next->spec) ||
            old->rare->n_joined > next->rare->n_joined;

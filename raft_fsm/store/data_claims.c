@@ -30,6 +30,14 @@ GTree *claims_new(void)
     return g_tree_new_full(compare_claims, NULL, g_free, NULL);
 }
 
+const Brood__DataLocation *claims_of(const struct child_record *child)
+{
+    const Brood__DataLocation *data = child->rare->data;
+    if (data == NULL || child->spec->bound) return data;
+    bool may_use = child_assigned_spec(child)->has_state || child->want_down;
+    return may_use && g_strcmp0(child->node, data->node) == 0 ? data : NULL;
+}
+
 void claims_count(GTree *claims, const char *name, const struct child_record *child,
                   const Brood__DataLocation *data, bool one_more)
 {
@@ -91,21 +99,21 @@ enum rank { RANK_NONE, RANK_GUEST, RANK_REMOVED_OWNER, RANK_PREDECESSOR, RANK_OW
 static enum rank rank_of(const struct claim *claim, const struct node_record *node,
                          const struct child_record *child)
 {
+    if (claim->child != NULL && !claim->child->spec->bound) return RANK_NONE;
     if (claim->child != NULL && is_owner(claim->data)) return RANK_OWNER;
     if (child->rare->data != NULL || child->rare->pinned_node != NULL) return RANK_NONE;
     /* The directory of a backup job must not draw all replicas below it to one node. */
     if (child->spec->service != NULL && !is_owner(claim->data)) return RANK_NONE;
-    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    if (!spec_is_job(child->spec) &&
-        (node == NULL || child->spec->follows != NULL || node_unmet_constraint(node, spec) != NULL))
-        return RANK_NONE;
+    enum rank rank = is_owner(claim->data) ? RANK_REMOVED_OWNER : RANK_GUEST;
     const char *number = child->spec->service != NULL ? strrchr(child->name, '-') : NULL;
-    if (number != NULL && g_str_has_suffix(claim->name, number)) return RANK_PREDECESSOR;
-    return is_owner(claim->data) ? RANK_REMOVED_OWNER : RANK_GUEST;
+    if (number != NULL && g_str_has_suffix(claim->name, number)) rank = RANK_PREDECESSOR;
+    if (spec_is_job(child->spec)) return rank;
+    if (node == NULL || child->spec->follows != NULL) return RANK_NONE;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
+    return node_unmet_constraint(node, spec) == NULL ? rank : RANK_NONE;
 }
 
-/* Narrows the survey by one of the child's paths. `is_free`: it need not join the data of others.
- */
+/* Narrows the survey by one of the child's paths. `is_free`: it need not join others' data. */
 static void survey_path(struct claims_survey *survey, const struct state *state,
                         const struct child_record *child, const char *path, bool is_free)
 {
@@ -113,8 +121,7 @@ static void survey_path(struct claims_survey *survey, const struct state *state,
     g_autoptr(GHashTable) homes = g_hash_table_new(NULL, NULL);
     const struct claim *example = NULL;
     enum rank best = RANK_NONE;
-    for (guint i = 0; i < claims->len; i++) {
-        const struct claim *claim = claims->pdata[i];
+    EACH_POINTER (const struct claim, claim, claims) {
         if (strcmp(claim->name, child->name) == 0) continue;
         const struct node_record *node = state_node(state, claim->data->node);
         if (!data_is_on(claim->data, node)) node = NULL; /* removed or reinstalled */
@@ -125,7 +132,7 @@ static void survey_path(struct claims_survey *survey, const struct state *state,
             if (is_free && child->rare->pinned_node != NULL) return; /* none is on its node */
             continue;
         }
-        enum rank rank = rank_of(claim, node, child);
+        enum rank rank = child->spec->bound ? rank_of(claim, node, child) : RANK_NONE;
         if (rank > best) {
             best = rank;
             example = claim;
@@ -147,13 +154,14 @@ static void survey_path(struct claims_survey *survey, const struct state *state,
 struct claims_survey claims_survey(const struct state *state, const struct child_record *child,
                                    const Brood__DataLocation *own)
 {
-    if (!child->spec->bound || !child->spec->has_state) return (struct claims_survey){0};
+    if (!child->spec->has_state) return (struct claims_survey){0};
     struct claims_survey survey = {.taken = g_hash_table_new(NULL, NULL)};
     g_autoptr(GPtrArray) paths = state_paths(child);
-    bool is_rebind = own != NULL && own->rebind && child->rare->move_to != NULL;
+    bool is_free =
+        !child->spec->bound || (own != NULL && own->rebind && child->rare->move_to != NULL);
     for (guint i = 0; i < paths->len; i++) {
         bool owns = is_owner(own) && strings_contain(own->paths, own->n_paths, paths->pdata[i]);
-        survey_path(&survey, state, child, paths->pdata[i], owns || is_rebind);
+        survey_path(&survey, state, child, paths->pdata[i], owns || is_free);
     }
     return survey;
 }
@@ -167,7 +175,7 @@ void claims_survey_clear(struct claims_survey *survey)
 void claims_record(const struct state *state, struct child_record *next, bool is_rebind)
 {
     Brood__DataLocation *data = next->rare->data;
-    if (!next->spec->bound || !next->spec->has_state) return;
+    if (!next->spec->has_state || (!next->spec->bound && next->spec->service == NULL)) return;
     if (!is_owner(data)) {
         struct claims_survey survey = claims_survey(state, next, NULL);
         bool joins =
@@ -194,13 +202,11 @@ char *claims_describe_node(const struct state *state, const char *node)
     g_autoptr(GString) text = g_string_new(NULL);
     unsigned count = 0;
     find_claims(state, "", claims);
-    for (guint i = 0; i < claims->len; i++) {
-        const struct claim *claim = claims->pdata[i];
+    EACH_POINTER (const struct claim, claim, claims) {
         const Brood__DataLocation *data = claim->data;
         bool is_removed = claim->child == NULL;
-        if (strcmp(data->node, node) != 0 || (is_removed && (data->guest || data->provisional)) ||
-            ++count > DESCRIBED_MAX)
-            continue;
+        bool is_bound = is_removed ? !data->guest && !data->provisional : claim->child->spec->bound;
+        if (strcmp(data->node, node) != 0 || !is_bound || ++count > DESCRIBED_MAX) continue;
         g_string_append_printf(text, "%s%s%s", count > 1 ? "; " : "", claim->name,
                                is_removed ? " (removed)" : "");
         for (size_t j = 0; j < data->n_paths; j++)

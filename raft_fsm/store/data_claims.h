@@ -31,12 +31,15 @@ char *claims_describe_node(const struct state *state, const char *node);
 
 /* ---- For raft_fsm/ alone. */
 
-/* Records the paths and the role in the location of `next`, an edited copy that is bound to an
+/* Records the paths and the role in the location of `next`, an edited copy whose data is on an
  * existing node. `is_rebind`: an operator has chosen that node. */
 void claims_record(const struct state *state, struct child_record *next, bool is_rebind);
 /* Whether the change may let another child be placed. Either record may be NULL. */
 bool claims_have_changed(const struct child_record *old, const struct child_record *next);
 
+/* The location whose paths the child claims, or NULL. An unbound replica claims them only while it
+ * is on the node, and only against the other replicas. */
+const Brood__DataLocation *claims_of(const struct child_record *child);
 /* An empty index, for g_tree_unref. */
 GTree *claims_new(void);
 /* Adds or removes the claims of `data`, which may be NULL. `child` is NULL if the child of that

@@ -385,9 +385,16 @@ bool node_keeps_replica(const struct state *state, const char *service,
     if (exists && child_is_replica_of(replica, service) && child_binding(replica) != NULL)
         return true;
     if (node_is_gone(node)) return exists && child_is_held(state, replica);
-    EACH_CHILD (child, walk_assigned(state, node->name, 0))
-        if (!replica_leaves_with_node(child)) return true;
-    return false;
+    message_autofree Brood__ChildSpec *spec = exists ? spec_unpack(replica->spec) : NULL;
+    bool has_member = false, needs_member = false; /* if so, the agent stops the two in order */
+    EACH_CHILD (child, walk_assigned(state, node->name, 0)) {
+        if (child->rare->pinned_node == NULL) return true;
+        if (spec == NULL || replica_leaves_with_node(child)) continue;
+        has_member = true;
+        needs_member |=
+            strings_contain(spec->stop_before, spec->n_stop_before, child->spec->service);
+    }
+    return has_member && !needs_member;
 }
 
 bool per_node_wants(const struct state *state, const Brood__ChildSpec *spec,

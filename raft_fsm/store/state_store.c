@@ -60,7 +60,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         g_tree_insert(state->followers, (void *)child, NULL);
     else if (child->spec->follows != NULL) g_tree_remove(state->followers, child);
     memory_sums_count(state->memory, child, one_more);
-    claims_count(state->claims, child->name, child, child_binding(child), one_more);
+    claims_count(state->claims, child->name, child, claims_of(child), one_more);
     schedules_count(state, child, one_more);
     if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);

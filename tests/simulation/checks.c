@@ -324,6 +324,20 @@ static void check_memory(const struct state *state)
             world_fail("the memory limits on %s add up to more than it has", at.node->name);
 }
 
+/* All replicas of a simulated service declare the same path, except workers. */
+static void check_state_directories(const struct state *state)
+{
+    EACH_CHILD (child, walk_children(state, NULL)) {
+        if (!child->spec->has_state || child->spec->service == NULL || child->node == NULL ||
+            child->is_worker || child->epoch != state_revision(state))
+            continue;
+        coverage_count(COVERED_STATE_DIRECTORY);
+        EACH_CHILD (peer, walk_replicas(state, child->spec->service, NULL))
+            if (peer != child && g_strcmp0(peer->node, child->node) == 0)
+                world_fail("%s shares its state directory with %s", child->name, peer->name);
+    }
+}
+
 static void check_state(const struct state *state, const uint8_t *bytes, size_t size,
                         const struct apply_result *result)
 {
@@ -335,6 +349,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     rollout_checks_applied(state, command);
     scheduled_jobs_applied(state, command);
     if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_memory(state);
+    if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) check_state_directories(state);
     if (command->kind_case == BROOD__COMMAND__KIND_REGISTER_NODE && result->registered != NULL) {
         if (result->registered->n_kill > 0) coverage_count(COVERED_KILLED_AS_FOREIGN);
         /* An adopted process needs no state from the copy. */
@@ -542,13 +557,13 @@ struct settling {
     bool waits;
 };
 
-/* A fresh scheduler shows whether the leader has missed a change of memory or of a target. */
+/* A fresh scheduler shows whether the leader has missed a change of memory, target or claim. */
 static bool waits_for_memory_or_target(const struct state *state, const struct child_record *child)
 {
     const struct step *step = state_step(state, child->name);
     bool is_halted = step != NULL && step->change->deployment->head->halt == HALT(NODES_LOST);
-    if (!child->no_node_fits ||
-        (child->spec->memory_bytes == 0 && child->spec->follows == NULL && !is_halted))
+    if (!child->no_node_fits || (child->spec->memory_bytes == 0 && child->spec->follows == NULL &&
+                                 !child->spec->has_state && !is_halted))
         return false;
     char reason[256];
     struct scheduler *scheduler = scheduler_new(state);

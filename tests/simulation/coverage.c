@@ -46,6 +46,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_MOVED] = "moved to another node",
     [COVERED_BACK_AT_DATA] = "placed with its data again",
     [COVERED_REBOUND] = "rebound to another node",
+    [COVERED_STATE_DIRECTORY] = "replica claimed a state directory",
     [COVERED_HANDOFF_EXPORTED] = "state handed over",
     [COVERED_HANDOFF_DELIVERED] = "state read by the next",
     [COVERED_OVERLAP] = "two of one with overlap",

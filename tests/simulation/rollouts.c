@@ -68,10 +68,17 @@ static char *draw_update(void)
     unsigned canary = strcmp(reaction, "continue") != 0 && draw(3) == 0 ? 1 + draw(2) : 0;
     int stable_ms =
         is_deadly(rollouts.releases) ? (int)(rollouts.deadly_lease / MILLISECOND) : STABLE_MS;
-    return g_strdup_printf("'update':{'max_parallel':%u,'stable_ms':%d,'deadline_ms':30000,"
-                           "'max_failures':%u,'on_failure':'%s','canary':%u,'start_first':%s},",
-                           max_parallel, stable_ms, max_failures, reaction, canary,
-                           draw(4) == 0 && !rollouts.has_members ? "true" : "false");
+    return g_strdup_printf(
+        "'update':{'max_parallel':%u,'stable_ms':%d,'deadline_ms':30000,"
+        "'max_failures':%u,'on_failure':'%s','canary':%u,'start_first':%s},",
+        max_parallel, stable_ms, max_failures, reaction, canary,
+        draw(4) == 0 && !rollouts.has_members && !world_has_state_paths() ? "true" : "false");
+}
+
+/* Replicas with the same state directory need a node each. */
+static unsigned limit_count(unsigned count)
+{
+    return world_has_state_paths() ? MIN(count, nodes_count()) : count;
 }
 
 static void append_entry(GString *text, const char *name, const char *count)
@@ -81,12 +88,18 @@ static void append_entry(GString *text, const char *name, const char *count)
     bool fits_nowhere = rollouts.release_is_broken && rollouts.releases % 3 == 0;
     g_string_append_printf(text,
                            "{'name':'%s','count':%s,%s'shutdown_ms':1000,'channel':%s,"
-                           "'handoff_timeout_ms':1000,'command':['%s','%u']%s%s}",
+                           "'handoff_timeout_ms':1000,'command':['%s','%u']%s",
                            name, count, has_own ? "'update':{'stable_ms':1200}," : "",
                            rollouts.has_channel ? "true" : "false",
                            rollouts.release_is_broken ? "/no/such" : "/bin/work", rollouts.releases,
-                           fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "",
-                           rollouts.has_members ? ",'placement':{'bind_to_data':true}" : "");
+                           fits_nowhere ? ",'limits':{'memory_bytes':8589934592}" : "");
+    if (world_has_state_paths())
+        g_string_append_printf(text, ",'directories':[{'type':'state','path':'%s'}]",
+                               strcmp(name, SERVICE_ON_DEMAND) == 0 ? "${BROOD_NAME}" : name);
+    if (world_has_state_paths() || rollouts.has_members)
+        g_string_append_printf(text, ",'placement':{'bind_to_data':%s}",
+                               rollouts.has_members ? "true" : "false");
+    g_string_append_c(text, '}');
 }
 
 /* Mostly a new release; otherwise the last one again, with another count and policy. */
@@ -95,7 +108,8 @@ static Brood__Command *draw_apply(void)
     if (rollouts.releases == 0 || draw(6) != 0)
         rollouts.release_is_broken = rollouts.releases++ > 0 && draw(6) == 0;
     g_autofree char *update = draw_update();
-    g_autofree char *count = g_strdup_printf("%u", draw(2) == 0 ? 4 : 2 + draw(COUNT_MAX - 1));
+    g_autofree char *count =
+        g_strdup_printf("%u", limit_count(draw(2) == 0 ? 4 : 2 + draw(COUNT_MAX - 1)));
     g_autoptr(GString) text = g_string_new(NULL);
     g_string_printf(text, "{'supervisor':'app','message':'%u',%s'children':[", rollouts.releases,
                     update);
@@ -170,7 +184,8 @@ static Brood__Command *draw_service_request(const struct state *state)
     switch (draw(6)) {
     case 0:
     case 1:
-        return service_command(SERVICE_COUNTED, SERVICE_REQUEST(SCALE), 1 + draw(COUNT_MAX), pace);
+        return service_command(SERVICE_COUNTED, SERVICE_REQUEST(SCALE),
+                               limit_count(1 + draw(COUNT_MAX)), pace);
     case 2: return service_command(name, SERVICE_REQUEST(RESTART), 0, pace);
     case 3: return service_command(name, SERVICE_REQUEST(SECRETS), rollouts.requests, pace);
     case 4: return service_command(name, SERVICE_REQUEST(ROLLBACK), 0, pace);

@@ -312,7 +312,7 @@ static void submit_supervisors(void)
     }
 }
 
-/* The fields "limits", "stop_before" and "placement", for g_free. Limits and targets are only for
+/* The fields that affect placement and stops, for g_free. Limits, paths and targets are only for
  * supervisors without an order, in which a pending child holds up no other. A target has a lower
  * number, so there is no cycle. */
 static char *draw_placement(const char *name, const char *supervisor)
@@ -324,6 +324,10 @@ static char *draw_placement(const char *name, const char *supervisor)
     if (may_wait && name_hash / 307 % 2 == 0)
         g_string_append_printf(text, "\"limits\":{\"memory_bytes\":%" G_GUINT64_FORMAT "},",
                                random_between(RANDOM_WORKLOAD, 1, 3) << 30);
+    static const char *const paths[] = {"db", "db/wal", "db/${BROOD_NAME}"};
+    if (may_wait && world_has_state_paths())
+        g_string_append_printf(text, "\"directories\":[{\"type\":\"state\",\"path\":\"%s\"}],",
+                               paths[name_hash / 809 % G_N_ELEMENTS(paths)]);
     if (name_hash / 601 % 2 == 0) /* these may form cycles */
         g_string_append_printf(text, "\"stop_before\":[\"web-%u\"],",
                                (unsigned)(name_hash / 701 % 4));

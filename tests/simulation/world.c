@@ -21,6 +21,7 @@ struct entry {
 
 static struct {
     uint64_t seed, streams[RANDOM_STREAMS];
+    bool has_state_paths;
     moment now;
     uint64_t fired;
     struct entry *queue; /* sorted, the soonest last */
@@ -276,6 +277,7 @@ void world_open(uint64_t seed)
 {
     memset(&world, 0, sizeof world);
     world.seed = mix(seed);
+    world.has_state_paths = seed % 7 == 6;
     for (unsigned i = 0; i < RANDOM_STREAMS; i++)
         world.streams[i] = mix(world.seed + i);
 }
@@ -292,6 +294,11 @@ void world_close(void)
 moment world_now(void)
 {
     return world.now;
+}
+
+bool world_has_state_paths(void)
+{
+    return world.has_state_paths;
 }
 
 uint64_t world_seed(void)

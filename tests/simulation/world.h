@@ -90,6 +90,8 @@ void world_open(uint64_t seed);
 void world_close(void);
 moment world_now(void);
 uint64_t world_seed(void);
+/* Whether the random workloads of this world declare state directories. */
+bool world_has_state_paths(void);
 /* The process whose event is being handled, or NULL. */
 struct process *world_current(void);
 /* Runs code as that process, which then sees its machine's clocks. */

@@ -26,8 +26,8 @@ static const struct {
     {&brood__child_spec__descriptor, "description", EXPANDS_FREE_TEXT},
     {&brood__child_spec__descriptor, "meta", EXPANDS_FREE_TEXT},
     {&brood__child_spec__descriptor, "secrets", EXPANDS_FREE_TEXT},
-    {&brood__artifact__descriptor, "text", EXPANDS_FREE_TEXT},
     {&brood__reload__descriptor, "config_version", EXPANDS_FREE_TEXT},
+    {&brood__artifact__descriptor, "text", EXPANDS_FOREIGN}, /* children share the file */
 };
 
 enum expansion expansion_of(const ProtobufCMessageDescriptor *type, const char *field)
@@ -124,6 +124,10 @@ static bool check_string(char **text, enum expansion expansion, const struct jso
         if (expansion == EXPANDS_NOTHING)
             return json_path_refuse(at, checking->fault, "this field does not expand variables");
         if (expansion != EXPANDS_NAMES && expansion_reference_size(open) == 0) continue;
+        if (expansion == EXPANDS_FOREIGN)
+            return json_path_refuse(at, checking->fault,
+                                    "brood does not expand its variables in a file; pass the value "
+                                    "in 'command' or 'env', or omit the braces in a script");
         g_autofree char *name = g_strndup(open + 2, strcspn(open + 2, "}"));
         if (expansion_reference_size(open) > 0 && is_defined(checking, name, expansion)) continue;
         return json_path_refuse(at, checking->fault, "undefined variable ${%.64s}: %s", name,

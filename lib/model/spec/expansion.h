@@ -10,10 +10,11 @@
 enum expansion {
     EXPANDS_FREE_TEXT, /* the value is data, in which "${" has no meaning */
     EXPANDS_NOTHING,
-    EXPANDS_NAMES, /* BROOD_NAME, BROOD_SERVICE and BROOD_REPLICA, which the servers know too */
-    EXPANDS_ALL,   /* all BROOD_ variables; other references are left for a shell */
-    EXPANDS_CHECK, /* like EXPANDS_ALL, without those of the channel */
-    EXPANDS_HOOK,  /* like EXPANDS_CHECK, with MAINPID */
+    EXPANDS_FOREIGN, /* nothing, but references other than brood's are left for the program */
+    EXPANDS_NAMES,   /* BROOD_NAME, BROOD_SERVICE and BROOD_REPLICA, which the servers know too */
+    EXPANDS_ALL,     /* all BROOD_ variables; other references are left for a shell */
+    EXPANDS_CHECK,   /* like EXPANDS_ALL, without those of the channel */
+    EXPANDS_HOOK,    /* like EXPANDS_CHECK, with MAINPID */
 };
 /* What the field of that name in a message of `type` expands. */
 enum expansion expansion_of(const ProtobufCMessageDescriptor *type, const char *field);

@@ -632,6 +632,39 @@ START_TEST(replicas_share_a_node_only_with_different_paths)
 }
 END_TEST
 
+START_TEST(an_unbound_replica_has_its_state_directory_to_itself_while_it_runs)
+{
+    add_node("n1", "a");
+    must(manifest("db", "'count':2,", PATH("db") "," BOUND(false)));
+    ck_assert_str_eq(where("db-0"), "n1");
+    restore_from_snapshot();
+    must(child_request("db-0", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    must(assign(state, "db-1", "n1"));
+    ck_assert_ptr_nonnull(strstr(where("db-1"), "another replica has the state directory 'db'"));
+    must(report(state, "db-0", CHILD(STOPPED), true));
+    ck_assert_str_eq(where("db-1"), "n1");
+    add_node("n2", "b");
+    must(manifest("other", "", PATH("db") ON_N2));
+    ck_assert_str_eq(where("other"), "n2");
+}
+END_TEST
+
+START_TEST(a_release_continues_once_the_claim_that_blocks_it_is_gone)
+{
+    start_on_n1(PATH("a"));
+    must(manifest("other", "", PATH("b")));
+    ck_assert_str_eq(where("other"), "n2");
+    must(child_request("other", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    must(report(state, "other", CHILD(STOPPED), true));
+    must(apply_manifest("{'children':[{'name':'db','command':['/bin/db']," PATH("b") "}]}"));
+    ck_assert(!db()->want_down);
+    rebind("other", "n1");
+    must(child_request("other", BROOD__CHILD_REQUEST__KIND__START, NULL));
+    ck_assert_str_eq(where("other"), "n1");
+    ck_assert(db()->want_down);
+}
+END_TEST
+
 static const struct {
     const char *fields, *place;
 } neighbours[] = {
@@ -797,6 +830,8 @@ TCase *data_tests(void)
                         G_N_ELEMENTS(neighbours));
     tcase_add_test(tests, the_replicas_of_a_renamed_service_keep_their_data);
     tcase_add_loop_test(tests, a_changed_path_and_an_unknown_dependency_cause_a_warning, 0, 3);
+    tcase_add_test(tests, an_unbound_replica_has_its_state_directory_to_itself_while_it_runs);
+    tcase_add_test(tests, a_release_continues_once_the_claim_that_blocks_it_is_gone);
     tcase_add_test(tests, a_guest_does_not_use_the_copy_that_its_owner_has_left);
     tcase_add_loop_test(tests, a_rebind_gives_a_child_separate_data_at_the_same_path, 0, 2);
     tcase_add_loop_test(tests, a_new_name_finds_the_state_directory_of_a_removed_child, 0, 2);

@@ -117,6 +117,28 @@ START_TEST(a_member_waits_past_the_deadline_of_a_drain_and_then_stops_gracefully
 }
 END_TEST
 
+START_TEST(a_release_that_drops_the_binding_still_misses_a_member)
+{
+    deploy_db(0);
+    lose_first(_i == 0 ? HELD : STOPPED);
+    DO(apply_manifest("{'children':[{'name':'db','count':3,'command':['3']}]}"));
+    ck_others_serve();
+}
+END_TEST
+
+START_TEST(a_rebind_and_a_new_secret_wait_for_a_missing_member)
+{
+    deploy_db(0);
+    lose_first((enum loss)_i);
+    Brood__Command *move = child_request(db[1], BROOD__CHILD_REQUEST__KIND__MOVE, "n3");
+    MESSAGE_SET(move->child_request, rebind, true);
+    DO(move);
+    DO(DB("'secrets','spec':{'name':'db','secrets':{'A':'b'}}"));
+    ck_assert_uint_eq(state_service(state, "db")->revision, 3);
+    ck_others_serve();
+}
+END_TEST
+
 START_TEST(a_release_does_not_continue_past_a_failed_member)
 {
     deploy_db(_i);
@@ -153,10 +175,15 @@ START_TEST(a_drain_stops_a_per_node_member_after_its_clients_and_before_other_pe
 {
     deploy_db(1);
     deploy(apply_manifest("{'children':[{'name':'dns','count':'per_node','command':['1']}]}"));
+    deploy(apply_manifest(
+        "{'children':[{'name':'app','count':'per_node','command':['1'],'stop_before':['db']}]}"));
     run_child(state, "client", "n1");
     DO(NODE("n1", DRAIN));
-    ck_assert(child_serves(member(0)));
+    ck_assert(child_serves(member(0)) && child_serves(state_child(state, "app-n1")));
     end("client");
+    ck_assert(state_child(state, "app-n1")->removing);
+    end("app-n1");
+    ck_assert_ptr_null(state_child(state, "app-n1"));
     ck_assert(member(0)->want_down && child_serves(state_child(state, "dns-n1")));
     end(db[0]);
     ck_assert(state_child(state, "dns-n1")->removing);
@@ -190,6 +217,8 @@ Suite *suite_members(void)
                         0, LOSSES);
     tcase_add_loop_test(
         tests, a_member_waits_past_the_deadline_of_a_drain_and_then_stops_gracefully, 0, 2);
+    tcase_add_loop_test(tests, a_release_that_drops_the_binding_still_misses_a_member, 0, 2);
+    tcase_add_loop_test(tests, a_rebind_and_a_new_secret_wait_for_a_missing_member, 0, LOSSES);
     tcase_add_loop_test(tests, a_release_does_not_continue_past_a_failed_member, 0, 2);
     tcase_add_loop_test(tests, members_that_are_down_get_a_fix_together, 0, 4);
     tcase_add_loop_test(tests, members_that_are_cut_off_together_keep_their_spec, 0, 2);

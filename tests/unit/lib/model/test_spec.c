@@ -85,6 +85,7 @@ START_TEST(a_variable_is_refused_where_it_would_not_be_expanded)
         {"'env':{'A':'${BROOD_REPLICA}'}", "/env/A", "undefined variable"},
         {"'directories':[{'path':'${HOME}'}]", "/directories/0/path", "this path can use"},
         {"'service':'w','env_files':['/${BROOD_KEY}']", "/env_files/0", "this path can use"},
+        {"'artifacts':[{'to':'a','text':'${A}${BROOD_NAME}'}]", "/artifacts/0/text", "not expand"},
         {"'user':'${BROOD_NAME}'", "/user", "does not expand"},
         {"'ready':{'type':'http','port':80,'path':'/${BROOD_NAME}'}", "/ready/path",
          "does not expand"},
@@ -92,6 +93,7 @@ START_TEST(a_variable_is_refused_where_it_would_not_be_expanded)
     for (size_t i = 0; i < G_N_ELEMENTS(refusals); i++)
         expect_refused(&refusals[i]);
     expect_good("'hooks':{'stop':[{'command':['${MAINPID}','${BROOD_ADDRESS}','${BROOD_X:-x}']}]}");
+    expect_good("'artifacts':[{'to':'a','text':'${A} $BROOD_NAME'}]");
     expect_good("'sandbox':{'writable':['/${BROOD_NAME}']},'meta':{'a':'${BROOD_X}'}");
 }
 END_TEST
