@@ -135,11 +135,9 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     g_autoptr(GPtrArray) all = g_ptr_array_new();
     for (guint i = 0; i < collected->children->len; i++)
         g_ptr_array_add(all, assignment_of(collected->children->pdata[i], collected->empties));
-    for (guint i = 0; i < collected->strays->len; i++) {
-        const Brood__Stray *stray = collected->strays->pdata[i];
+    EACH_POINTER (const Brood__Stray, stray, collected->strays)
         if (stray->fate != FATE(KILL) && stray->index > collected->after)
             g_ptr_array_add(all, assignment_of_stray(stray));
-    }
     Brood__Assignments *response = message_new(&brood__assignments__descriptor);
     /* The response is complete up to our revision, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. */

@@ -140,8 +140,7 @@ static void judge_strays(struct problem_search *search)
 {
     if (search->token != NULL && !token_allows_all(search->token, READ)) return;
     g_autoptr(GPtrArray) strays = state_strays(search->state, NULL, NULL);
-    for (guint i = 0; i < strays->len; i++) {
-        const Brood__Stray *stray = strays->pdata[i];
+    EACH_POINTER (const Brood__Stray, stray, strays) {
         Brood__ClusterProblem *problem =
             stray->fate == FATE(KEEP) ? add(search, "stray_process", "node", stray->node) : NULL;
         if (problem == NULL) continue;

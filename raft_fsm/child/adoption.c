@@ -6,6 +6,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/services.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -128,12 +129,25 @@ void adoption_note_idle(struct state *state, const Brood__LiveChild *idle)
     child_store(state, next, NULL);
 }
 
-void adoption_claim_strays(struct state *state, const char *name)
+/* The lost history may have had this member too, with the same newer spec as its peers. */
+static void inherit_doubt(struct state *state, const struct child_record *child)
 {
-    if (g_tree_nnodes(state->strays) == 0) return;
+    if (child->spec->service == NULL || !child_is_member(child)) return;
+    EACH_CHILD (peer, walk_replicas(state, child->spec->service, NULL)) {
+        if (!child_risks_downgrade(peer) || !spec_equal(peer->spec, child->spec)) continue;
+        struct child_record *next = child_copy(child);
+        edit_recovery(next)->unconfirmed = true;
+        child_store(state, next, NULL);
+        return;
+    }
+}
+
+void adoption_admit(struct state *state, const char *name)
+{
+    if (state->era.number == 1) return;
+    inherit_doubt(state, state_child(state, name));
     g_autoptr(GPtrArray) strays = state_strays(state, name, NULL);
-    for (guint i = 0; i < strays->len; i++) {
-        const Brood__Stray *stray = strays->pdata[i];
+    EACH_POINTER (const Brood__Stray, stray, strays) {
         const struct node_record *node = state_node(state, stray->node);
         if (stray->fate == FATE(KEEP) && !node_is_gone(node) &&
             !state_node_is_awaited(state, node) && adoption_claim(state, node->name, stray->live))

@@ -14,8 +14,8 @@ void adoption_begin_era(struct state *state);
 bool adoption_claim(struct state *state, const char *node, const Brood__LiveChild *live);
 /* Records the spec of an epoch that has no process, as evidence of what ran last. */
 void adoption_note_idle(struct state *state, const Brood__LiveChild *idle);
-/* Lets a child that has just been created adopt the stray of its name, if there is one. */
-void adoption_claim_strays(struct state *state, const char *name);
+/* Lets a new child adopt the stray of its name. A new member is unconfirmed if its peers are. */
+void adoption_admit(struct state *state, const char *name);
 /* An operator has requested the child's stored spec, so a process with another spec is replaced.
  * Accepts NULL. Returns whether the record was replaced. */
 bool adoption_confirm(struct state *state, const struct child_record *child);

@@ -152,7 +152,7 @@ void child_create(struct state *state, const char *name, struct spec *spec,
     child_store(state, next, "created");
     if (next->ordered && next->state == BROOD__CHILD_STATE__PENDING)
         sibling_restart_admit(state, next);
-    adoption_claim_strays(state, name);
+    adoption_admit(state, name);
 }
 
 /* A spec that is written directly is assumed to be good, unless it replaces a deployed daemon,

@@ -294,9 +294,8 @@ static void plan_confirmation(const struct put *put, Brood__PlanStep *step)
     if (put->old == NULL || put->old->removing || !child_is_in_doubt(put->old)) return;
     string_set(&step->action, "update");
     if (!child_runs_lost_spec(put->old)) return;
-    struct spec *spec = spec_new(put->spec);
+    g_autoptr(spec_scope) spec = spec_new(put->spec);
     step->restarts = !child_lost_spec_is(put->old, spec);
-    spec_unref(spec);
 }
 
 void plan_puts(const struct state *state, Brood__ChildSpec *const *specs, size_t count,

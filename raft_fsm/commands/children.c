@@ -15,6 +15,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
@@ -45,14 +46,16 @@ static bool check_spec_change(const struct child_record *old, const Brood__PutCh
 {
     bool needs_release = old->deployed && !command->adopt;
     if (!needs_release && !command->keeps_spec) return true;
-    struct spec *spec = spec_new(command->spec);
+    g_autoptr(spec_scope) spec = spec_new(command->spec);
     bool is_same = spec_equal(old->spec, spec);
-    spec_unref(spec);
     if (!is_same && needs_release)
         return fault_set(fault, FAULT_EXISTS, "/name",
                          "'%s' is a deployed workload: change it with 'brood apply' or PUT "
                          "/v1/services/%s, or set adopt to bypass its update policy",
                          old->name, old->name);
+    /* After a recovery, even the stored spec would replace the newer one that the node has. */
+    if (command->keeps_spec && child_is_in_doubt(old) && old->rare->recovery->differs)
+        is_same = false;
     return is_same ||
            fault_set(
                fault, FAULT_EXISTS, "/name",

@@ -43,12 +43,9 @@ static void keep_only_server(struct state *state, const Brood__ServerRecord *ser
         uint64_t id = state_server(state, i - 1)->id;
         if (id != server->id) state_remove_server(state, id);
     }
-    for (guint i = 0; i < state->removed_servers->len; i++) {
-        if (g_array_index(state->removed_servers, uint64_t, i) == server->id) {
-            g_array_remove_index(state->removed_servers, i);
-            break;
-        }
-    }
+    for (guint i = state->removed_servers->len; i > 0; i--)
+        if (g_array_index(state->removed_servers, uint64_t, i - 1) == server->id)
+            g_array_remove_index(state->removed_servers, i - 1);
     state_put_server(state, server, "recovered");
 }
 
@@ -134,9 +131,8 @@ void era_reconcile_children(struct state *state, const char *node,
     g_autoptr(GHashTable) idle =
         by_name(past != NULL ? past->idle : NULL, past != NULL ? past->n_idle : 0);
     g_autoptr(GPtrArray) assigned = state_assigned(state, node, 0);
-    for (guint i = 0; i < assigned->len; i++) {
+    EACH_POINTER (const struct child_record, listed, assigned) {
         /* Look it up again: a release can begin a restart that changes the siblings. */
-        const struct child_record *listed = assigned->pdata[i];
         const struct child_record *child = state_child(state, listed->name);
         if (child == NULL || child->node == NULL) continue;
         if (rebooted && !child_is_found(child)) {
@@ -167,13 +163,11 @@ static void review_strays(struct state *state, const char *node, GHashTable *kno
                           GHashTable *idle)
 {
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
-    for (guint i = 0; i < strays->len; i++) {
-        const Brood__Stray *stray = strays->pdata[i];
+    EACH_POINTER (const Brood__Stray, stray, strays)
         if (!has(known, stray->name, stray->epoch) || has(idle, stray->name, stray->epoch) ||
             (stray->fate == FATE(KEEP) &&
              adoption_claim(state, node, g_hash_table_lookup(known, stray->name))))
             g_tree_remove(state->strays, stray);
-    }
 }
 
 void era_adopt_processes(struct state *state, const char *node,
@@ -191,8 +185,7 @@ void era_adopt_processes(struct state *state, const char *node,
         if (past->idle[i]->bound) rebind_to_stray(state, node, past->idle[i]);
         adoption_note_idle(state, past->idle[i]);
     }
-    for (size_t i = 0; i < registration->n_children; i++) {
-        const Brood__LiveChild *live = registration->children[i];
+    EACH_REPEATED (const Brood__LiveChild, live, registration, children) {
         if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest ||
             has(idle, live->name, live->epoch) ||
             state_stray_fate(state, node, live) == FATE(STOP) || adoption_claim(state, node, live))
@@ -211,8 +204,7 @@ void era_record_kills(struct state *state, const char *node,
     const Brood__AgentPast *past = registration->past; /* without it, kills are not reported */
     if (state->era.number == 1 || past == NULL) return;
     g_autoptr(GHashTable) idle = by_name(past->idle, past->n_idle);
-    for (size_t i = 0; i < response->n_kill; i++) {
-        const Brood__LiveChild *live = response->kill[i];
+    EACH_REPEATED (const Brood__LiveChild, live, response, kill) {
         if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
         state_put_stray(state, node, live, FATE(KILL));
         rebind_to_stray(state, node, live);
@@ -228,10 +220,8 @@ void era_apply_requests(struct state *state, const Brood__PutCluster *command)
     }
     if (command->stop_stray == NULL) return;
     g_autoptr(GPtrArray) strays = state_strays(state, command->stop_stray, NULL);
-    for (guint i = 0; i < strays->len; i++) {
-        const Brood__Stray *stray = strays->pdata[i];
+    EACH_POINTER (const Brood__Stray, stray, strays)
         if (stray->fate == FATE(KEEP)) state_put_stray(state, stray->node, stray->live, FATE(STOP));
-    }
 }
 
 void era_raise_revision(struct state *state, const Brood__AgentRegistration *registration)

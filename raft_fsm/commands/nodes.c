@@ -293,8 +293,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
 static bool check_no_strays(const struct state *state, const char *node, struct fault *fault)
 {
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
-    for (guint i = 0; i < strays->len; i++) {
-        const Brood__Stray *stray = strays->pdata[i];
+    EACH_POINTER (const Brood__Stray, stray, strays) {
         if (stray->fate != FATE(KILL))
             return fault_set(
                 fault, FAULT_CONFLICT, "",

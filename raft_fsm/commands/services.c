@@ -11,6 +11,7 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/services_internal.h"
 #include <string.h>
@@ -287,8 +288,12 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
         return check_can_amend(workload, intent, fault);
     }
     g_autoptr(GPtrArray) replicas = workload_children(state, workload->name);
-    for (guint i = 0; i < replicas->len; i++) {
-        const struct child_record *replica = replicas->pdata[i];
+    EACH_POINTER (const struct child_record, replica, replicas) {
+        if (child_is_in_doubt(replica))
+            return fault_set(fault, FAULT_CONFLICT, "",
+                             "the recovered spec of '%s' may be out of date: apply its current "
+                             "manifest, with the new secrets",
+                             replica->name);
         if ((spec_is_job(replica->spec) || replica->state != BROOD__CHILD_STATE__COMPLETED) &&
             !spec_is_same_release(replica->spec, latest.spec))
             return fault_set(

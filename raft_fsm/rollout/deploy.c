@@ -20,8 +20,7 @@ bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct s
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older)
 {
     if (!older->head->release || deployment_only_watches(older)) return false;
-    for (size_t i = 0; i < command->n_parts; i++) {
-        const Brood__ApplyManifest__Part *part = command->parts[i];
+    EACH_REPEATED (const Brood__ApplyManifest__Part, part, command, parts) {
         for (size_t j = 0; part->prune && j < older->change_count; j++) {
             const struct change *change = &older->changes[j];
             if (!change->unchanged && change->target != NULL &&
@@ -150,8 +149,10 @@ void change_set_fallback(const struct state *state, struct change *change)
     } else {
         g_autoptr(GArray) list = history_list(&workload.newest);
         const struct generation *good = history_last_good(list, NULL);
-        /* A failure must not undo an earlier addition or removal of `count`. */
-        if (good == NULL || (good->spec->service != NULL) != (service != NULL))
+        /* A failure must not undo an earlier addition or removal of `count`, nor return to a spec
+         * from before a recovery, which may be older than the data. */
+        if (good == NULL || (good->spec->service != NULL) != (service != NULL) ||
+            (workload.newest.spec->bound && good->lineage.deployment < state->era.index))
             good = &workload.newest;
         fall_back_to(change, good->spec, good->number);
     }
@@ -317,12 +318,10 @@ static struct deployment *draft_of(const struct state *state, const Brood__Apply
     draft->head->message = g_strdup(release->message);
     draft->head->git_sha = g_strdup(release->git_sha);
     draft->head->by = g_strdup(release->by);
-    for (guint i = 0; i < plan->supervisors->len; i++) {
-        const Brood__SupervisorStep *step = plan->supervisors->pdata[i];
+    EACH_POINTER (const Brood__SupervisorStep, step, plan->supervisors)
         if (strcmp(step->action, "update") == 0)
             g_ptr_array_add(draft->supervisors_before,
                             message_copy(&state_supervisor(state, step->name)->spec->base));
-    }
     draft->digest = digest_of(command);
     return draft;
 }
@@ -405,8 +404,7 @@ static void set_first_release_defaults(const struct state *state, struct deploym
 {
     for (size_t i = 0; i < draft->change_count; i++)
         if (has_way_back(state, &draft->changes[i])) return;
-    for (guint i = 0; i < draft->policies->len; i++) {
-        Brood__UpdatePolicy *update = draft->policies->pdata[i];
+    EACH_POINTER (Brood__UpdatePolicy, update, draft->policies) {
         if (!update->has_max_failures) MESSAGE_SET(update, max_failures, FIRST_MAX_FAILURES);
         if (!update->has_on_failure && update->canary == 0)
             MESSAGE_SET(update, on_failure, ON_FAILURE(CONTINUE));

@@ -330,7 +330,7 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
         retain_stray(state, record, live);
         return NULL;
     }
-    if (!child->spec->bound || live->epoch <= child->epoch ||
+    if (!(child->spec->bound || live->bound) || live->epoch <= child->epoch ||
         !is_superseded(child->rare->data, record, live->epoch))
         return NULL;
     struct child_record *next = child_copy(child);

@@ -236,8 +236,7 @@ static const char *lease_check_invariants(const struct state *state)
 
 static const char *strays_check_invariants(const struct state *state)
 {
-    for (GTreeNode *at = g_tree_node_first(state->strays); at != NULL; at = g_tree_node_next(at)) {
-        const Brood__Stray *stray = g_tree_node_key(at);
+    EACH_TREE_KEY (const Brood__Stray, stray, state->strays) {
         if (state_node(state, stray->node) == NULL) return "a stray's node does not exist";
         if (stray->fate == FATE(KEEP) &&
             (stray->live == NULL || g_strcmp0(stray->live->name, stray->name) != 0))

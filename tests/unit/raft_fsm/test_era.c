@@ -641,6 +641,90 @@ START_TEST(a_node_cannot_claim_a_child_that_was_found_or_placed)
 }
 END_TEST
 
+START_TEST(a_second_failed_release_does_not_return_to_a_recovered_spec)
+{
+    recover_with_version_1(BOUND);
+    finds("n1", "db", version(2, BOUND), LIVES);
+    DO(version(3, BOUND));
+    DO(deployment_request(state_revision(state), BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    g_autoptr(spec_scope) third = spec_ref(state_child(state, "db")->spec);
+    DO(report(state, "db", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert(placed("db", "n1"));
+    DO(report(state, "db", BROOD__CHILD_STATE__FAILED, true));
+    DO(version(4, BOUND));
+    DO(deployment_request(state_revision(state), BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+    ck_assert(spec_equal(state_child(state, "db")->spec, third));
+}
+END_TEST
+
+START_TEST(a_member_that_the_copy_lacks_does_not_start_with_the_recovered_spec)
+{
+    const char *fields = ",'count':'per_node'" BOUND;
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(version(1, fields));
+    ck_assert(placed("db-n1", "n1"));
+    runs("db-n1");
+    begin();
+    settle();
+    finds("n1", "db-n1", version(2, fields), LIVES);
+    runs("db-n1");
+    finds("n2", "db-n2", version(2, fields), IDLE);
+    ck_assert(!placed("db-n2", "n2"));
+    DO(version(2, fields));
+    ck_assert(placed("db-n2", "n2") && keeps_running("db-n1"));
+}
+END_TEST
+
+START_TEST(a_child_that_was_bound_after_the_copy_returns_to_its_data)
+{
+    recover_with_version_1("");
+    comes_back("n1", NULL, 0, NOTHING);
+    finds("n2", "db", version(2, BOUND), IDLE);
+    DO(version(2, BOUND));
+    ck_assert(!placed("db", "n1") && placed("db", "n2"));
+}
+END_TEST
+
+START_TEST(neither_a_secret_nor_a_plain_run_replaces_a_newer_process)
+{
+    recover_with_version_1("");
+    finds("n1", "db", version(2, ""), LIVES);
+    runs("db");
+    Brood__Command *command;
+    if (_i == 0) {
+        command = service_request(
+            "{'name':'db','kind':'secrets','spec':{'name':'db','secrets':{'A':'b'}}}");
+    } else {
+        command = put_child("db", "/v1");
+        message_free(command->put_child->spec);
+        command->put_child->spec = spec_unpack(state_child(state, "db")->spec);
+        MESSAGE_SET(command->put_child, keeps_spec, true);
+    }
+    ck_assert_int_eq(apply_code(state, command), _i == 0 ? FAULT_CONFLICT : FAULT_EXISTS);
+    ck_assert(keeps_running("db"));
+}
+END_TEST
+
+START_TEST(adopted_members_keep_their_data_and_their_budget)
+{
+    const char *fields = ",'count':2,'directories':[{'path':'db','type':'state'}]";
+    DO(version(1, fields));
+    begin();
+    settle();
+    finds("n1", "db-0", version(2, fields), LIVES);
+    finds("n2", "db-1", version(2, fields), LIVES);
+    runs("db-0"), runs("db-1");
+    DO(version(3, fields));
+    ck_assert(keeps_running("db-0") != keeps_running("db-1"));
+    const char *last = keeps_running("db-0") ? "db-0" : "db-1";
+    ck_assert_int_eq(apply_code(state, child_request(last, BROOD__CHILD_REQUEST__KIND__STOP, NULL)),
+                     FAULT_CONFLICT);
+    const Brood__DataLocation *data = state_child(state, "db-1")->rare->data;
+    ck_assert_str_eq(data->node, "n2");
+    ck_assert_uint_eq(data->n_paths, 1);
+}
+END_TEST
+
 Suite *suite_era(void)
 {
     Suite *suite = suite_create("era");
@@ -675,6 +759,11 @@ Suite *suite_era(void)
                         2);
     tcase_add_loop_test(tests, a_stop_from_before_the_copy_does_not_end_a_newer_process, 0, 2);
     tcase_add_loop_test(tests, a_node_cannot_claim_a_child_that_was_found_or_placed, 0, 2);
+    tcase_add_test(tests, a_second_failed_release_does_not_return_to_a_recovered_spec);
+    tcase_add_test(tests, a_member_that_the_copy_lacks_does_not_start_with_the_recovered_spec);
+    tcase_add_test(tests, a_child_that_was_bound_after_the_copy_returns_to_its_data);
+    tcase_add_loop_test(tests, neither_a_secret_nor_a_plain_run_replaces_a_newer_process, 0, 2);
+    tcase_add_test(tests, adopted_members_keep_their_data_and_their_budget);
     suite_add_tcase(suite, tests);
     return suite;
 }
