@@ -1,7 +1,9 @@
 #include "tests/simulation/rollout_checks.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/history.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/trial_checks.h"
 #include "tests/simulation/world.h"
@@ -14,6 +16,7 @@ static const char *const services[] = {SERVICE_COUNTED, SERVICE_PER_NODE};
 
 static struct {
     GPtrArray *serving;   /* references to the replicas that may have served before the entry */
+    GPtrArray *leaves;    /* likewise, to the single children that depend on no other */
     GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
     GHashTable *releases; /* "service/create_index/revision" → its release */
     GHashTable *targets;  /* deployment's id → the release that was requested, if that is known */
@@ -23,6 +26,7 @@ static struct {
 void rollout_checks_open(void)
 {
     checks.serving = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    checks.leaves = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.releases = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -33,6 +37,7 @@ void rollout_checks_open(void)
 void rollout_checks_close(void)
 {
     g_ptr_array_unref(checks.serving);
+    g_ptr_array_unref(checks.leaves);
     g_hash_table_unref(checks.ready);
     g_hash_table_unref(checks.releases);
     g_hash_table_unref(checks.targets);
@@ -107,6 +112,11 @@ static bool is_same_spec(const struct spec *a, const struct spec *b)
 
 void rollout_checks_before(const struct state *state)
 {
+    g_ptr_array_set_size(checks.leaves, 0);
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (serves(child) && child->spec->service == NULL && !child->ordered &&
+            !child_assigned_spec(child)->has_stop_before && child->spec->follows == NULL)
+            g_ptr_array_add(checks.leaves, child_ref(child));
     g_ptr_array_set_size(checks.serving, 0);
     for (size_t i = 0; state_service_count(state) > 0 && i < G_N_ELEMENTS(services); i++) {
         g_autoptr(GPtrArray) replicas = replicas_of(state, services[i]);
@@ -344,6 +354,30 @@ static void check_stops(const struct state *state, const Brood__Command *command
     }
 }
 
+/* ---- the order of a drain */
+
+/* A child that depends on no other and has no followers is in no cycle. So only the operator or a
+ * deadline may make it leave before its dependents. */
+static void check_drain_order(const struct state *state, const Brood__Command *command,
+                              const struct child_record *child)
+{
+    if (child == NULL || !has_process(state, child) || !is_told_to_stop(child) ||
+        g_strcmp0(child->reason, MOVE_REASON_DRAIN) != 0 ||
+        state_node(state, child->node)->drain_until_ms != 0 ||
+        command->kind_case == BROOD__COMMAND__KIND_CHILD_REQUEST ||
+        (command->kind_case == BROOD__COMMAND__KIND_NODE_CHANGE && command->node_change->force))
+        return;
+    const char *dependent = NULL;
+    EACH_CHILD (other, walk_assigned(state, child->node, 0)) {
+        if (g_strcmp0(other->spec->follows, child->name) == 0) return;
+        message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(other));
+        for (size_t i = 0; i < spec->n_stop_before; i++)
+            if (strcmp(spec->stop_before[i], child->name) == 0) dependent = other->name;
+    }
+    if (dependent != NULL)
+        world_fail("a drain stops %s before %s has left", child->name, dependent);
+}
+
 /* ---- what was requested */
 
 static char *revision_key(const struct service_record *service, uint64_t revision)
@@ -535,12 +569,29 @@ static void observe_service(const struct service_record *service, void *state)
         observe_replica(child, state);
 }
 
+/* If the copy has missed an earlier recovery, that era has reused its revision numbers. */
+static void recall_releases(const struct service_record *service)
+{
+    struct generation newest = service_generation(service);
+    g_autoptr(GArray) list = history_list(&newest);
+    for (guint i = 0; i < list->len; i++) {
+        const struct generation *at = &g_array_index(list, struct generation, i);
+        g_hash_table_insert(checks.releases, revision_key(service, at->number),
+                            GUINT_TO_POINTER(release_of(at->spec)));
+    }
+}
+
 void rollout_checks_applied(const struct state *state, const Brood__Command *command)
 {
+    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA)
+        EACH_SERVICE (service, state, NULL)
+            recall_releases(service);
     EACH_SERVICE (service, state, NULL)
         observe_service(service, (void *)state);
     EACH_DEPLOYMENT (deployment, state, UINT64_MAX)
         check_deployment(deployment, &(struct entry){state, command});
     check_stops(state, command);
+    EACH_POINTER (const struct child_record, old, checks.leaves)
+        check_drain_order(state, command, state_child(state, old->name));
     trial_checks_applied(state, command);
 }
