@@ -42,12 +42,13 @@ static Brood__LiveChild *live_child_new(const struct supervisor_child_view *view
 {
     Brood__LiveChild *child = message_new(&brood__live_child__descriptor);
     child->name = g_strdup(view->name);
-    child->has_epoch = TRUE;
-    child->epoch = view->epoch;
+    MESSAGE_SET(child, epoch, view->epoch);
     child->has_unkillable = child->unkillable = view->unkillable;
     if (view->disowned || view->conflict) return child;
     MESSAGE_SET(child, spec_digest, view->assignment->spec_digest);
     MESSAGE_SET(child, partition, spec_partition(view->spec));
+    if (view->spec->limits != NULL)
+        MESSAGE_SET(child, memory_bytes, view->spec->limits->memory_bytes);
     child->has_bound = child->bound = spec_is_bound(view->spec);
     child->has_stopping = child->stopping = view->assignment->want == BROOD__ASSIGNMENT__WANT__DOWN;
     if (view->incarnation > view->status->good_ends + 1)

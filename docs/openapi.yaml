@@ -4443,6 +4443,7 @@ components:
         bound: {"type": "boolean", "nullable": true, "description": "Its spec binds it to its data."}
         stopping: {"type": "boolean", "nullable": true, "description": "It has been told to stop."}
         ends: {"type": "integer", "format": "int64", "nullable": true, "description": "How many processes of this epoch have failed."}
+        memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "Its memory limit."}
     LogLimits:
       type: "object"
       additionalProperties: false

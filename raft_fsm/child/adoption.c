@@ -91,6 +91,7 @@ static struct child_record *reassign(struct state *state, const char *node,
     if (next->spec->scheduled && !stops && child_current_run(next) == NULL)
         run_begin(state, next, 0);
     child_begin_assignment(state, next, node, live->epoch);
+    next->memory_bytes = live->memory_bytes;
     if (stops) {
         shared_string_set(&next->reason, REASON_STOPPED);
         child_want_down(state, next, -1);
@@ -166,7 +167,6 @@ bool adoption_confirm(struct state *state, const struct child_record *child)
         if (next->node != NULL) {
             next->wanted_index = state->revision;
             next->assigned_generation = next->generation;
-            next->memory_bytes = next->spec->memory_bytes;
             next->held = must_hold(next, recovery->seen);
             data_follow_assignment(state, next);
         }

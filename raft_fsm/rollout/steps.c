@@ -66,7 +66,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     if (child == NULL) {
         step->action = STEP_ACTION(CREATE);
         const Brood__Stray *stray = state_stray(derivation->state, step->name);
-        step->disrupts = stray != NULL && stray->live != NULL &&
+        step->disrupts = stray != NULL && stray->fate == FATE(KEEP) &&
                          stray->live->spec_digest != spec_digest(change->target);
         return !change_starts_no_run(change);
     }

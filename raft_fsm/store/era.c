@@ -214,7 +214,7 @@ void state_put_stray(struct state *state, const char *node, const Brood__LiveChi
     MESSAGE_SET(stray, epoch, live->epoch);
     stray->fate = fate;
     stray->index = state->revision;
-    if (fate == FATE(KEEP)) stray->live = message_copy(&live->base);
+    if (fate != FATE(KILL)) stray->live = message_copy(&live->base);
     g_tree_replace(state->strays, stray, stray);
     if (fate != FATE(STOP)) return; /* the node is registering, and fetches all assignments next */
     state_node_slot(state, node)->wanted_index = state->revision;
@@ -227,11 +227,14 @@ void state_put_stray(struct state *state, const char *node, const Brood__LiveChi
                                       .previous_state = -1});
 }
 
-/* A child event makes the reconciler retry this child only; a node event would retry all that
- * wait. */
+/* A child event makes the reconciler retry this child only; a node event retries all that wait,
+ * which is needed if memory becomes free. */
 static void note_end(struct state *state, const Brood__Stray *stray)
 {
     const struct child_record *child = state_child(state, stray->name);
+    if (stray->live != NULL && stray->live->memory_bytes > 0)
+        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "stray_ended", stray->node, -1, -1,
+                        stray->name);
     if (child == NULL) return;
     g_autofree char *reason = g_strdup_printf(
         "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", has exited on '%s'",
@@ -251,13 +254,14 @@ static void note_unkillable(struct state *state, const Brood__Stray *stray)
 bool state_apply_stray_status(struct state *state, const char *node,
                               const Brood__ChildStatus *status)
 {
-    const Brood__Stray stray = {.name = status->name, .node = (char *)node, .epoch = status->epoch};
-    if (stray.name == NULL || g_tree_lookup(state->strays, &stray) == NULL) return false;
+    const Brood__Stray key = {.name = status->name, .node = (char *)node, .epoch = status->epoch};
+    const Brood__Stray *stray = key.name != NULL ? g_tree_lookup(state->strays, &key) : NULL;
+    if (stray == NULL) return false;
     if (status->ended) {
-        note_end(state, &stray);
-        g_tree_remove(state->strays, &stray);
+        note_end(state, stray);
+        g_tree_remove(state->strays, &key);
     } else if (status->unkillable) {
-        note_unkillable(state, &stray);
+        note_unkillable(state, stray);
     }
     return status->ended || status->unkillable;
 }

@@ -96,6 +96,9 @@ struct node_memory state_node_memory(const struct state *state, const struct nod
     const struct node_memory *sum = g_hash_table_lookup(state->memory, node->name);
     struct node_memory memory = sum != NULL ? *sum : (struct node_memory){0};
     memory.node = node;
+    EACH_TREE_KEY (const Brood__Stray, stray, state->strays)
+        if (stray->live != NULL && strcmp(stray->node, node->name) == 0)
+            memory.assigned += stray->live->memory_bytes;
     return memory;
 }
 

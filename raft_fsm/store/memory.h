@@ -18,7 +18,7 @@ struct node_memory {
     const struct node_record *node; /* borrowed */
     uint64_t assigned, reserved;
 };
-/* O(1). */
+/* Strays (era.h) count as assigned. O(1) if the cluster has none. */
 struct node_memory state_node_memory(const struct state *state, const struct node_record *node);
 
 /* Whether the child keeps its reservation between assignments. A bound daemon does so even while it

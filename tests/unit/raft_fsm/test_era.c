@@ -4,6 +4,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/records.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
@@ -539,6 +540,7 @@ static void finds(const char *node, const char *name, Brood__Command *manifest, 
     MESSAGE_SET(live, spec_digest, spec_digest(spec));
     MESSAGE_SET(live, partition, spec->partition);
     MESSAGE_SET(live, bound, spec->bound);
+    MESSAGE_SET(live, memory_bytes, spec->memory_bytes);
     string_set(&registration->boot_id, "a boot after the copy");
     DO(command);
     spec_unref(spec);
@@ -725,6 +727,19 @@ START_TEST(adopted_members_keep_their_data_and_their_budget)
 }
 END_TEST
 
+START_TEST(a_recovered_process_counts_with_the_memory_limit_that_it_has)
+{
+    recover_with_version_1(",'limits':{'memory_bytes':268435456}");
+    finds("n2", _i == 0 ? "db" : "stray", version(2, ",'limits':{'memory_bytes':1073741824}"),
+          LIVES);
+    ck_assert_uint_eq(state_node_memory(state, state_node(state, "n2")).assigned, 1073741824);
+    if (_i == 1) DO(put_settings("{'stop_stray':'stray'}"));
+    ck_assert_uint_eq(state_node_memory(state, state_node(state, "n2")).assigned, 1073741824);
+    DO(register_node("n2", "n2", "another boot"));
+    ck_assert_uint_eq(state_node_memory(state, state_node(state, "n2")).assigned, 0);
+}
+END_TEST
+
 Suite *suite_era(void)
 {
     Suite *suite = suite_create("era");
@@ -750,6 +765,7 @@ Suite *suite_era(void)
     tcase_add_loop_test(tests, an_unkillable_stray_is_an_event_and_its_name_waits, 0, 2);
     tcase_add_test(tests, a_recovery_removes_all_other_servers);
     tcase_add_loop_test(tests, an_apply_replaces_an_adopted_process_only_if_its_spec_differs, 0, 3);
+    tcase_add_loop_test(tests, a_recovered_process_counts_with_the_memory_limit_that_it_has, 0, 2);
     tcase_add_loop_test(tests, only_an_apply_starts_an_older_spec_on_bound_data, 0, 2);
     tcase_add_loop_test(
         tests, a_bound_child_without_a_process_starts_only_if_its_spec_is_known_to_be_current, 0,
