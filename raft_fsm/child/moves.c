@@ -210,9 +210,8 @@ void followers_advance(struct state *state)
 {
     if (g_tree_nnodes(state->touched_followers) == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
-    for (GTreeNode *at = g_tree_node_first(state->touched_followers); at != NULL;
-         at = g_tree_node_next(at))
-        g_ptr_array_add(names, g_strdup(g_tree_node_key(at)));
+    EACH_TREE_KEY (const char, name, state->touched_followers)
+        g_ptr_array_add(names, g_strdup(name));
     g_tree_remove_all(state->touched_followers);
     struct budget budget;
     budget_open(&budget, state, NULL, NULL);

@@ -29,8 +29,7 @@ Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
     Brood__BeginEra *begin = message_new(&brood__begin_era__descriptor);
-    command->has_at_ms = true;
-    command->at_ms = at_ms;
+    MESSAGE_SET(command, at_ms, at_ms);
     command->kind_case = BROOD__COMMAND__KIND_BEGIN_ERA;
     command->begin_era = begin;
     uint64_t elapsed_ms = at_ms > state->at_ms ? at_ms - state->at_ms : 0;
