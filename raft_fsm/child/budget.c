@@ -90,7 +90,9 @@ static const char *ask(struct budget *budget, const struct child_record *child,
     for (guint i = 0; i < (surplus ? 1 : sets->len); i++) {
         const struct peers *peers = sets->pdata[i];
         if (!can_spare(peers, max_unavailable, surplus)) return peers->awaited;
-        if (child_assigned_spec(child)->bound && peers->missed + peers->excused >= max_unavailable)
+        bool is_last = surplus && peers->excused > 0 && peers->serving <= 1;
+        if (child_assigned_spec(child)->bound &&
+            (is_last || peers->missed + peers->excused >= max_unavailable))
             return peers->excused > 0 ? peers->first_excused : peers->awaited;
     }
     for (guint i = 0; takes && i < sets->len; i++) {
