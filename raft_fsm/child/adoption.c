@@ -6,8 +6,9 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/runs.h"
-#include "raft_fsm/store/services.h"
+#include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/workload.h"
 #include <string.h>
 
 #define POLICY(name) BROOD__PARTITION_POLICY__##name
@@ -127,26 +128,50 @@ void adoption_note_idle(struct state *state, const Brood__LiveChild *idle)
     if (!is_newest(state, child, idle) || child_is_found(child)) return;
     struct child_record *next = child_copy(child);
     compare_spec(next, idle);
+    if (spec_is_job(child->spec) && !child->spec->scheduled && child_is_in_doubt(child))
+        next->rare->recovery->unconfirmed = true; /* it has run */
     child_store(state, next, NULL);
 }
 
-/* The lost history may have had this member too, with the same newer spec as its peers. */
-static void inherit_doubt(struct state *state, const struct child_record *child)
+bool adoption_doubts_spec(const struct state *state, const char *name, const struct spec *spec,
+                          const struct child_record *except)
 {
-    if (child->spec->service == NULL || !child_is_member(child)) return;
-    EACH_CHILD (peer, walk_replicas(state, child->spec->service, NULL)) {
-        if (!child_risks_downgrade(peer) || !spec_equal(peer->spec, child->spec)) continue;
-        struct child_record *next = child_copy(child);
-        edit_recovery(next)->unconfirmed = true;
-        child_store(state, next, NULL);
-        return;
+    const struct service_record *service = state_service(state, name);
+    bool is_recovered = service != NULL && service->lineage.deployment < state->era.index;
+    if (service != NULL && !is_recovered && spec_equal(service->spec, spec)) return false;
+    g_autoptr(GPtrArray) peers = workload_children(state, name);
+    EACH_POINTER (const struct child_record, peer, peers) {
+        if (peer == except || !spec_equal(peer->spec, spec)) continue;
+        if (child_risks_downgrade(peer)) return true;
+        is_recovered = false;
     }
+    return is_recovered && spec->bound;
+}
+
+void adoption_confirm_service(struct state *state, const char *name)
+{
+    const struct service_record *service = state_service(state, name);
+    if (state->era.number == 1 || service == NULL) return;
+    if (service->spec->bound && service->lineage.deployment < state->era.index) {
+        struct service_record *next = service_copy(service);
+        next->lineage.deployment = state->revision;
+        state_store_service(state, next, "updated");
+    }
+    g_autoptr(GPtrArray) children = children_collect(walk_service_children(state, name, NULL));
+    EACH_POINTER (const struct child_record, child, children)
+        if (child_is_asleep(child)) adoption_confirm(state, child); /* the others have steps */
 }
 
 void adoption_admit(struct state *state, const char *name)
 {
     if (state->era.number == 1) return;
-    inherit_doubt(state, state_child(state, name));
+    const struct child_record *child = state_child(state, name);
+    if (child->spec->bound && child->spec->service != NULL &&
+        adoption_doubts_spec(state, child->spec->service, child->spec, child)) {
+        struct child_record *next = child_copy(child);
+        edit_recovery(next)->unconfirmed = true;
+        child_store(state, next, NULL);
+    }
     g_autoptr(GPtrArray) strays = state_strays(state, name, NULL);
     EACH_POINTER (const Brood__Stray, stray, strays) {
         const struct node_record *node = state_node(state, stray->node);

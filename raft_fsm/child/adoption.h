@@ -14,7 +14,13 @@ void adoption_begin_era(struct state *state);
 bool adoption_claim(struct state *state, const char *node, const Brood__LiveChild *live);
 /* Records the spec of an epoch that has no process, as evidence of what ran last. */
 void adoption_note_idle(struct state *state, const Brood__LiveChild *idle);
-/* Lets a new child adopt the stray of its name. A new member is unconfirmed if its peers are. */
+/* Whether `spec` may be older than the bound data of the workload `name`. An apply confirms a
+ * template, and so do confirmed replicas that have it, other than `except` (may be NULL). */
+bool adoption_doubts_spec(const struct state *state, const char *name, const struct spec *spec,
+                          const struct child_record *except);
+/* An apply has just requested the stored template of the service `name`. */
+void adoption_confirm_service(struct state *state, const char *name);
+/* Lets a new child adopt the stray of its name. A new replica is unconfirmed if its spec is. */
 void adoption_admit(struct state *state, const char *name);
 /* An operator has requested the child's stored spec, so a process with another spec is replaced.
  * Accepts NULL. Returns whether the record was replaced. */

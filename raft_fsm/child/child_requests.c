@@ -262,8 +262,8 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         break;
     default: break;
     }
-    if (child_risks_downgrade(old) && !old->rare->recovery->differs &&
-        starts_process(old, command->kind)) {
+    if (starts_process(old, command->kind) && child_is_in_doubt(next) &&
+        (child_risks_downgrade(old) ? !old->rare->recovery->differs : old->node == NULL)) {
         next->rare->recovery->unconfirmed = false;
         if (event == NULL) event = "start";
     }

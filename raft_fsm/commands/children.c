@@ -76,9 +76,12 @@ Brood__ChildSpec *put_child_inherit(const struct state *state, const Brood__PutC
                       : "");
         return NULL;
     }
-    struct spec *accepted = trial_accepted_spec(state, &source, NULL);
+    g_autoptr(spec_scope) accepted = trial_accepted_spec(state, &source, NULL);
+    if (adoption_doubts_spec(state, source.name, accepted, NULL)) {
+        fault_set(fault, FAULT_CONFLICT, "/like", "'%s': " REASON_DOWNGRADE, source.name);
+        return NULL;
+    }
     message_autofree Brood__ChildSpec *spec = spec_unpack(accepted);
-    spec_unref(accepted);
     return spec_inherit(command->spec, spec, fault);
 }
 
@@ -167,8 +170,10 @@ void apply_put_child(struct state *state, const Brood__PutChild *command,
 {
     if (!may_put(state, command, result)) return;
     child_put_spec(state, command->spec, spec_new(command->spec), result);
-    if (command->begins_run && start_again(state, state_child(state, command->spec->name)))
+    if (command->begins_run && start_again(state, state_child(state, command->spec->name))) {
+        adoption_confirm(state, state_child(state, command->spec->name));
         result->changed = true;
+    }
     child_unref(result->child);
     result->child = child_ref(state_child(state, command->spec->name));
 }

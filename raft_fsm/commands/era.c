@@ -147,6 +147,12 @@ void era_reconcile_children(struct state *state, const char *node,
     }
 }
 
+/* Once the list of nodes is confirmed, a node that the copy lacks gets no child and no binding. */
+static bool may_claim(const struct state *state, const char *node)
+{
+    return !state->era.nodes_confirmed || state_node(state, node)->create_index < state->era.index;
+}
+
 static void rebind_to_stray(struct state *state, const char *node, const Brood__LiveChild *live)
 {
     struct child_record *next = data_follow_stray(state, node, live);
@@ -179,7 +185,7 @@ void era_adopt_processes(struct state *state, const char *node,
     g_autoptr(GHashTable) idle =
         past != NULL ? by_name(past->idle, past->n_idle) : by_name(NULL, 0);
     review_strays(state, node, known, idle);
-    if (!is_first || past == NULL) return;
+    if (!is_first || past == NULL || !may_claim(state, node)) return;
     for (size_t i = 0; i < past->n_idle; i++) {
         if (past->idle[i]->name == NULL) continue;
         if (past->idle[i]->bound) rebind_to_stray(state, node, past->idle[i]);
@@ -207,7 +213,7 @@ void era_record_kills(struct state *state, const char *node,
     EACH_REPEATED (const Brood__LiveChild, live, response, kill) {
         if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
         state_put_stray(state, node, live, FATE(KILL));
-        rebind_to_stray(state, node, live);
+        if (may_claim(state, node)) rebind_to_stray(state, node, live);
     }
 }
 

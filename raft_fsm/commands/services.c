@@ -5,6 +5,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/admission.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/removal.h"
@@ -280,6 +281,8 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
     intent->count = workload->count;
     if (intent->target == NULL) return false;
     if (spec_equal(intent->target, stored)) return true;
+    if (workload->service != NULL && adoption_doubts_spec(state, workload->name, stored, NULL))
+        return fault_set(fault, FAULT_CONFLICT, "", "'%s': " REASON_DOWNGRADE, workload->name);
     /* A first release could not roll the secret back. */
     if (change != NULL && !deployment_only_watches(change->deployment) &&
         change->deployment->head->kind != DEPLOYMENT_KIND(SCALE) &&

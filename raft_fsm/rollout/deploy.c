@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
+#include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/service_changes.h"
 #include <string.h>
@@ -354,16 +355,17 @@ static void keep_adopted(struct change *change)
 static void keep_recovered(const struct state *state, struct change *change)
 {
     if (state->era.number == 1 || change->target == NULL) return;
-    for (size_t i = 0; i < change->step_count; i++) {
+    bool keeps =
+        change->before != NULL && adoption_doubts_spec(state, change->name, change->before, NULL);
+    for (size_t i = 0; !keeps && i < change->step_count; i++) {
         const char *name = change_step(change, i)->name;
         const struct child_record *child = state_child(state, name);
-        if (child != NULL ? !child_risks_downgrade(child) : state_stray(state, name) == NULL)
-            continue;
-        spec_unref(change->before);
-        fall_back_to(change, change->target, 0);
-        change->count_before = change->count;
-        return;
+        keeps = child != NULL ? child_risks_downgrade(child) : state_stray(state, name) != NULL;
     }
+    if (!keeps) return;
+    spec_unref(change->before);
+    fall_back_to(change, change->target, 0);
+    change->count_before = change->count;
 }
 
 /* Whether the entry's spec and count are those that are stored. */
@@ -455,6 +457,7 @@ static bool covers(const struct state *state, const struct deployment *earlier,
                    const struct deployment *wanted, const struct manifest_plan *plan)
 {
     const Brood__Deployment *head = earlier->head;
+    if (head->create_index < state->era.index) return false; /* it confirms no recovered spec */
     /* A deployment without changes may be visible only to its creator. */
     if (earlier->change_count == 0 && g_strcmp0(head->caller, wanted->head->caller) != 0)
         return false;
@@ -511,5 +514,8 @@ uint64_t deployment_of_manifest(struct state *state, const Brood__ApplyManifest 
     }
     if (plan->has_changes) state->specs_index = state->revision;
     begin(state, draft);
+    for (size_t i = 0; i < command->n_children; i++)
+        if (command->children[i]->service != NULL)
+            adoption_confirm_service(state, command->children[i]->name);
     return state->revision;
 }

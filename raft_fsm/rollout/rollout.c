@@ -201,6 +201,7 @@ static void request_child(struct state *state, const char *name, Brood__ChildReq
     request.kind = kind;
     if (state_child(state, name) == NULL) return;
     g_autoptr(child_scope) child = child_ref(state_child(state, name));
+    if (child_risks_downgrade(child)) return; /* a start would confirm its spec */
     if (child_request_check(state, child, &request, &(struct fault){0}))
         child_request_apply(state, child, &request);
 }

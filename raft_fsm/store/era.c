@@ -4,6 +4,7 @@
 #include "lib/model/auth/secrets.h"
 #include "lib/model/lease_terms.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -64,6 +65,14 @@ bool state_knows_all_nodes(const struct state *state)
     return state->era.nodes_confirmed && first_awaited_node(state) == NULL;
 }
 
+/* Whether it is a pending one-off job that the lost history may have run. */
+static bool may_have_run(const struct child_record *child)
+{
+    return child->rare->recovery != NULL && child->rare->recovery->unconfirmed &&
+           spec_is_job(child->spec) && !child->spec->scheduled && !child->is_worker &&
+           !child_is_found(child) && child->node == NULL && child_wants_to_run(child);
+}
+
 bool state_may_place(const struct state *state, const struct child_record *child, char *reason,
                      size_t reason_size)
 {
@@ -84,6 +93,11 @@ bool state_may_place(const struct state *state, const struct child_record *child
         g_snprintf(
             reason, reason_size, REASON_DOWNGRADE "%s",
             child->rare->recovery->differs ? "" : ", or use 'brood start' if the spec is current");
+        return false;
+    }
+    if (may_have_run(child)) {
+        g_snprintf(reason, reason_size,
+                   "it may have run before the recovery; use 'brood start' or 'brood stop'");
         return false;
     }
     if (child_is_found(child) || state_knows_all_nodes(state)) return true;
@@ -148,7 +162,7 @@ bool child_risks_downgrade(const struct child_record *child)
 
 bool child_is_in_doubt(const struct child_record *child)
 {
-    return child_risks_downgrade(child) ||
+    return child_risks_downgrade(child) || may_have_run(child) ||
            (child_runs_lost_spec(child) && child->rare->recovery->unconfirmed);
 }
 

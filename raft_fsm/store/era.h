@@ -52,7 +52,7 @@ bool child_runs_lost_spec(const struct child_record *child);
 bool child_lost_spec_is(const struct child_record *child, const struct spec *spec);
 /* Whether its stored spec may be older than its data, and must not be started unasked. */
 bool child_risks_downgrade(const struct child_record *child);
-/* Whether it risks that, or runs a lost spec about which no operator has decided. */
+/* Whether it awaits an operator: it risks that, runs a lost spec, or is a job that may have run. */
 bool child_is_in_doubt(const struct child_record *child);
 #define REASON_DOWNGRADE "the recovered spec may be older than its data; apply its current manifest"
 

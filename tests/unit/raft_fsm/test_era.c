@@ -30,6 +30,10 @@ static void begin(void)
 {
     ck_assert_int_eq(apply_code(state, era_command_new(state, state_at_ms(state) + HOUR_MS, NULL)),
                      FAULT_NONE);
+}
+
+static void confirm_nodes(void)
+{
     DO(put_settings("{'confirm_nodes':true}"));
 }
 
@@ -89,9 +93,10 @@ static void put(const char *name)
     ck_assert_int_eq(apply_code(state, put_child(name, "/bin/true")), FAULT_NONE);
 }
 
-/* The leader wants it there; true: it is now. */
+/* Whether the child can be assigned to the node, once the list of nodes is confirmed. */
 static bool placed(const char *name, const char *node)
 {
+    confirm_nodes();
     apply_code(state, assign(state, name, node));
     return g_strcmp0(state_child(state, name)->node, node) == 0;
 }
@@ -160,7 +165,7 @@ START_TEST(a_recovery_skips_all_revisions_that_may_have_been_used)
     begin();
     struct era era = state_era(state);
     ck_assert_uint_eq(era.number, 2);
-    ck_assert_uint_eq(era.index + 1, state_revision(state)); /* after the confirmation */
+    ck_assert_uint_eq(era.index, state_revision(state)); /* after the confirmation */
     ck_assert_uint_ge(era.index, copied + LIMIT_ERA_BURST + (uint64_t)HOUR_MS * LIMIT_ERA_RATE);
     ck_assert(!state_index_is_lost(state, copied));
     ck_assert(state_index_is_lost(state, copied + 1));
@@ -504,6 +509,7 @@ END_TEST
 /* ---------------------------------------------------------------- adoption */
 
 #define LOST_EPOCH 1000
+#define JOB ",'restart':'temporary'"
 #define BOUND ",'placement':{'bind_to_data':true}"
 
 /* A manifest for "db". `fields` begins with a comma. */
@@ -636,7 +642,7 @@ START_TEST(a_node_cannot_claim_a_child_that_was_found_or_placed)
 {
     recover_with_version_1("");
     finds("n1", "db", version(1, ""), _i == 0 ? LIVES : IDLE);
-    ck_assert(placed("db", "n1"));
+    if (_i == 1) ck_assert(placed("db", "n1"));
     finds("n2", "db", version(1, ""), LIVES);
     ck_assert_str_eq(state_child(state, "db")->node, "n1");
     ck_assert(state_stray(state, "db")->fate == FATE(KILL));
@@ -740,6 +746,146 @@ START_TEST(a_recovered_process_counts_with_the_memory_limit_that_it_has)
 }
 END_TEST
 
+static Brood__Command *bound_service(int number, const char *count)
+{
+    return apply_manifest(
+        "{'update':{'stable_ms':0},'children':[{'name':'web','command':['/v%d'],'count':%s" BOUND
+        "}]}",
+        number, count);
+}
+
+static void recover_with_idle_node(void)
+{
+    begin();
+    comes_back("n1", NULL, 0, NOTHING);
+    settle();
+}
+
+static const char *only_child(void)
+{
+    EACH_CHILD (child, walk_service_children(state, "web", NULL))
+        return child->name;
+    return NULL;
+}
+
+START_TEST(a_bound_service_without_replicas_starts_none_until_an_apply)
+{
+    enum { SCALED, NEW_WORKER, SLEEPING_WORKER };
+    const char *count = _i == SCALED ? "0" : "'on_demand'";
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(bound_service(1, count));
+    if (_i == SLEEPING_WORKER) {
+        DO(worker_request("0", false));
+        DO(child_request(only_child(), BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    }
+    recover_with_idle_node();
+    g_autoptr(GByteArray) recovered = bytes_of(state);
+    for (int applies = 0; applies < 2; applies++) {
+        state_free(state);
+        state = snapshot_restore(recovered->data, recovered->len, NULL);
+        if (applies) DO(bound_service(1, count));
+        restore_from_snapshot();
+        DO(_i == SCALED ? service_request("{'name':'web','kind':'scale','count':1}")
+                        : worker_request("0", false));
+        g_autofree char *name = g_strdup(only_child());
+        ck_assert_int_eq(placed(name, "n1"), applies);
+    }
+}
+END_TEST
+
+START_TEST(neither_a_secret_nor_a_rollback_confirms_a_recovered_template)
+{
+    DO(bound_service(1, "0"));
+    g_autoptr(spec_scope) recovered = spec_ref(state_service(state, "web")->spec);
+    recover_with_idle_node();
+    if (_i == 0) {
+        Brood__Command *command = service_request(
+            "{'name':'web','kind':'secrets','spec':{'name':'web','secrets':{'A':'b'}}}");
+        ck_assert_int_eq(apply_code(state, command), FAULT_CONFLICT);
+    } else {
+        DO(bound_service(2, "1"));
+        DO(deployment_request(state_revision(state), BROOD__DEPLOYMENT_REQUEST__KIND__ROLLBACK));
+        ck_assert(!spec_equal(state_service(state, "web")->spec, recovered));
+    }
+}
+END_TEST
+
+START_TEST(scaling_does_not_retry_a_failed_member_with_the_recovered_spec)
+{
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(bound_service(1, "1"));
+    ck_assert(placed("web-0", "n1"));
+    runs("web-0");
+    DO(report(state, "web-0", BROOD__CHILD_STATE__FAILED, true));
+    recover_with_idle_node();
+    DO(service_request("{'name':'web','kind':'scale','count':1}"));
+    ck_assert(!placed("web-0", "n1"));
+    DO(bound_service(1, "1"));
+    ck_assert(placed("web-0", "n1"));
+}
+END_TEST
+
+START_TEST(a_job_cannot_inherit_from_an_unconfirmed_bound_spec)
+{
+    recover_with_version_1(BOUND);
+    finds("n1", "db", version(2, BOUND), LIVES);
+    if (_i == 1) DO(version(2, BOUND));
+    Brood__Command *run = put_child("job", "/migrate");
+    run->put_child->like = g_strdup("db");
+    ck_assert_int_eq(apply_code(state, run), _i == 1 ? FAULT_NONE : FAULT_CONFLICT);
+}
+END_TEST
+
+START_TEST(a_job_that_may_have_run_since_the_copy_waits_for_a_start_or_an_apply)
+{
+    DO(version(1, JOB));
+    begin();
+    settle();
+    if (_i < 2) comes_back("n1", NULL, 0, NOTHING);
+    else finds("n1", "db", version(1, JOB), IDLE);
+    ck_assert(!placed("db", "n1"));
+    DO(_i % 2 ? version(1, JOB) : child_request("db", BROOD__CHILD_REQUEST__KIND__START, NULL));
+    ck_assert(placed("db", "n1"));
+}
+END_TEST
+
+START_TEST(a_job_that_had_completed_in_the_copy_runs_again_on_request)
+{
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(version(1, JOB));
+    ck_assert(placed("db", "n1"));
+    DO(report(state, "db", BROOD__CHILD_STATE__COMPLETED, true));
+    recover_with_idle_node();
+    DO(version(1, JOB));
+    ck_assert(!placed("db", "n1"));
+    if (_i == 0) {
+        Brood__Command *run = put_child("db", "/v1");
+        message_free(run->put_child->spec);
+        run->put_child->spec = spec_unpack(state_child(state, "db")->spec);
+        MESSAGE_SET(run->put_child, begins_run, true);
+        DO(run);
+    } else {
+        DO(_i == 1 ? version(2, JOB)
+                   : child_request("db", BROOD__CHILD_REQUEST__KIND__START, NULL));
+    }
+    ck_assert(placed("db", "n1"));
+}
+END_TEST
+
+START_TEST(a_node_that_joins_after_the_confirmation_takes_no_child_and_no_binding)
+{
+    recover_with_version_1(BOUND);
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(child_request("db", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    confirm_nodes();
+    for (int attempt = 0; attempt < 2; attempt++)
+        finds("n2", "db", version(1, BOUND), _i == 0 ? LIVES : IDLE);
+    const struct child_record *db = state_child(state, "db");
+    ck_assert(db->node == NULL && child_risks_downgrade(db));
+    ck_assert_str_eq(db->rare->data->node, "n1");
+}
+END_TEST
+
 Suite *suite_era(void)
 {
     Suite *suite = suite_create("era");
@@ -780,6 +926,15 @@ Suite *suite_era(void)
     tcase_add_test(tests, a_child_that_was_bound_after_the_copy_returns_to_its_data);
     tcase_add_loop_test(tests, neither_a_secret_nor_a_plain_run_replaces_a_newer_process, 0, 2);
     tcase_add_test(tests, adopted_members_keep_their_data_and_their_budget);
+    tcase_add_loop_test(tests, a_bound_service_without_replicas_starts_none_until_an_apply, 0, 3);
+    tcase_add_loop_test(tests, neither_a_secret_nor_a_rollback_confirms_a_recovered_template, 0, 2);
+    tcase_add_test(tests, scaling_does_not_retry_a_failed_member_with_the_recovered_spec);
+    tcase_add_loop_test(tests, a_job_cannot_inherit_from_an_unconfirmed_bound_spec, 0, 2);
+    tcase_add_loop_test(tests, a_job_that_may_have_run_since_the_copy_waits_for_a_start_or_an_apply,
+                        0, 4);
+    tcase_add_loop_test(tests, a_job_that_had_completed_in_the_copy_runs_again_on_request, 0, 3);
+    tcase_add_loop_test(
+        tests, a_node_that_joins_after_the_confirmation_takes_no_child_and_no_binding, 0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }
