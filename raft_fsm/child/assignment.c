@@ -211,7 +211,7 @@ static const char *hook_error(const Brood__ChildStatus *status)
     return status != NULL && status->runner != NULL ? status->runner->hook_trouble : NULL;
 }
 
-/* A reload, a stop that needed SIGKILL and a failed hook of a stop get events of their own, because
+/* A reload, a failed hook of a stop, and processes that a stop had to end get events, because
  * the child's reason is soon overwritten or removed. Returns whether the child was killed. */
 static bool note_outcomes(struct state *state, const struct child_record *child,
                           const Brood__ChildStatus *status)
@@ -227,6 +227,13 @@ static bool note_outcomes(struct state *state, const struct child_record *child,
         return false;
     if (hook_error(status) != NULL)
         state_note_child(state, child, "hook_failed", hook_error(status));
+    const char *left = status->runner != NULL ? status->runner->left : NULL;
+    if (left != NULL && status->state == BROOD__CHILD_STATE__STOPPED &&
+        status->stop_trouble == NULL) {
+        g_autofree char *text = g_strconcat(
+            "subprocesses outlived the main process and were sent the stop signal: ", left, NULL);
+        state_note_child(state, child, "leftovers_stopped", text);
+    }
     if (status->stop_trouble == NULL) return false;
     state->kills += 1;
     state_note_child(state, child, "killed", status->stop_trouble);

@@ -49,6 +49,22 @@ def test_a_worker_behind_a_start_script_has_time_to_save_its_work(cluster):
         expect_equal(cluster.child(name)["reason"], "stop requested", "reason")
 
 
+@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.parametrize("fields", [{}, {"hooks": {"stop": [{"command": ["true"]}]}}])
+def test_subprocesses_that_a_stop_has_to_signal_are_reported(cluster, fields):
+    put_working(cluster, "alone", "echo working; exec sleep 1000", **fields)
+    expect_equal(cluster.run("stop", "alone").returncode, 0, "exit code")
+    commands = ["stop", "restart", "rm"]
+    for name in commands:
+        put_working(cluster, name, "sh -c 'echo working; exec sleep 1000' & wait", **fields)
+        expect_equal(cluster.run(name, name).returncode, 0, f"exit code of brood {name}")
+    events = [event for event in cluster.events() if event["type"] == "leftovers_stopped"]
+    expect_equal([event["name"] for event in events], commands, "children with the event")
+    expect(all("(pid " in event["reason"] for event in events), events)
+    shown = cluster.run("show", "stop").stdout
+    expect("outlived the main process" in shown, shown)
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_stop_that_needs_sigkill_is_reported_as_a_failure(cluster):
