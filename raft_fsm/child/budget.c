@@ -79,7 +79,7 @@ static bool can_spare(const struct peers *peers, uint32_t max_unavailable, bool 
 static const char *ask(struct budget *budget, const struct child_record *child,
                        uint32_t max_unavailable, bool takes)
 {
-    if (max_unavailable == 0 || !child_serves(child) || child->is_worker) return NULL;
+    if (max_unavailable == 0 || child->is_worker) return NULL;
     g_autoptr(GPtrArray) groups = child_groups(child), sets = g_ptr_array_new();
     if (child->spec->service != NULL)
         g_ptr_array_add(sets, peers_of(budget, child->spec->service, true));
@@ -106,13 +106,13 @@ static const char *ask(struct budget *budget, const struct child_record *child,
 const char *budget_take(struct budget *budget, const struct child_record *child,
                         uint32_t max_unavailable)
 {
-    return ask(budget, child, max_unavailable, true);
+    return child_serves(child) ? ask(budget, child, max_unavailable, true) : NULL;
 }
 
 const char *budget_peek(struct budget *budget, const struct child_record *child,
                         uint32_t max_unavailable)
 {
-    return ask(budget, child, max_unavailable, false);
+    return child_serves(child) ? ask(budget, child, max_unavailable, false) : NULL;
 }
 
 uint32_t budget_limit(const struct state *state, const struct child_record *child)
@@ -122,13 +122,21 @@ uint32_t budget_limit(const struct state *state, const struct child_record *chil
     return service->update != NULL ? service->update->max_parallel : 1;
 }
 
+static enum absence count_others(const struct child_record *peer, void *child)
+{
+    return peer == child ? ABSENCE_IGNORED : ABSENCE_COUNTS;
+}
+
 bool budget_check_member(const struct state *state, const struct child_record *child,
                          struct fault *fault)
 {
-    if (!child_is_member(child)) return true;
+    /* A member that is cut off from the servers may still be part of a quorum. */
+    bool may_serve =
+        child_serves(child) || (child->state == BROOD__CHILD_STATE__UNKNOWN && !child->want_down);
+    if (!child_is_member(child) || !may_serve) return true;
     struct budget budget;
-    budget_open(&budget, state, NULL, NULL);
-    const char *peer = budget_peek(&budget, child, budget_limit(state, child));
+    budget_open(&budget, state, count_others, (void *)child);
+    const char *peer = ask(&budget, child, budget_limit(state, child), false);
     bool is_spare = peer == NULL ||
                     fault_set(fault, FAULT_CONFLICT, "/force",
                               "stopping '%s' would exceed the availability budget of '%s', because "

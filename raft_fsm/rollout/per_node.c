@@ -63,7 +63,8 @@ static void review(struct state *state, const struct service_record *service, co
     if (change != NULL) {
         review_during_deployment(state, service, node_name, exists ? child : NULL);
     } else if (exists) {
-        if (budget_check_member(state, child, &(struct fault){0})) child_remove(state, child);
+        if (!child_serves(child) || budget_check_member(state, child, &(struct fault){0}))
+            child_remove(state, child);
     } else {
         const struct child_record *model = trial_find_proven_replica(state, service);
         create_replica(state, service, node_name, model != NULL ? model->spec : service->spec,

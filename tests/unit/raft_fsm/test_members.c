@@ -89,6 +89,22 @@ START_TEST(no_operation_stops_a_second_member_unless_it_is_forced)
 }
 END_TEST
 
+START_TEST(a_member_that_is_cut_off_can_be_stopped_only_if_no_other_is_missing)
+{
+    deploy_db(_i);
+    lose_first(HELD);
+    DO(CHILD(db[0], STOP));
+    DO(NODE("n2", LOST));
+    ck_assert_int_eq(member(1)->state, BROOD__CHILD_STATE__UNKNOWN);
+    REFUSED(CHILD(db[1], STOP), CONFLICT);
+    REFUSED(CHILD(db[1], RESTART), CONFLICT);
+    DO(CHILD(db[0], STOP)); /* a repetition stops nothing */
+    Brood__Command *forced = CHILD(db[1], STOP);
+    MESSAGE_SET(forced->child_request, force, true);
+    DO(forced);
+}
+END_TEST
+
 START_TEST(a_lower_count_waits_for_a_missing_member_but_a_stop_of_the_service_does_not)
 {
     deploy_db(0);
@@ -227,6 +243,8 @@ Suite *suite_members(void)
         a_drain_stops_a_per_node_member_after_its_clients_and_before_other_per_node_replicas);
     tcase_add_loop_test(tests, a_per_node_member_ends_with_the_removal_of_its_node_or_binding, 0,
                         2);
+    tcase_add_loop_test(tests, a_member_that_is_cut_off_can_be_stopped_only_if_no_other_is_missing,
+                        0, 2);
     suite_add_tcase(suite, tests);
     return suite;
 }
