@@ -25,6 +25,7 @@ const child_titles = {
   unknown: 'is on a silent node',
   pending: 'is waiting for a node',
   stopping: 'does not stop',
+  stopped: 'is stopped and blocks a rollout',
   backoff: 'keeps crashing',
   running: 'keeps crashing',
 };

@@ -6,6 +6,7 @@
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
@@ -313,6 +314,8 @@ static bool is_down(struct problem_search *search, const struct child_record *ch
         stuck = child->failure == FAILURE(HEALTH) || is_slow_to_start(search, child);
         break;
     case CHILD(STOPPING): stuck = child->unkillable; break;
+    case CHILD(STOPPED):
+        return child->rare->data != NULL && rollout_awaits_replica(search->state, child);
     case CHILD(RUNNING): break;
     default: return false;
     }
@@ -353,6 +356,9 @@ static void add_child(struct problem_search *search, const struct child_record *
     if (child_awaits_data(child))
         problem->advice = g_strdup("bring its node or disk back; use --rebind only if the data is "
                                    "lost, or you have copied or restored it");
+    else if (child->state == CHILD(STOPPED))
+        problem->advice =
+            g_strconcat("a rollout is waiting for it; run: brood start ", child->name, NULL);
     else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
              child->state == CHILD(STARTING))
         problem->advice = g_strdup_printf("brood logs %s; brood show %s", child->name, child->name);

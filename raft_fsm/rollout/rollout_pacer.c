@@ -38,6 +38,23 @@ static struct tally *tally_of(const struct pacer *pacer, const struct change *ch
     return &pacer->tallies[change - pacer->deployment->changes];
 }
 
+static uint64_t hash_block(const struct step *step, const char *other, enum until until)
+{
+    uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
+    return hash_string(hash, other) | 1;
+}
+
+bool rollout_awaits_replica(const struct state *state, const struct child_record *child)
+{
+    const char *service = child->spec->service;
+    const struct change *change = service != NULL ? state_change(state, service) : NULL;
+    if (change == NULL || change->deployment->head->state != DEPLOYMENT(RUNNING)) return false;
+    uint64_t blocked_by = change->deployment->blocked_by;
+    for (size_t i = 0; blocked_by != 0 && i < change->step_count; i++)
+        if (hash_block(change_step(change, i), child->name, UNTIL_READY) == blocked_by) return true;
+    return false;
+}
+
 static enum pacer_decision block(struct pacer *pacer, const struct step *step, const char *other,
                                  enum until until)
 {
@@ -51,8 +68,7 @@ static enum pacer_decision block(struct pacer *pacer, const struct step *step, c
         until == UNTIL_RUN_ENDS
             ? g_strdup_printf("'%s' is waiting for its current run to finish", step->name)
             : g_strdup_printf("'%s' is waiting until '%s' %s", step->name, other, texts[until]);
-    uint64_t hash = hash_bytes(hash_string(HASH_INIT, step->name), &(uint8_t){(uint8_t)until}, 1);
-    pacer->blocked_by = hash_string(hash, other) | 1;
+    pacer->blocked_by = hash_block(step, other, until);
     return PACER_WAIT;
 }
 

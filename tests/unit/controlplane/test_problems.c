@@ -317,6 +317,32 @@ START_TEST(a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it)
 }
 END_TEST
 
+static Brood__Command *release_of_members(const char *program)
+{
+    return apply_manifest("{'update':{},'children':[{'name':'db','count':2,'command':['%s'],"
+                          "'placement':{'bind_to_data':true}}]}",
+                          program);
+}
+
+START_TEST(a_stopped_member_is_a_problem_while_a_rollout_waits_for_it)
+{
+    submit(release_of_members("/bin/a"));
+    uint64_t number = state_revision(state);
+    submit(assign(state, "db-0", "n1"));
+    submit(assign(state, "db-1", "n1"));
+    submit(start("db-0", CHILD(RUNNING)));
+    submit(start("db-1", CHILD(RUNNING)));
+    submit(deployment_timeout(number, state_revision(state), 0));
+    submit(REQUEST("db-0", STOP));
+    submit(report(state, "db-0", CHILD(STOPPED), true));
+    ck_problems("");
+    submit(release_of_members("/bin/b"));
+    ck_problems("child/db-0=child_down");
+    submit(REQUEST("db-0", START));
+    ck_problems("");
+}
+END_TEST
+
 static Brood__Command *release_of(const char *program)
 {
     return apply_manifest("{'update':{},'children':[{'name':'web','count':2,'command':['%s']}]}",
@@ -418,5 +444,6 @@ TCase *problem_tests(void)
     tcase_add_test(tests, each_alarm_is_one_problem_unless_it_counts_others);
     tcase_add_test(tests, a_token_sees_only_the_children_in_its_scope);
     tcase_add_test(tests, the_work_of_a_step_and_the_result_are_bounded);
+    tcase_add_test(tests, a_stopped_member_is_a_problem_while_a_rollout_waits_for_it);
     return tests;
 }
