@@ -1,5 +1,6 @@
 /* daemon_client.h — recognizes commands whose processes a daemon takes over, so that brood may be
- * unable to end them: the clients of container daemons, and su (through logind). Pure. */
+ * unable to end them: the clients of container daemons, and su (through logind). It also
+ * recognizes a detached container, which would end at once. Pure. */
 #ifndef BROOD_MODEL_SPEC_DAEMON_CLIENT_H
 #define BROOD_MODEL_SPEC_DAEMON_CLIENT_H
 

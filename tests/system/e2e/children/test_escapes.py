@@ -114,6 +114,9 @@ def test_a_container_that_a_daemon_would_own_causes_a_warning(cluster):
         (["sh", "-c", "cd /srv; exec podman --remote run app"], True),
         (["env", "CONTAINER_HOST=unix:///x", "podman", "run", "app"], True),
         (["podman", "run", "app", "sh", "-c", "npm start"], False),
+        (["podman", "run", "--name", "box", "-e", "A=b", "--detach", "app"], True),
+        (["sh", "-c", "podman run --rm -itd app"], True),
+        (["podman", "run", "--detach=false", "--rm", "app", "-d"], False),
         (["docker", "system", "prune"], False),
         (["sh", "-c", "cd /srv/docker && exec npm start"], False),
     ):
