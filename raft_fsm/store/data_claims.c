@@ -9,9 +9,9 @@
 
 #define DESCRIBED_MAX 50
 
-/* Each location also has an entry with the empty path, so that all locations can be listed. */
+/* Each location also has an entry with the empty path, and those are ordered by node. */
 struct claim {
-    const char *path, *name;
+    const char *path, *node, *name;
     const struct child_record *child; /* NULL: removed */
     const Brood__DataLocation *data;
 };
@@ -21,6 +21,7 @@ static int compare_claims(const void *a, const void *b, void *unused)
     const struct claim *left = a, *right = b;
     (void)unused;
     int order = strcmp(left->path, right->path);
+    if (order == 0 && left->path[0] == '\0') order = g_strcmp0(left->node, right->node);
     if (order == 0) order = strcmp(left->name, right->name);
     return order != 0 ? order : (left->child != NULL) - (right->child != NULL);
 }
@@ -42,7 +43,8 @@ void claims_count(GTree *claims, const char *name, const struct child_record *ch
                   const Brood__DataLocation *data, bool one_more)
 {
     for (size_t i = 0; data != NULL && i <= data->n_paths; i++) {
-        struct claim claim = {i < data->n_paths ? data->paths[i] : "", name, child, data};
+        struct claim claim = {i < data->n_paths ? data->paths[i] : "", data->node, name, child,
+                              data};
         if (one_more) g_tree_replace(claims, g_memdup2(&claim, sizeof claim), NULL);
         else g_tree_remove(claims, &claim);
     }
@@ -198,15 +200,16 @@ bool claims_have_changed(const struct child_record *old, const struct child_reco
 
 char *claims_describe_node(const struct state *state, const char *node)
 {
-    g_autoptr(GPtrArray) claims = g_ptr_array_new();
     g_autoptr(GString) text = g_string_new(NULL);
     unsigned count = 0;
-    find_claims(state, "", claims);
-    EACH_POINTER (const struct claim, claim, claims) {
+    GTreeNode *at = g_tree_lower_bound(state->claims, &(struct claim){"", node, .name = ""});
+    for (; at != NULL; at = g_tree_node_next(at)) {
+        const struct claim *claim = g_tree_node_key(at);
+        if (claim->path[0] != '\0' || strcmp(claim->node, node) != 0) break;
         const Brood__DataLocation *data = claim->data;
         bool is_removed = claim->child == NULL;
         bool is_bound = is_removed ? !data->guest && !data->provisional : claim->child->spec->bound;
-        if (strcmp(data->node, node) != 0 || !is_bound || ++count > DESCRIBED_MAX) continue;
+        if (!is_bound || ++count > DESCRIBED_MAX) continue;
         g_string_append_printf(text, "%s%s%s", count > 1 ? "; " : "", claim->name,
                                is_removed ? " (removed)" : "");
         for (size_t j = 0; j < data->n_paths; j++)

@@ -26,7 +26,7 @@ struct claims_survey claims_survey(const struct state *state, const struct child
 void claims_survey_clear(struct claims_survey *survey);
 
 /* A sentence that names the bound data on the node, also that of stopped and removed children. For
- * g_free; NULL if there is none. Cost: O(bindings). */
+ * g_free; NULL if there is none. Cost: O(locations on the node). */
 char *claims_describe_node(const struct state *state, const char *node);
 
 /* ---- For raft_fsm/ alone. */

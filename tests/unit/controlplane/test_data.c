@@ -4,6 +4,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/tokens.h"
@@ -728,6 +729,24 @@ START_TEST(a_child_whose_directories_are_on_two_nodes_does_not_start)
 }
 END_TEST
 
+START_TEST(each_node_lists_only_its_own_data)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(manifest("cache", "", PATH("a") ON_N2));
+    must(manifest("queue", "", PATH("b") ON_N2));
+    ck_assert_str_eq(where("cache"), "n2");
+    ck_assert_str_eq(where("queue"), "n2");
+    must(REQUEST(REMOVE));
+    ends();
+    g_autofree char *first = claims_describe_node(state, "n1");
+    g_autofree char *second = claims_describe_node(state, "n2");
+    ck_assert_pstr_eq(first, "data stays on n1: db (removed), state directory 'db'");
+    ck_assert_pstr_eq(second,
+                      "data stays on n2: cache, state directory 'a'; queue, state directory 'b'");
+    ck_assert_ptr_null(claims_describe_node(state, "n"));
+}
+END_TEST
+
 START_TEST(a_new_name_finds_the_state_directory_of_a_removed_child)
 {
     start_on_n1(STATE_DIRECTORY);
@@ -836,5 +855,6 @@ TCase *data_tests(void)
     tcase_add_loop_test(tests, a_rebind_gives_a_child_separate_data_at_the_same_path, 0, 2);
     tcase_add_loop_test(tests, a_new_name_finds_the_state_directory_of_a_removed_child, 0, 2);
     tcase_add_test(tests, a_child_whose_directories_are_on_two_nodes_does_not_start);
+    tcase_add_test(tests, each_node_lists_only_its_own_data);
     return tests;
 }
