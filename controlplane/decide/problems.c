@@ -147,10 +147,12 @@ static void judge_strays(struct problem_search *search)
         if (problem == NULL) continue;
         g_free(problem->id);
         problem->id = g_strconcat("node/", stray->node, "/stray_process/", stray->name, NULL);
-        problem->detail =
-            g_strdup_printf("runs '%s', which is missing from the recovered state", stray->name);
+        problem->detail = g_strdup_printf(
+            "runs '%s', which the recovered state does not place there", stray->name);
+        bool is_known = state_child(search->state, stray->name) != NULL;
         problem->advice =
-            g_strconcat("apply its manifest, or run: brood nodes stop-stray ", stray->name, NULL);
+            g_strconcat(is_known ? "" : "apply its manifest, or run: ", "brood nodes stop-stray ",
+                        stray->name, NULL);
     }
 }
 

@@ -147,7 +147,8 @@ void era_reconcile_children(struct state *state, const char *node,
     }
 }
 
-/* Once the list of nodes is confirmed, a node that the copy lacks gets no child and no binding. */
+/* Once the list of nodes is confirmed, a node that the copy lacks gets no child and no binding
+ * on its own word. Its processes are kept as strays, about which the operator decides. */
 static bool may_claim(const struct state *state, const char *node)
 {
     return !state->era.nodes_confirmed || state_node(state, node)->create_index < state->era.index;
@@ -155,6 +156,7 @@ static bool may_claim(const struct state *state, const char *node)
 
 static void rebind_to_stray(struct state *state, const char *node, const Brood__LiveChild *live)
 {
+    if (!may_claim(state, node)) return;
     struct child_record *next = data_follow_stray(state, node, live);
     if (next == NULL) return;
     child_store(state, next, NULL);
@@ -171,7 +173,7 @@ static void review_strays(struct state *state, const char *node, GHashTable *kno
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
     EACH_POINTER (const Brood__Stray, stray, strays)
         if (!has(known, stray->name, stray->epoch) || has(idle, stray->name, stray->epoch) ||
-            (stray->fate == FATE(KEEP) &&
+            (stray->fate == FATE(KEEP) && may_claim(state, node) &&
              adoption_claim(state, node, g_hash_table_lookup(known, stray->name))))
             g_tree_remove(state->strays, stray);
 }
@@ -185,8 +187,9 @@ void era_adopt_processes(struct state *state, const char *node,
     g_autoptr(GHashTable) idle =
         past != NULL ? by_name(past->idle, past->n_idle) : by_name(NULL, 0);
     review_strays(state, node, known, idle);
-    if (!is_first || past == NULL || !may_claim(state, node)) return;
-    for (size_t i = 0; i < past->n_idle; i++) {
+    if (!is_first || past == NULL) return;
+    bool claims = may_claim(state, node);
+    for (size_t i = 0; claims && i < past->n_idle; i++) {
         if (past->idle[i]->name == NULL) continue;
         if (past->idle[i]->bound) rebind_to_stray(state, node, past->idle[i]);
         adoption_note_idle(state, past->idle[i]);
@@ -194,7 +197,8 @@ void era_adopt_processes(struct state *state, const char *node,
     EACH_REPEATED (const Brood__LiveChild, live, registration, children) {
         if (live->name == NULL || !name_is_valid(live->name) || !live->has_spec_digest ||
             has(idle, live->name, live->epoch) ||
-            state_stray_fate(state, node, live) == FATE(STOP) || adoption_claim(state, node, live))
+            state_stray_fate(state, node, live) == FATE(STOP) ||
+            (claims && adoption_claim(state, node, live)))
             continue;
         const struct child_record *child = state_child(state, live->name);
         if (child != NULL && (child->epoch >= live->epoch || child_is_found(child))) continue;
@@ -213,7 +217,7 @@ void era_record_kills(struct state *state, const char *node,
     EACH_REPEATED (const Brood__LiveChild, live, response, kill) {
         if (live->name == NULL || has(idle, live->name, live->epoch)) continue;
         state_put_stray(state, node, live, FATE(KILL));
-        if (may_claim(state, node)) rebind_to_stray(state, node, live);
+        rebind_to_stray(state, node, live);
     }
 }
 

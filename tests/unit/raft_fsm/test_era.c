@@ -883,6 +883,7 @@ START_TEST(a_node_that_joins_after_the_confirmation_takes_no_child_and_no_bindin
     const struct child_record *db = state_child(state, "db");
     ck_assert(db->node == NULL && child_risks_downgrade(db));
     ck_assert_str_eq(db->rare->data->node, "n1");
+    if (_i == 0) ck_assert_int_eq(state_stray(state, "db")->fate, FATE(KEEP));
 }
 END_TEST
 
