@@ -17,6 +17,7 @@ static const char *const services[] = {SERVICE_COUNTED, SERVICE_PER_NODE};
 static struct {
     GPtrArray *serving;   /* references to the replicas that may have served before the entry */
     GPtrArray *leaves;    /* likewise, to the single children that depend on no other */
+    GHashTable *stranded; /* names of the replicas that were stranded before the entry */
     GHashTable *ready;    /* "name/fencing token" → moment of its first report as running */
     GHashTable *releases; /* "service/create_index/revision" → its release */
     GHashTable *targets;  /* deployment's id → the release that was requested, if that is known */
@@ -27,6 +28,7 @@ void rollout_checks_open(void)
 {
     checks.serving = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
     checks.leaves = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    checks.stranded = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.ready = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.releases = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.targets = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
@@ -38,6 +40,7 @@ void rollout_checks_close(void)
 {
     g_ptr_array_unref(checks.serving);
     g_ptr_array_unref(checks.leaves);
+    g_hash_table_unref(checks.stranded);
     g_hash_table_unref(checks.ready);
     g_hash_table_unref(checks.releases);
     g_hash_table_unref(checks.targets);
@@ -118,11 +121,15 @@ void rollout_checks_before(const struct state *state)
             !child_assigned_spec(child)->has_stop_before && child->spec->follows == NULL)
             g_ptr_array_add(checks.leaves, child_ref(child));
     g_ptr_array_set_size(checks.serving, 0);
+    g_hash_table_remove_all(checks.stranded);
     for (size_t i = 0; state_service_count(state) > 0 && i < G_N_ELEMENTS(services); i++) {
         g_autoptr(GPtrArray) replicas = replicas_of(state, services[i]);
         for (guint j = 0; j < replicas->len; j++)
             if (has_process(state, replicas->pdata[j]) && !is_told_to_stop(replicas->pdata[j]))
                 g_ptr_array_add(checks.serving, child_ref(replicas->pdata[j]));
+        EACH_POINTER (const struct child_record, replica, replicas)
+            if (is_stranded(state, replica))
+                g_hash_table_add(checks.stranded, g_strdup(replica->name));
     }
 }
 
@@ -217,8 +224,12 @@ static bool find_stop(const struct state *state, const Brood__Command *command,
     bool is_restarted = step != NULL && step->action == STEP_ACTION(RESTART) &&
                         step->since_index == state_revision(state);
     if (!child->removing && child->generation == old->generation && !is_restarted) step = NULL;
+    /* A drain stops a per-node member when the others have left, and a release may then update it.
+     */
+    bool is_drained =
+        child->rare->pinned_node != NULL && g_strcmp0(child->reason, MOVE_REASON_DRAIN) == 0;
     *stop = (struct stop){child, service, step, .limit = step != NULL ? limit_of_step(step) : 0,
-                          .may_be_move = step == NULL || may_move(command, old)};
+                          .may_be_move = step == NULL || is_drained || may_move(command, old)};
     if (overrides_budget(state, command, child->node) &&
         (!child->spec->bound || command->node_change->force))
         stop->limit = NO_LIMIT;
@@ -238,6 +249,13 @@ static bool may_follow(const struct state *state, const GArray *stops, const str
                                               !is_beyond_count(stop->service, peer));
     }
     return peer->create_index == state_revision(state);
+}
+
+/* A rollback excuses a stranded replica, and may give it a new spec in the same entry. */
+static bool is_stranded_for_rollback(const struct step *step, const struct child_record *peer)
+{
+    return deployment_is_rollback(step->change->deployment) && peer->node == NULL &&
+           g_hash_table_contains(checks.stranded, peer->name);
 }
 
 /* The other replicas that the service should have. */
@@ -261,7 +279,8 @@ static struct peers count_peers(const struct state *state, const GArray *stops,
         if (serves(peer) || may_follow(state, stops, stop, peer)) peers.serving++;
         else if (is_beyond_count(stop->service, peer) || (is_accepted && !peer->spec->bound))
             continue;
-        else if (stop->step != NULL && !peer->spec->bound && is_stranded(state, peer))
+        else if (stop->step != NULL && !peer->spec->bound &&
+                 (is_stranded(state, peer) || is_stranded_for_rollback(stop->step, peer)))
             peers.stranded++;
         else peers.missing++;
     }
