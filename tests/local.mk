@@ -2,6 +2,8 @@
 # The limits are there for what hangs; a sanitizer on a busy machine is merely slow.
 # What is freed is overwritten: who still uses it fails at once, and not once in a while.
 AM_TESTS_ENVIRONMENT = CK_DEFAULT_TIMEOUT=60 CK_TIMEOUT_MULTIPLIER=4 MALLOC_PERTURB_=170; export CK_DEFAULT_TIMEOUT CK_TIMEOUT_MULTIPLIER MALLOC_PERTURB_;
+# Check enforces no limit with CK_FORK=no. A program that hangs must still fail, and leave its log.
+LOG_COMPILER = timeout --foreground --verbose --signal=KILL 30m
 include tests/unit/lib/base/local.mk
 include tests/unit/lib/model/local.mk
 include tests/unit/raft_fsm/local.mk

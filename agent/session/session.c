@@ -59,6 +59,7 @@ struct session {
     bool awaits_announcement;            /* hooks.announced is still to be called */
     bool lease_given_up;                 /* no later agent can continue it */
     bool report_failed;                  /* the last report failed and will be retried */
+    bool partition_ended;                /* a grant came after a gap; see resend_report */
 };
 
 /* ----------------------------------------------------------------- requests */
@@ -426,9 +427,11 @@ static void try_again(struct session *session)
 }
 
 /* A report that was sent into a partition would wait for its timeout, and the leader would show
- * the former states of the children until then. */
+ * the former states of the children until then. The server that granted the lease must have been
+ * selected, or the report would go into the partition again. */
 static void resend_report(struct session *session)
 {
+    session->partition_ended = false;
     if (session->reporting.call == NULL) return;
     request_slot_cancel(&session->reporting);
     reports_failed(session->reports);
@@ -440,7 +443,7 @@ static void on_lease(const struct lease *lease, void *data)
     struct session *session = data;
     uint64_t granted_ms = session->lease.granted_ms;
     if (granted_ms != 0 && lease->granted_ms >= granted_ms + lease->duration_ms / 2)
-        resend_report(session);
+        session->partition_ended = true;
     session->lease = *lease;
     session->hooks.lease(lease, session->hooks.data);
 }
@@ -459,6 +462,7 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
 {
     struct session *session = data;
     endpoints_select(session->servers, server);
+    if (session->partition_ended) resend_report(session);
     if (endpoints_is_unlisted(session->servers)) poll_through(session, server);
     if (session->failure_logged_ms != 0 || session->wrong_cluster != NULL) try_again(session);
     g_clear_pointer(&session->wrong_cluster, g_free);

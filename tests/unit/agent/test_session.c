@@ -237,6 +237,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     stepped_clock_end();
+    holds_first_report = plane.holds_renewals = plane.holds_assignments = false; /* if it failed */
     session_close(session);
     uv_run(&loop, UV_RUN_DEFAULT);
     ck_assert_int_eq(uv_loop_close(&loop), 0);
