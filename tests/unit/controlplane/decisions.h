@@ -25,6 +25,7 @@ guint round_at(uint64_t at_ms);
 TCase *bad_node_tests(void);
 TCase *brake_tests(void);
 TCase *data_tests(void);
+TCase *data_path_tests(void);
 TCase *flapping_tests(void);
 TCase *names_tests(void);
 TCase *placement_tests(void);

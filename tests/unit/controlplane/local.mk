@@ -4,7 +4,9 @@ if HAVE_CHECK
 check_PROGRAMS += tests/unit/controlplane/test_decisions
 tests_unit_controlplane_test_decisions_SOURCES = \
 	tests/unit/controlplane/test_decisions.c tests/unit/controlplane/test_bad_nodes.c tests/unit/controlplane/test_brake.c tests/unit/controlplane/test_name_leases.c tests/unit/controlplane/test_rebalance.c tests/unit/controlplane/test_waiting.c tests/unit/controlplane/decisions.h \
+	tests/unit/controlplane/data_rig.c tests/unit/controlplane/data_rig.h \
 	tests/unit/controlplane/test_data.c \
+	tests/unit/controlplane/test_data_paths.c \
 	tests/unit/controlplane/test_flapping.c \
 	tests/unit/controlplane/test_placement.c \
 	tests/unit/controlplane/test_problems.c \

@@ -107,6 +107,7 @@ int main(void)
     suite_add_tcase(suite, reconciler_tests());
     suite_add_tcase(suite, bad_node_tests());
     suite_add_tcase(suite, data_tests());
+    suite_add_tcase(suite, data_path_tests());
     suite_add_tcase(suite, flapping_tests());
     suite_add_tcase(suite, brake_tests());
     suite_add_tcase(suite, names_tests());

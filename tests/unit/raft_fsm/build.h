@@ -36,6 +36,7 @@ Suite *suite_spec_change(void);
 Suite *suite_node_returns(void);
 Suite *suite_defects(void);
 Suite *suite_era(void);
+Suite *suite_adoption(void);
 Suite *suite_lease_settings(void);
 Suite *suite_wording(void);
 

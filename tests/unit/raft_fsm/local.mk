@@ -11,7 +11,9 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_children.c \
 	tests/unit/raft_fsm/test_cluster.c \
 	tests/unit/raft_fsm/test_defects.c \
+	tests/unit/raft_fsm/era_rig.c tests/unit/raft_fsm/era_rig.h \
 	tests/unit/raft_fsm/test_era.c \
+	tests/unit/raft_fsm/test_adoption.c \
 	tests/unit/raft_fsm/test_handoff.c \
 	tests/unit/raft_fsm/test_lease_settings.c \
 	tests/unit/raft_fsm/test_main.c \

@@ -7,6 +7,7 @@ int main(void)
     srunner_add_suite(runner, suite_nodes());
     srunner_add_suite(runner, suite_node_returns());
     srunner_add_suite(runner, suite_era());
+    srunner_add_suite(runner, suite_adoption());
     srunner_add_suite(runner, suite_lease_settings());
     srunner_add_suite(runner, suite_cluster());
     srunner_add_suite(runner, suite_tokens());
