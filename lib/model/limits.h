@@ -99,6 +99,11 @@
 #define LIMIT_MAINTENANCE_MS 86400000
 #define LIMIT_OUTAGE_MAX_MS 604800000
 #define LIMIT_OUTAGE_DEFAULT_MS 86400000
+#define LIMIT_RETENTION_MIN_MS 1000
+#define LIMIT_RETENTION_MAX_MS 315360000000 /* ten years */
+#define LIMIT_RETENTION_DEFAULT_MS 86400000
+/* 30 days, because a node that returns later has lost its token and its settings. */
+#define LIMIT_NODE_RETENTION_DEFAULT_MS 2592000000
 #define LIMIT_WITNESSES 5
 #define LIMIT_NODES_NAMED 20 /* in a list of GET /v1/cluster */
 /* An upper bound on the commands that a cluster has applied since its state was copied: BURST, plus

@@ -214,6 +214,7 @@ struct node_record {
     uint64_t aside_until_ms; /* 0: it is not set aside for them */
     uint64_t drain_until_ms; /* the deadline of its drain; 0: none */
     uint64_t session;
+    uint64_t registered_ms, departed_ms; /* steady time; the second is 0 unless it is gone */
     uint64_t create_index, modify_index;
 };
 struct node_record *node_ref(const struct node_record *node);
@@ -410,6 +411,7 @@ struct cluster_settings {
     /* The operator's settings. Nodes hold leases under state_lease_terms, which are derived from
      * them. */
     int64_t lease_ms, kill_budget_ms, max_outage_ms;
+    int64_t retention_ms, node_retention_ms; /* see raft_fsm/commands/retention.h */
     int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
     uint64_t maintenance_until; /* its end, in milliseconds since 1970; it may have passed */
     Brood__RebalancePolicy rebalance;
