@@ -81,13 +81,13 @@ struct route {
     bool (*receive)(struct request *request, struct fault *fault);
     enum goal goal;  /* what ?wait means (waiting.h); GOAL_NONE: the route has no ?wait */
     size_t body_max; /* 0: LIMIT_BODY_BYTES */
-    const char *parameters[10]; /* besides routes_common_parameters; ends with NULL */
+    const char *parameters[11]; /* besides routes_common_parameters; ends with NULL */
 };
 
 extern const struct route routes[];
 extern const size_t route_count;
 /* More than route_count: the metrics have a row for each route, and one for unknown paths. */
-#define ROUTES_MAX 128
+#define ROUTES_MAX 160
 
 enum route_match { ROUTE_FOUND, ROUTE_UNKNOWN, ROUTE_WRONG_METHOD };
 /* `route` and `arguments` are set with ROUTE_FOUND; `allow` (at least 64 bytes) with

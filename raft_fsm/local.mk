@@ -30,6 +30,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/cluster.c \
 	raft_fsm/commands/command_table.c raft_fsm/commands/command_table.h \
 	raft_fsm/commands/conditions.c \
+	raft_fsm/commands/data.c \
 	raft_fsm/commands/deployments.c \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \

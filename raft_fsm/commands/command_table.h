@@ -61,6 +61,8 @@
         no_specs)                                                                                  \
     ROW(DELETE_BLOB, delete_blob, apply_delete_blob, check_delete_blob, USES_RESERVE,              \
         permit_admin, no_specs)                                                                    \
+    ROW(FORGET_DATA, forget_data, apply_forget_data, check_forget_data, USES_RESERVE,              \
+        permit_admin, no_specs)                                                                    \
     ROW(PUT_NAME, put_name, apply_put_name, check_put_name, USES_RESERVE, permit_put_name,         \
         no_specs)                                                                                  \
     ROW(DELETE_NAME, delete_name, apply_delete_name, check_delete_name, USES_RESERVE,              \

@@ -56,6 +56,17 @@ bool child_awaits_data(const struct child_record *child)
     return child->no_node_fits && child_binding(child) != NULL;
 }
 
+bool data_is_in_use(const struct state *state, const char *name, const char *node)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child == NULL) return false;
+    for (size_t i = 0; i < child->rare->n_runs; i++)
+        if (g_strcmp0(child->rare->runs[i]->node, node) == 0) return true;
+    return g_strcmp0(child->node != NULL ? child->node : child->previous_node, node) == 0 ||
+           g_strcmp0(child->rare->move_to, node) == 0 ||
+           (child->rare->data != NULL && strcmp(child->rare->data->node, node) == 0);
+}
+
 size_t state_awaiting_data(const struct state *state)
 {
     return state->awaiting_data;
@@ -265,6 +276,20 @@ void data_retain(struct state *state, const struct child_record *child)
     entry->location = message_copy(&child->rare->data->base);
     entry->location->provisional = entry->location->rebind = false;
     add_retained(state->retained, entry);
+}
+
+const Brood__DataLocation *data_retained(const struct state *state, const char *name,
+                                         const char *node)
+{
+    const GList *link = g_hash_table_lookup(state->retained->by_name, name);
+    const Brood__SnapshotDataLocation *entry = link != NULL ? link->data : NULL;
+    return entry != NULL && strcmp(entry->location->node, node) == 0 ? entry->location : NULL;
+}
+
+void data_forget(struct state *state, const char *name)
+{
+    message_free(
+        take_retained(state->retained, g_hash_table_lookup(state->retained->by_name, name)));
 }
 
 void data_inherit(struct state *state, struct child_record *next)

@@ -29,6 +29,13 @@ size_t state_awaiting_data(const struct state *state);
 char *binding_wait_reason(const struct child_record *child, const struct node_record *node,
                           const char *refusal);
 
+/* Whether the files of the child `name` on `node` must be kept: the child exists, and the node has
+ * its latest assignment, a kept run or its data, or is the target of its move. */
+bool data_is_in_use(const struct state *state, const char *name, const char *node);
+/* The location that the removed child `name` has left on `node`, or NULL. Borrowed. */
+const Brood__DataLocation *data_retained(const struct state *state, const char *name,
+                                         const char *node);
+
 /* ---- For raft_fsm/ alone. `next` is an edited copy, which the caller stores. */
 
 /* It has just been assigned to next->node. Adds an event if that leaves data behind. */
@@ -58,6 +65,8 @@ struct retained_locations *retained_locations_new(GTree *claims);
 void retained_locations_free(struct retained_locations *retained);
 /* The child is being removed. */
 void data_retain(struct state *state, const struct child_record *child);
+/* Drops the location of a removed child, which must have one. */
+void data_forget(struct state *state, const char *name);
 /* A new child takes over the location of the removed one of its name. */
 void data_inherit(struct state *state, struct child_record *next);
 /* Copies, as Brood__SnapshotDataLocation, oldest first. The caller unrefs the array. */

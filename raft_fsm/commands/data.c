@@ -1,0 +1,26 @@
+/* data.c — the servers' part in deleting the data that a child has left on a node. */
+#include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/store/data_locations.h"
+
+bool check_forget_data(const struct state *state, const Brood__ForgetData *command,
+                       struct apply_result *result)
+{
+    const Brood__DataLocation *data = data_retained(state, command->name, command->node);
+    if (data_is_in_use(state, command->name, command->node))
+        return fault_set(&result->fault, FAULT_CONFLICT, "",
+                         "'%s' still uses its files on '%s'; remove or move the child first",
+                         command->name, command->node);
+    return data == NULL || data->n_paths == 0 || command->force ||
+           fault_set(&result->fault, FAULT_CONFLICT, "",
+                     "'%s' had the state directory '%s', which brood does not delete; delete it on "
+                     "'%s', then repeat this with --force",
+                     command->name, data->paths[0], command->node);
+}
+
+void apply_forget_data(struct state *state, const Brood__ForgetData *command,
+                       struct apply_result *result)
+{
+    result->changed = check_forget_data(state, command, result) &&
+                      data_retained(state, command->name, command->node) != NULL;
+    if (result->changed) data_forget(state, command->name);
+}
