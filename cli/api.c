@@ -148,11 +148,6 @@ void api_cleanup(struct api **api)
     api_close(*api);
 }
 
-char *api_url_of(const struct api *api, const char *address)
-{
-    return g_strconcat(endpoints_use_tls(api->endpoints) ? "https://" : "http://", address, NULL);
-}
-
 uv_loop_t *api_loop(struct api *api)
 {
     return &api->loop;
@@ -329,23 +324,6 @@ static void api_try(struct api *api, const struct api_request *request, int64_t 
         if (!attempt->done && client_call_status(call) == 0) client_cancel(call);
     }
     attempt_await(api, attempt);
-}
-
-/* Waits for only half of the remaining time, so that a silent server or name server does not make a
- * monitoring check with the same limit time out. */
-void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
-                  struct api_response *responses)
-{
-    struct attempt *attempts = g_new0(struct attempt, count);
-    struct api_request request = {.method = "GET", .path = path};
-    int64_t deadline_ms = api->deadline_ms;
-    api_limit(api, (int64_t)within_limit(api, RESPONSE_TIMEOUT_MS) / 2);
-    for (size_t i = 0; i < count; i++)
-        attempt_begin(api, servers[i], &request, &attempts[i], &responses[i]);
-    api->deadline_ms = deadline_ms;
-    for (size_t i = 0; i < count; i++)
-        attempt_await(api, &attempts[i]);
-    g_free(attempts);
 }
 
 /* ---------------------------------------------------------------- several tries */
@@ -527,17 +505,11 @@ void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor
     return NULL;
 }
 
-bool api_decode_cluster(struct api_response *response)
-{
-    g_assert(response->cluster == NULL);
-    response->cluster = api_decode(response, &brood__cluster__descriptor);
-    return response->cluster != NULL;
-}
-
 bool api_get_cluster(struct api *api, bool stale, struct api_response *response)
 {
     api_get(api, stale ? "/v1/cluster?stale" : "/v1/cluster", response);
-    return api_decode_cluster(response);
+    response->cluster = api_decode(response, &brood__cluster__descriptor);
+    return response->cluster != NULL;
 }
 
 void api_learn_servers(struct api *api)

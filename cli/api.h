@@ -47,7 +47,7 @@ struct api_response {
     size_t size;
     cJSON *json;             /* of the body, where it is JSON; or NULL */
     char *error;             /* a message for stderr, without "brood: "; NULL when EXIT_DONE */
-    Brood__Cluster *cluster; /* set by api_decode_cluster */
+    Brood__Cluster *cluster; /* set by api_get_cluster */
 };
 void api_response_clear(struct api_response *response);
 typedef struct api_response api_response;
@@ -83,17 +83,9 @@ bool api_read(struct api *api, const char *pattern, const char *name,
  * type; `response` then has the error and the exit code, for api_fail. */
 void *api_decode(struct api_response *response, const ProtobufCMessageDescriptor *type);
 
-/* api_decode for GET /v1/cluster, into `response->cluster`. Returns whether it has succeeded. */
-bool api_decode_cluster(struct api_response *response);
-/* api_get and api_decode_cluster. `stale`: what one server knows, without a leader. */
+/* GETs /v1/cluster and decodes it into `response->cluster`. Returns whether that has succeeded.
+ * `stale`: what one server knows, without a leader. */
 bool api_get_cluster(struct api *api, bool stale, struct api_response *response);
-
-/* The URL of another server of the same cluster, at host:port; for g_free. */
-char *api_url_of(const struct api *api, const char *address);
-/* GETs `path` from each of `servers` ("http://host:port"), concurrently and once: `responses[i]`,
- * which the caller clears, is that of `servers[i]`. */
-void api_get_each(struct api *api, const char *const *servers, size_t count, const char *path,
-                  struct api_response *responses);
 
 /* Adds the cluster's other servers, so that a long command survives the loss of the given one. */
 void api_learn_servers(struct api *api);

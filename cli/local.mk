@@ -10,7 +10,6 @@ cli_libcli_a_SOURCES = \
 	cli/resource.c cli/resource.h \
 	cli/rollout_request.c cli/rollout_request.h \
 	cli/secret_input.c cli/secret_input.h \
-	cli/status.c cli/status.h \
 	cli/token_lookup.c cli/token_lookup.h \
 	cli/commands/api.c \
 	cli/commands/apply.c \

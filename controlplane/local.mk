@@ -38,6 +38,9 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/leases.c controlplane/decide/leases.h \
 	controlplane/decide/membership.c controlplane/decide/membership.h \
 	controlplane/decide/name_leases.c controlplane/decide/name_leases.h \
+	controlplane/decide/cluster_problems.c controlplane/decide/cluster_problems.h \
+	controlplane/decide/problem_codes.h \
+	controlplane/decide/problem_list.c controlplane/decide/problem_list.h \
 	controlplane/decide/problems.c controlplane/decide/problems.h \
 	controlplane/decide/rebalance.c controlplane/decide/rebalance.h \
 	controlplane/decide/rebalance_moves.c \

@@ -3,8 +3,6 @@
 
 #include "lib/base/message.h"
 
-#include <string.h>
-
 struct peer_reports {
     GMutex lock;
     GHashTable *by_server; /* &report->server → struct peer_report */
@@ -13,7 +11,13 @@ struct peer_reports {
 static void clear_report(void *data)
 {
     const struct peer_report *report = data;
-    g_ptr_array_unref(report->alarms);
+    g_ptr_array_unref(report->problems);
+}
+
+uint64_t peer_report_round_trip_ms(const struct peer_report *report)
+{
+    const uint64_t *recent = report->round_trips_ms;
+    return MIN(recent[0], MIN(recent[1], recent[2]));
 }
 
 void peer_report_unref(struct peer_report *report)
@@ -37,19 +41,20 @@ void peer_reports_free(struct peer_reports *reports)
     g_free(reports);
 }
 
-void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, uint64_t now_ms)
+void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, uint64_t sent_ms,
+                      uint64_t now_ms)
 {
     struct peer_report *report = g_atomic_rc_box_new(struct peer_report);
     *report = (struct peer_report){.server = view->answered_by,
                                    .received_ms = now_ms,
-                                   .flush_ms = view->flush_ms,
-                                   .alarms = g_ptr_array_new_with_free_func(message_free)};
-    EACH_REPEATED (const Brood__Alarm, alarm, view, alarms) {
-        if (alarm->server == report->server && alarm->code != NULL &&
-            strcmp(alarm->code, "no_leader") != 0 && strcmp(alarm->code, "leader_silent") != 0)
-            g_ptr_array_add(report->alarms, message_copy(&alarm->base));
-    }
+                                   .round_trips_ms = {now_ms - sent_ms},
+                                   .problems = g_ptr_array_new_with_free_func(message_free)};
+    EACH_REPEATED (const Brood__ClusterProblem, problem, view, problems)
+        g_ptr_array_add(report->problems, message_copy(&problem->base));
     LOCK_SCOPE(&reports->lock);
+    const struct peer_report *last = g_hash_table_lookup(reports->by_server, &report->server);
+    for (size_t i = 1; last != NULL && i < G_N_ELEMENTS(last->round_trips_ms); i++)
+        report->round_trips_ms[i] = last->round_trips_ms[i - 1];
     g_hash_table_replace(reports->by_server, &report->server, report);
 }
 

@@ -9,25 +9,26 @@
 #include <glib.h>
 
 #define PEER_REPORT_INTERVAL_MS 3000
-#define PEER_REPORT_MAX_AGE_MS 15000 /* a few failed requests do not end an alarm */
+#define PEER_REPORT_MAX_AGE_MS 15000 /* a few failed requests do not end a problem */
 
 /* Immutable and reference-counted. */
 struct peer_report {
     uint64_t server;
     uint64_t received_ms;
-    unsigned flush_ms; /* see raft_node_flush_ms */
-    /* Brood__Alarm: those about the server itself, except for its contact with the leader, which
-     * the leader judges better. */
-    GPtrArray *alarms;
+    uint64_t round_trips_ms[3]; /* of the last polls, the newest first; 0: not known */
+    GPtrArray *problems;        /* Brood__ClusterProblem: those of the server itself */
 };
+/* The shortest recent round trip, which neither a handshake nor a brief stall affects. */
+uint64_t peer_report_round_trip_ms(const struct peer_report *report);
 void peer_report_unref(struct peer_report *report);
 
 struct peer_reports;
 struct peer_reports *peer_reports_new(void);
 void peer_reports_free(struct peer_reports *reports);
 /* Replaces the report of the server that sent `view`, its response to GET /v1/cluster?stale.
- * Copies what it keeps. */
-void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, uint64_t now_ms);
+ * The request was sent at `sent_ms`. Copies what it keeps. */
+void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, uint64_t sent_ms,
+                      uint64_t now_ms);
 /* For peer_report_unref. NULL if there is none, or it is older than PEER_REPORT_MAX_AGE_MS. */
 struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t server,
                                      uint64_t now_ms);

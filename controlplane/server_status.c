@@ -3,10 +3,7 @@
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/peers/peer_stream.h"
 #include "lib/base/clock.h"
-#include "lib/tls/identity.h"
 #include <pthread.h>
-
-#define DAY_S (24 * 60 * 60)
 
 struct status_board {
     pthread_mutex_t mutex;
@@ -56,28 +53,6 @@ void server_status_describe_disk(const struct disk_state *disk, char *text, size
                (double)disk->free_bytes / 1048576.0, (double)disk->reserve_bytes / 1048576.0);
 }
 
-bool server_status_describe_certificate(const struct server_status *status, int64_t now_s,
-                                        char *text, size_t text_size)
-{
-    int64_t left_s = status->certificate_good_until - now_s;
-    if (status->certificate_good_until == 0 || left_s > CERTIFICATE_ALARM_DAYS * DAY_S)
-        return false;
-    g_autoptr(GDateTime) end = g_date_time_new_from_unix_utc(status->certificate_good_until);
-    g_autofree char *date = g_date_time_format(end, "%Y-%m-%d %H:%M UTC");
-    if (left_s < 0) {
-        g_snprintf(text, text_size,
-                   "the certificate of server %" G_GUINT64_FORMAT
-                   ", or its CA, expired on %s; other servers refuse new connections",
-                   status->id, date);
-    } else {
-        g_snprintf(text, text_size,
-                   "the certificate of server %" G_GUINT64_FORMAT
-                   ", or its CA, expires in %" G_GINT64_FORMAT " days, on %s",
-                   status->id, left_s / DAY_S, date);
-    }
-    return true;
-}
-
 /* ---- posting */
 
 struct status_board *status_board_new(uint64_t server_id)
@@ -117,11 +92,17 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     tls_watch_get_error(credentials, status->credentials_error, sizeof status->credentials_error);
 }
 
+/* `peers` holds the previous result. */
 static size_t read_peers(const struct raft_node *node, struct server_peer *peers, size_t size_max)
 {
     size_t i = 0;
     for (struct raft_node_peer peer; i < size_max && raft_node_peer(node, i, &peer); i++) {
         const char *refusal = peer_stream_refusal(raft_node_peers(node), peer.id);
+        uint64_t *missed = &peers[i].missed_raft_index;
+        if (peers[i].id != peer.id || !raft_node_is_ready(node)) *missed = 0;
+        else if (!peer.reachable) *missed = raft_node_commit_raft_index(node);
+        peers[i].catching_up =
+            peer.role == RAFT_NODE_VOTER && raft_node_last_raft_index(node) < *missed + peer.behind;
         peers[i].id = peer.id;
         peers[i].reachable = peer.reachable;
         g_strlcpy(peers[i].raft, peer.address, sizeof peers[i].raft);

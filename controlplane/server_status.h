@@ -47,8 +47,10 @@ struct server_peer {
     uint64_t id;
     char raft[256];
     char role[16];
-    bool reachable;    /* known on the leader only */
-    char refusal[256]; /* why it and this server refuse each other; "": they do not */
+    bool reachable;             /* known on the leader only */
+    bool catching_up;           /* a voter that has not stored `missed_raft_index` yet; likewise */
+    uint64_t missed_raft_index; /* the commit index when this leader last could not reach it */
+    char refusal[256];          /* why it and this server refuse each other; "": they do not */
 };
 
 struct status_board;
@@ -61,10 +63,6 @@ size_t server_status_peers(struct status_board *board, struct server_peer *peers
 bool server_status_reaches(struct status_board *board, uint64_t id);
 /* Why writes are refused on a full disk, as a sentence. */
 void server_status_describe_disk(const struct disk_state *disk, char *text, size_t text_size);
-/* When this server's certificate expires, as a sentence. False: in more than 30 days, or there is
- * none. `now_s`: since 1970. */
-bool server_status_describe_certificate(const struct server_status *status, int64_t now_s,
-                                        char *text, size_t text_size);
 
 /* ---- posting; any thread, except for server_status_publish */
 

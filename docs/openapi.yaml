@@ -1053,7 +1053,7 @@ paths:
       operationId: resumeChild
       tags: ["children"]
       summary: "Resume the schedule of a job"
-      description: "The job runs again at its next due time. If the schedule is not paused but is more than a minute ahead of the leader’s clock (the alarm `schedules_ahead`), it continues from the current time."
+      description: "The job runs again at its next due time. If the schedule is not paused but is more than a minute ahead of the leader’s clock (the problem `schedules_ahead`), it continues from the current time."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "nightly"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -3259,19 +3259,39 @@ paths:
           description: "This server did not catch up with the leader’s revision in time. The leader’s own state is not affected"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/problems:
+  /v1/status:
     get:
-      operationId: listProblems
+      operationId: getStatus
       tags: ["cluster"]
-      summary: "List current problems"
-      description: "Returns the problems that `brood status` shows, limited to subjects that the token may read; docs/guides/monitoring.md has the rules. Some depend on the time, so blocking queries are not supported; poll instead. The leader also includes the alarms that reachable servers have reported about themselves."
+      summary: "Get the health of the cluster"
+      description: "Returns everything that `brood status` prints. The status code is 200 even if there are problems; check `ok`."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "Alarms first, then nodes, deployments, supervisors, services and children"
+          description: "The worst problems first"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ClusterStatus"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/problems:
+    get:
+      operationId: listProblems
+      tags: ["cluster"]
+      summary: "List current problems"
+      description: "Returns the problems in the token’s scope; docs/guides/monitoring.md has the rules. Some depend on the time, so blocking queries are not supported; poll instead. Only the leader’s list is complete."
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "severity", "in": "query", "description": "The lowest severity to include", "schema": {"type": "string", "enum": ["error", "warning", "info"], "default": "error"}}
+      responses:
+        "200":
+          description: "The worst problems first"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/ClusterProblems"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -3809,7 +3829,7 @@ components:
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none."}
-        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null], "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again."}
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again."}
         tried_nodes: {"type": "array", "items": {"type": "string"}, "description": "Nodes on which the child could not start, since it last ran or its spec changed."}
         groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
         unkillable: {"type": "boolean", "description": "One of the child's processes has survived SIGKILL; see reason."}
@@ -3931,9 +3951,11 @@ components:
             at: {"type": "string", "format": "date-time", "nullable": true}
         started_at: {"type": "string", "format": "date-time", "nullable": true}
         restart_at: {"type": "string", "format": "date-time", "nullable": true}
+        restart_in_ms: {"type": "integer", "format": "int64"}
+        ran_ms: {"type": "integer", "format": "int64"}
         ready: {"type": "boolean", "x-default": false}
         status_text: {"type": "string"}
-        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook"], "x-default": "none"}
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
         ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
         limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
         unkillable: {"type": "boolean", "x-default": false}
@@ -3968,7 +3990,7 @@ components:
             stage: {"type": "string", "enum": ["preparing", "executing", "started", "ending"], "x-default": "preparing"}
             executed_ms: {"type": "integer", "format": "int64"}
             main_pid: {"type": "integer", "format": "int64"}
-            failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook"]}
+            failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"]}
             reason: {"type": "string"}
             reloaded: {"type": "integer", "format": "int64"}
             reload_trouble: {"type": "string"}
@@ -3986,6 +4008,7 @@ components:
                   mark: {"type": "string"}
                   filled: {"type": "boolean"}
             missing_data: {"type": "string"}
+        leftovers: {"type": "string"}
         reloaded_index: {"type": "integer", "format": "int64"}
         reload_trouble: {"type": "string"}
         marks:
@@ -3999,6 +4022,7 @@ components:
               mark: {"type": "string"}
               filled: {"type": "boolean"}
         keeps_files: {"type": "boolean"}
+        awaits_dependents: {"type": "boolean", "description": "Its stop is waiting until the children that depend on it have stopped."}
         idle: {"type": "boolean", "description": "A worker has had no message for its `idle_ms`. The agent repeats this after each further period."}
     ChildUsage:
       type: "object"
@@ -4021,7 +4045,7 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "alarms", "warnings", "flush_ms", "max_outage_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response."}
@@ -4039,6 +4063,7 @@ components:
         lease_ms: {"type": "integer", "format": "int64"}
         kill_budget_ms: {"type": "integer", "format": "int64"}
         answered_by: {"type": "integer", "format": "int64", "description": "The id of the responding server."}
+        answered_at: {"type": "string", "format": "date-time", "description": "The time of day on the responding server."}
         next_server_id: {"type": "integer", "format": "int64", "description": "Higher than any server id ever used."}
         rebalance: {"type": "string", "enum": ["on_request", "on_join"]}
         rebalancing: {"type": "boolean", "description": "A rebalance is in progress."}
@@ -4062,33 +4087,11 @@ components:
               awaited: {"type": "boolean", "description": "Announced, but not yet joined."}
               leaving: {"type": "boolean", "description": "The server is being removed."}
               reachable: {"type": "boolean", "nullable": true, "description": "null if unknown."}
-        alarms:
-          type: "array"
-          items:
-            type: "object"
-            description: "Something that an operator should look at now."
-            required: ["code", "detail", "advice", "server", "node"]
-            properties:
-              code: {"type": "string", "description": "For a warning, see `warnings`. For an alarm: server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent's new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server's), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader's clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery, or a node has not reconnected since then), nodes_unconfirmed (see `confirm_nodes`)."}
-              detail: {"type": "string"}
-              advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
-              server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
-              node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
-        warnings:
-          type: "array"
-          items:
-            type: "object"
-            description: "Something that an operator should look at now."
-            required: ["code", "detail", "advice", "server", "node"]
-            properties:
-              code: {"type": "string", "description": "For a warning, see `warnings`. For an alarm: server_failed, disk_low, snapshot_failed, blobs_missing, certificate_expires (30 days before expiry), agent_certificate_expires (likewise), agent_credentials_refused (an agent's new files are unusable), insecure, credentials_refused (new files are unusable and were not loaded), secrets_key_missing (a server lacks a key that has sealed secrets), secrets_keys_differ (its keys or their order differ from another server's), no_leader, leader_silent, catching_up (after a start or an absence), server_unreachable, moves_held, nodes_lost, nodes_set_aside, data_unavailable (bound children wait for their data), schedule_error (the leader cannot compute due times), schedules_ahead (the leader's clock is behind due times that were handled), agent_waits, foreign_agents (the responding server has refused an agent of another cluster in the last 15 s), lease_unconfirmed (too few witnesses reach the leader to declare a node lost), era_unsettled (likewise, after a recovery, or a node has not reconnected since then), nodes_unconfirmed (see `confirm_nodes`)."}
-              detail: {"type": "string"}
-              advice: {"type": "string", "nullable": true, "description": "What to do about the alarm."}
-              server: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the server that the alarm concerns."}
-              node: {"type": "string", "nullable": true, "description": "The node that the alarm concerns."}
-          description: "Nothing has failed, but an operator should know. `advice`, `server` and `node` are always null. The codes are maintenance, long_lease, two_servers, nodes_at_risk, loopback_nodes (nodes advertise a loopback address, and the servers do not), tokens_expiring and tokens_unconfirmed (both name only tokens that the caller may list), slow_flushes, slow_renewals, recent_fences (nodes have stopped children because their leases were expiring), foreign_backups (the leader's `--snapshot-dir` has backups of another cluster or era), foreign_agents (as the alarm, but the agent had no valid credentials), lease_option_ignored (the responding server's `--lease-ms` differs from the cluster's lease)."
+        problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Only the problems of the responding server itself. GET /v1/status has those of the whole cluster."}
         flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
+        retention_ms: {"type": "integer", "format": "int64", "description": "How long expired tokens and empty implicit supervisors are kept, and how long a removal can be undone."}
+        node_retention_ms: {"type": "integer", "format": "int64", "description": "How long a node without children or data is kept after it was lost or has left."}
         maintenance:
           type: "object"
           required: ["duration_ms", "ends_at"]
@@ -4100,29 +4103,7 @@ components:
         witnesses: {"type": "array", "items": {"type": "string"}, "description": "The nodes that vouch for leases during an outage."}
         lease_pending: {"type": "array", "maxItems": 20, "items": {"type": "string"}, "description": "The first nodes that may hold a lease and have not applied the current settings. Empty unless the responding server is the leader."}
         lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is in progress or pending. null unless the responding server is the leader. A blocking query does not wait for this field, `lease_pending` or `tolerance`; poll for them instead."}
-        tolerance:
-          type: "object"
-          description: "What the cluster can survive in its current condition; null unless the responding server is the leader."
-          required: ["server_failures", "survives_outage", "shares_machines", "nodes_at_risk", "at_risk", "detail"]
-          properties:
-            server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum."}
-            survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses."}
-            shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that breaks the quorum can also stop the children of the remaining nodes."}
-            nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage."}
-            at_risk:
-              type: "array"
-              maxItems: 20
-              items:
-                type: "object"
-                description: "A node that would stop its children in an outage of the servers."
-                required: ["name", "cause", "witnesses"]
-                properties:
-                  name: {"type": "string"}
-                  cause: {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}
-                  witnesses: {"type": "array", "items": {"type": "string"}, "description": "The witnesses that are down, or that the node cannot reach."}
-              description: "The first of those nodes."
-            detail: {"type": "string", "description": "A human-readable summary."}
-          nullable: true
+        tolerance: {"$ref": "#/components/schemas/Tolerance"}
     ClusterPatch:
       type: "object"
       additionalProperties: false
@@ -4131,24 +4112,27 @@ components:
         format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone."}
         lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes' lease. lease_ms, max_outage_ms and maintenance_ms take effect on a node with its next renewal; see `lease_settled`."}
         max_outage_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 604800000, "description": "How long witnesses extend leases after the last grant of a leader; 0 turns them off."}
+        retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long expired tokens and empty implicit supervisors are kept, and how long a removal can be undone."}
+        node_retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long a node without children or data is kept after it was lost or has left."}
         maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window."}
         confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token."}
         confirm_nodes: {"type": "boolean", "description": "After a recovery, true confirms that every machine that may run children is among the cluster's nodes."}
-        stop_stray: {"type": "string", "description": "Stops the process of this name that a `stray_process` problem reports."}
+        stop_stray: {"type": "string", "description": "Stops the process of this name that an `unexpected_process` problem reports."}
     ClusterProblem:
       type: "object"
-      description: "Something that is wrong now and needs an operator. `Problem` is an error response."
-      required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "alarm"]
+      description: "Something that an operator should know now. `Problem` is an error response."
+      required: ["id", "code", "subject_type", "subject", "detail", "advice", "children", "child_count", "severity", "title"]
       properties:
         id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts.", "example": "child/web"}
-        code: {"type": "string", "description": "node_silent, node_lost, deployment_paused, supervisor_failed, service_mixed, child_down, data_unavailable, fetch_failed, job_failed, spec_differs, stray_process, or the code of an alarm."}
-        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment"]}
-        subject: {"type": "string", "description": "Its name or id; empty for the cluster."}
+        code: {"type": "string", "description": "See docs/reference/problems.md."}
+        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment", "token"]}
+        subject: {"type": "string", "description": "Its name or id; empty for the cluster and for tokens."}
         detail: {"type": "string"}
         advice: {"type": "string"}
-        children: {"type": "array", "maxItems": 100, "items": {"type": "string"}, "description": "The first children that are down because of a silent or lost node."}
+        children: {"type": "array", "maxItems": 100, "items": {"type": "string"}, "description": "The first children that are affected: those of a node, or the replicas of a service."}
         child_count: {"type": "integer", "format": "int64", "description": "How many such children there are."}
-        alarm: {"type": "boolean", "description": "The problem is one of the alarms of GET /v1/cluster."}
+        severity: {"type": "string", "enum": ["error", "warning", "info"], "description": "error: something has failed or is about to. warning: the cluster is less protected than usual. info: no action may be needed."}
+        title: {"type": "string", "description": "The meaning of the code, in a few words."}
     ClusterProblems:
       type: "object"
       description: "The response to GET /v1/problems."
@@ -4156,6 +4140,17 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "At most 1000 for each code."}
         omitted: {"type": "integer", "format": "int64", "description": "Problems beyond that limit. Unless this is 0, a problem that is missing from `items` may not have ended."}
+        counts: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "The number of problems by code, including omitted ones."}
+    ClusterStatus:
+      type: "object"
+      description: "The response to GET /v1/status."
+      required: ["ok", "summary", "cluster_id", "tolerance", "problems", "counts"]
+      properties:
+        ok: {"type": "boolean", "description": "No problem has the severity `error`."}
+        summary: {"type": "string", "description": "The size of the cluster, for people."}
+        cluster_id: {"type": "string", "nullable": true}
+        tolerance: {"$ref": "#/components/schemas/Tolerance"}
+        problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Of all severities, the worst first; at most 1000 for each code."}
         counts: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "The number of problems by code, including omitted ones."}
     ConfirmDeadRequest:
       type: "object"
@@ -4264,7 +4259,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, handoff_discarded, overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -4385,8 +4380,11 @@ components:
         stragglers: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The exceptions to that report: tags of the nodes that have not regained the leader after an outage, and for which the agent still vouches."}
         unreachable: {"type": "integer", "format": "int64", "description": "A bit for each witness that does not respond: bits 0 to 4 for `witnesses` of those terms, and 5 to 9 for `next_witnesses`."}
         reports_pending: {"type": "boolean", "description": "The agent has statuses of children that no leader has acknowledged. A silent node stays silent until they have arrived."}
-        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader raises the alarm `agent_credentials_refused`."}
+        records_stale: {"type": "boolean", "description": "The agent cannot record the exit or the removal of a child on its disk."}
+        resources: {"$ref": "#/components/schemas/MachineResources"}
+        credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader reports the problem `agent_credentials_refused`."}
         assignments_index: {"type": "integer", "format": "int64", "description": "The index of the last assignments that the agent has received in this session, or 0. If it is present, the leader checks that the node receives its assignments and its grants."}
+        clock_ms: {"type": "integer", "format": "int64", "description": "The node's time of day, in milliseconds since 1970. It is used only to report clock skew."}
         since_fence_ms: {"type": "integer", "format": "int64", "description": "Time since the node last stopped a child because its lease was expiring."}
     LeaseTerms:
       type: "object"
@@ -4450,6 +4448,17 @@ components:
       properties:
         max_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "x-default": 10485760, "description": "A log file is rotated at this size."}
         keep: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "x-default": 5, "description": "The number of rotated files to keep."}
+    MachineResources:
+      type: "object"
+      description: "What a machine has left. Bytes and inodes are those of the data directory's file system. Pids are those of the machine or of the cgroup, whichever has fewer left. A total of 0 means that no limit is known."
+      properties:
+        free_bytes: {"type": "integer", "format": "int64", "x-default": 0}
+        total_bytes: {"type": "integer", "format": "int64", "x-default": 0}
+        free_inodes: {"type": "integer", "format": "int64", "x-default": 0}
+        total_inodes: {"type": "integer", "format": "int64", "x-default": 0}
+        free_pids: {"type": "integer", "format": "int64", "x-default": 0}
+        total_pids: {"type": "integer", "format": "int64", "x-default": 0}
+        read_only: {"type": "boolean", "x-default": false, "description": "The file system is read-only, or has failed."}
     ManagedDirectory:
       type: "object"
       description: "Created before each start, for the child's user, like systemd's RuntimeDirectory= etc. and their variables."
@@ -4553,9 +4562,10 @@ components:
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Map from label to port number."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Metadata for your own use."}
         ttl_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 86400000, "x-default": 30000, "description": "The name expires unless it is refreshed within this time."}
+        notifier_error: {"type": "string", "maxLength": 1024, "description": "Why `brood notify`, which keeps its state under this name, cannot deliver messages. It is reported as a problem."}
     Node:
       type: "object"
-      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "set_aside", "drain_deadline_at"]
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "set_aside", "condition", "resources", "drain_deadline_at"]
       properties:
         name: {"type": "string"}
         id: {"type": "string"}
@@ -4578,6 +4588,8 @@ components:
         memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes."}
         penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes."}
         set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. There are two causes. If several children failed only on this node and run elsewhere, the node is set aside until the penalty decays or someone sets `eligible`. If the node was lost repeatedly, it is set aside until its period ends or someone sets `eligible`; meanwhile it stays `eligible` for children that fit nowhere else."}
+        condition: {"type": "string", "enum": ["none", "read_only", "exits_blocked", "low_space", "low_inodes", "low_pids", "unreliable", "children_fail"], "description": "Why the node is avoided; see reason. With `read_only` or `exits_blocked` it receives no children, and with any other condition only those that fit nowhere else."}
+        resources: {"$ref": "#/components/schemas/StoredMachineResources"}
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node's drain, if it has one."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
@@ -4876,7 +4888,7 @@ components:
     Run:
       type: "object"
       description: "One execution of a non-permanent child, or due times that did not start one."
-      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn"]
+      required: ["number", "state", "reason", "due_at", "due_count", "last_due_at", "create_index", "attempts", "revision", "node", "epoch", "exit", "failure", "started_at", "ended_at", "withdrawn", "start_by_at"]
       properties:
         number: {"type": "integer", "format": "int64", "description": "Starts at 1 for each child."}
         state: {"type": "string", "enum": ["pending", "running", "succeeded", "failed", "stopped", "skipped", "missed"]}
@@ -4898,10 +4910,11 @@ components:
             oom: {"type": "boolean"}
             at: {"type": "string", "format": "date-time", "nullable": true}
           nullable: true
-        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
+        failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class, as that of a child."}
         started_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the run's first process started. The time is from the node's clock."}
         ended_at: {"type": "string", "format": "date-time", "nullable": true}
         withdrawn: {"type": "boolean", "description": "Its release was rolled back or aborted, so it gets no further attempt."}
+        start_by_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The run is missed unless it gets a node by this time. null if it has no due time, or is being retried."}
     RunList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4935,7 +4948,7 @@ components:
         every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "nullable": true, "description": "The job is due at each multiple of this interval, counted from 1970."}
         overlap: {"type": "string", "enum": ["skip", "queue", "replace"], "x-default": "skip", "description": "What happens if the previous run is still in progress: the new run is skipped, waits for the previous run, or stops it."}
         missed: {"type": "string", "enum": ["run_once", "skip"], "x-default": "run_once", "description": "What happens to runs that were due while the cluster had no leader. At most one of these runs is started, the most recent. With `run_once`, that run may be up to `missed_deadline_ms` late. With `skip`, it must also be no more than a minute late."}
-        missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000, "description": "A run is not started if more than this time has passed since it was due."}
+        missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000, "description": "A run is not started if more than this time has passed since it was due, including the wait for a node."}
     SecretState:
       type: "object"
       description: "A variable whose value is never shown. In a request, the JSON is a string (the value), null (remove it) or this object (keep it)."
@@ -5009,7 +5022,7 @@ components:
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
       required: ["state", "name", "spec", "revision", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "start_first", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "deployment", "ran_well", "create_index", "modify_index", "single", "deployed"]
       properties:
-        state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
+        state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         revision: {"type": "integer", "format": "int64", "description": "The newest revision, whose template is `spec`."}
@@ -5120,6 +5133,11 @@ components:
     StoredLogLimits:
       required: ["max_bytes", "keep"]
       allOf: [{"$ref": "#/components/schemas/LogLimits"}]
+    StoredMachineResources:
+      type: "object"
+      nullable: true
+      required: ["free_bytes", "total_bytes", "free_inodes", "total_inodes", "free_pids", "total_pids", "read_only"]
+      allOf: [{"$ref": "#/components/schemas/MachineResources"}]
     StoredManagedDirectory:
       required: ["type", "path", "mode", "preserve"]
       allOf: [{"$ref": "#/components/schemas/ManagedDirectory"}]
@@ -5274,6 +5292,29 @@ components:
         rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token."}
         ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is one hour and the maximum 24 hours. It is shortened to the caller's own expiry."}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 256 characters that the client has generated. Default: the server generates the secret."}
+    Tolerance:
+      type: "object"
+      nullable: true
+      description: "What the cluster can survive in its present condition."
+      required: ["server_failures", "survives_outage", "shares_machines", "nodes_at_risk", "at_risk", "detail"]
+      properties:
+        server_failures: {"type": "integer", "format": "int64", "description": "How many more servers may fail without a loss of quorum."}
+        survives_outage: {"type": "boolean", "nullable": true, "description": "Every live node would keep its children in an outage of the servers; null until there are witnesses."}
+        shares_machines: {"type": "boolean", "description": "Servers and witnesses share machines, so that a loss of machines that breaks the quorum can also stop the children of the remaining nodes."}
+        nodes_at_risk: {"type": "integer", "format": "int64", "description": "How many nodes would stop their children in an outage."}
+        at_risk:
+          type: "array"
+          maxItems: 20
+          items:
+            type: "object"
+            description: "A node that would stop its children in an outage of the servers."
+            required: ["name", "cause", "witnesses"]
+            properties:
+              name: {"type": "string"}
+              cause: {"type": "string", "enum": ["witnesses_off", "witness_down", "loopback", "unreachable"]}
+              witnesses: {"type": "array", "items": {"type": "string"}, "description": "The witnesses that are down, or that the node cannot reach."}
+          description: "The first of those nodes."
+        detail: {"type": "string", "description": "A human-readable summary."}
     UpdatePolicy:
       type: "object"
       description: "The `update` of a manifest."

@@ -22,7 +22,7 @@ struct http_options {
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
     struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, here and to the others */
-    bool insecure;                         /* by --insecure: an alarm */
+    bool insecure;                         /* by --insecure */
     const char *const *hosts;              /* its DNS names, for origin_host_is_known */
     const char *const *trusted_proxies;    /* for proxy_find_client */
     const struct secret_keys *secret_keys; /* borrowed; NULL: secrets are stored plain */

@@ -14,7 +14,6 @@ http_libhttp_a_SOURCES = \
 	http/target.c http/target.h \
 	http/waiting.c http/waiting.h \
 	http/api/agents.c \
-	http/api/alarms.c http/api/alarms.h \
 	http/api/blobs.c \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c http/api/cluster.h \

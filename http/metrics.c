@@ -2,7 +2,6 @@
 #include "http/metrics.h"
 
 #include "controlplane/decide/token_review.h"
-#include "http/api/alarms.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/api/peer_limits.h"
@@ -14,6 +13,7 @@
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
@@ -87,27 +87,6 @@ static void append_audit(GString *out, struct audit *audit)
                  "Audit log lines dropped because the journal was too slow.", counts.dropped);
 }
 
-struct alarm_counts {
-    GHashTable *by_code; /* static code → count */
-    uint64_t server;     /* only the alarms about this server; 0: all */
-};
-
-static void count_alarm(const Brood__Alarm *alarm, void *data)
-{
-    struct alarm_counts *counts = data;
-    if (counts->server != 0 && alarm->server != counts->server) return;
-    size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(counts->by_code, alarm->code));
-    g_hash_table_insert(counts->by_code, alarm->code, GSIZE_TO_POINTER(count + 1));
-}
-
-static void append_by_code(GString *out, const char *name, const char *help, GHashTable *by_code)
-{
-    append_head(out, name, "gauge", help);
-    EACH_HASH_KEY (const char, code, by_code)
-        g_string_append_printf(out, "%s{code=\"%s\"} %zu\n", name, code,
-                               GPOINTER_TO_SIZE(g_hash_table_lookup(by_code, code)));
-}
-
 static void append_tolerance(GString *out, const Brood__Tolerance *tolerance)
 {
     if (tolerance == NULL) return;
@@ -131,21 +110,12 @@ static void append_round_trip(GString *out, struct http_thread *thread, const st
                    slowest_ms * 1000);
 }
 
-/* The metrics that every server reports. A follower leaves out the alarms that its state may no
- * longer justify. */
-static void append_alarms(GString *out, struct request *request)
+static void append_overview(GString *out, struct request *request)
 {
     struct http_thread *thread = request->thread;
-    g_autoptr(GHashTable) alarms = g_hash_table_new(g_str_hash, g_str_equal);
-    g_autoptr(GHashTable) warnings = g_hash_table_new(g_str_hash, g_str_equal);
-    uint64_t only_server = thread->status.leads ? 0 : thread->server->options.server_id;
-
     const struct state *state = request_read_lock(request);
     uint64_t kills = state_kill_count(state);
-    alarms_each(thread, state, count_alarm, &(struct alarm_counts){alarms, only_server});
     message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
-    warnings_each(thread, state, request->caller.rules, tolerance, count_alarm,
-                  &(struct alarm_counts){warnings, 0});
     if (thread->status.leads) append_round_trip(out, thread, state);
     request_read_unlock(request);
     append_value(out, "brood_revision", "gauge", "Revision of this server's state.",
@@ -154,10 +124,6 @@ static void append_alarms(GString *out, struct request *request)
         out, "brood_stops_killed_total", "counter",
         "Times that a stopping child was killed because it did not exit within shutdown_ms.",
         kills);
-    append_by_code(out, "brood_alarms",
-                   "Alarms as in GET /v1/cluster, by code; a follower reports only its own.",
-                   alarms);
-    append_by_code(out, "brood_warnings", "Warnings as in GET /v1/cluster, by code.", warnings);
     append_tolerance(out, tolerance);
 }
 
@@ -216,21 +182,26 @@ static void append_tokens(GString *out, struct request *request)
                  first_expiry_ms / 1000);
 }
 
-/* No subject needs escaping: each is a valid name or a number. */
+/* No subject needs escaping: each is a valid name or a number. The right to read the metrics
+ * covers all subjects, even without the right to read their records. */
 static void append_problems(GString *out, struct request *request)
 {
-    message_autofree Brood__ClusterProblems *problems = problems_find(request);
-    append_head(out, "brood_problems", "gauge", "Problems as in GET /v1/problems, by code.");
+    message_autofree Brood__ClusterProblems *problems =
+        problems_find(request, NULL, SEVERITY(INFO));
+    append_head(out, "brood_problems", "gauge", "Problems as in GET /v1/status, by code.");
     for (size_t i = 0; i < problems->n_counts; i++) {
         g_string_append_printf(out, "brood_problems{code=\"%s\"} %u\n", problems->counts[i]->key,
                                problems->counts[i]->value);
     }
-    append_head(out, "brood_problem", "gauge", "1 for each problem listed by GET /v1/problems.");
+    append_head(out, "brood_problem", "gauge", "1 for each problem listed by GET /v1/status.");
     for (size_t i = 0; i < problems->n_items; i++) {
         const Brood__ClusterProblem *problem = problems->items[i];
         g_string_append_printf(
-            out, "brood_problem{id=\"%s\",code=\"%s\",subject_type=\"%s\",subject=\"%s\"} 1\n",
-            problem->id, problem->code, problem->subject_type, problem->subject);
+            out,
+            "brood_problem{id=\"%s\",code=\"%s\",subject_type=\"%s\",subject=\"%s\","
+            "severity=\"%s\"} 1\n",
+            problem->id, problem->code, problem->subject_type, problem->subject,
+            json_enum_name(&brood__cluster_problem__severity__descriptor, (int)problem->severity));
     }
 }
 
@@ -571,7 +542,7 @@ void metrics_get(struct request *request)
     if (!request_flag(request, "children", &with_children)) return;
     GString *out = g_string_sized_new(8192);
     const struct server_status *status = http_thread_status(request->thread);
-    append_alarms(out, request);
+    append_overview(out, request);
     /* A follower's state can be arbitrarily old, and would then hide a problem or invent one. */
     if (status->leads) {
         append_problems(out, request);

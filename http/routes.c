@@ -205,7 +205,9 @@ const struct route routes[] = {
 
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
-    ROUTE(GET, "/v1/problems", READ, EACH, problems_list, .leader_knows_more = true),
+    ROUTE(GET, "/v1/problems", READ, EACH, problems_list, .leader_knows_more = true,
+          .parameters = {"severity"}),
+    ROUTE(GET, "/v1/status", READ, EACH, problems_status, .leader_knows_more = true),
     ROUTE(GET, "/v1/targets/children", METRICS, EACH, targets_children,
           .parameters = {"supervisor", "service", "group", "port"}),
     ROUTE(GET, "/v1/targets/agents", METRICS, ANY, targets_agents),

@@ -280,9 +280,10 @@ function drawProblems() {
   const problems = findProblems(store, deployments.awaitingPromotion, serverNow());
   document.getElementById('problems').hidden = problems.length === 0;
   const [total, warnings] = ['bad', 'warn'].map((level) => countOf(problems, level));
-  setText(document.getElementById('problems-word'), total > 0 ? 'Problems' : 'Warnings');
+  setText(document.getElementById('problems-word'),
+      total > 0 ? 'Problems' : (warnings > 0 ? 'Warnings' : 'Notes'));
   setText(document.getElementById('count-problems'),
-      formatNumber(total || warnings) +
+      formatNumber(total || warnings || countOf(problems, 'quiet')) +
           (total > 0 && warnings > 0 ? `, and ${plural(warnings, 'warning')}` : ''));
   updateList(document.getElementById('problem-list'),
       problems.slice(0, allProblems ? 100 : problems_shown), (problem) => problem.key, newProblem,

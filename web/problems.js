@@ -1,56 +1,25 @@
-// problems.js — gives each problem of GET /v1/problems a title and the one action that fits. The
-// server decides what is a problem; the page adds only that it cannot ask the server, and warnings.
+// problems.js — gives each problem of GET /v1/problems a link and the one action that fits. The
+// server decides what is a problem; the page adds only that it cannot ask the server.
 // Pure: no page, no requests.
 
 import {childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, serviceAddress} from './format.js';
 
-const group_min = 4; // so many children with the same problem become one line
+const group_min = 4; // so many problems with the same code become one line
 const names_max = 3; // in one line
-const titles = {
-  // of alarms and warnings; others are made from their code
-  maintenance: 'Maintenance is on',
-  long_lease: 'A failover is waiting for an earlier lease to expire',
-  loopback_nodes: 'Nodes advertise a loopback address',
-  two_servers: 'Only two servers',
-  tokens_expiring: 'Tokens expire soon',
-  foreign_backups: 'The backup directory has backups of another cluster or era',
-  tokens_unconfirmed: 'Tokens from before the recovery are still valid',
-  nodes_at_risk: 'An outage of the servers would stop children',
-  foreign_agents: 'Agents of another cluster are refused',
-  lease_option_ignored: 'A server’s --lease-ms is ignored',
-};
-const child_titles = {
-  failed: 'has failed',
-  lost: 'was on a lost node',
-  unknown: 'is on a silent node',
-  pending: 'is waiting for a node',
-  stopping: 'does not stop',
-  stopped: 'is stopped and blocks a rollout',
-  backoff: 'keeps crashing',
-  running: 'keeps crashing',
-};
+const levels = {error: 'bad', warning: 'warn', info: 'quiet'};
 
-// Returns [{key, level: 'bad'|'warn', title, reason}], problems before warnings. Optional fields:
+// Returns [{key, level: 'bad'|'warn'|'quiet', title, reason}], the worst first. Optional fields:
 // `href`, `advice`, `restartAt`, `count` (the number of problems that the line stands for) and
 // `action` ({label, kind, …}). `awaitingPromotion` lists the deployments whose canaries have
 // passed.
 export function findProblems(store, awaitingPromotion, now) {
-  const at = (level) => (line) => ({level, count: 1, ...line});
-  if (store.away) return [awayProblem(store)].map(at('bad'));
-  if (!store.loaded) return [];
-  const warnings = [
-    ...awaitingPromotion.map(promotionWarning), ...failedJobWarnings(store.children),
-    ...(store.cluster.warnings ?? []).map(clusterWarning)
-  ];
-  return [
-    ...groupSimilar(serverProblems(store, now)).map(at('bad')),
-    ...groupSimilar(warnings).map(at('warn'))
-  ];
+  if (!store.away && !store.loaded) return [];
+  const lines = store.away ? [awayProblem(store)] : serverProblems(store, awaitingPromotion, now);
+  return lines.map((line) => ({level: 'bad', count: 1, ...line}));
 }
 
 const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 const sentence = (text) => capitalize(text) + (/[.!?]$/.test(text) ? '' : '.');
-const titleOf = (code) => titles[code] ?? capitalize(code.replaceAll('_', ' '));
 
 function listNames(names, count) {
   const more = count > names_max ? ` and ${formatNumber(count - names_max)} more` : '';
@@ -75,21 +44,22 @@ function awayProblem({connection, cluster, heardAt}) {
   };
 }
 
-function serverProblems(store, now) {
+function serverProblems(store, awaitingPromotion, now) {
   const {items, omitted, error} = store.problems;
   const repeatsNoLeader = (item) => store.leaderless && item.code === 'no_leader';
   const lineOf = (item) => ({
     key: item.id,
-    title: titleOf(item.code) + (item.subject ? `: ${item.subject_type} ${item.subject}` : ''),
+    level: levels[item.severity],
+    title: item.title + (item.subject ? `: ${item.subject}` : ''),
     reason: item.detail,
     advice: item.advice,
     href: addresses[item.subject_type]?.(item.subject),
-    ...presenters[item.code]?.(item, store)
+    ...presenters[item.code]?.(item, store, awaitingPromotion)
   });
   return [
     store.leaderless && noLeaderProblem(store, now),
     error && {key: 'unread', title: 'Cannot load the list of problems', reason: sentence(error)},
-    ...items.filter((item) => !repeatsNoLeader(item)).map(lineOf), omitted > 0 && {
+    ...foldByCode(items.filter((item) => !repeatsNoLeader(item)), lineOf), omitted > 0 && {
       key: 'omitted',
       title: plural(omitted, 'more problem'),
       reason: 'There are too many to list.',
@@ -125,30 +95,37 @@ const presenters = {
   child_down: childProblem,
   data_unavailable: dataProblem,
   service_mixed: mixedProblem,
-  server_unreachable: ({subject}) => ({title: `Server ${subject} cannot be reached`}),
-  supervisor_failed: ({subject}) => ({title: `Supervisor ${subject} has stopped its children`}),
-  deployment_paused: ({subject}) => ({
-    title: `Deployment ${subject} is paused and needs attention`,
-    action: {kind: 'deployment', deployment: subject, label: 'Show it'}
-  }),
-  job_failed: ({subject}) => failedJob(subject),
+  deployment_paused: showDeployment,
+  deployment_waiting: showDeployment,
+  promotion_awaited: promote,
+  job_failed: showRuns,
+  manual_job_failed: showRuns,
 };
 
-const failedJob = (name) => ({
-  title: `A run of ${name} has failed`,
-  action: {kind: 'open', href: childAddress(name, 'runs'), label: 'Show its runs'}
-});
+function showDeployment({subject}) {
+  return {action: {kind: 'deployment', deployment: subject, label: 'Show it'}};
+}
 
-function nodeProblem({code, subject, children, child_count: count}, store) {
+function promote({subject}, store, awaitingPromotion) {
+  const {supervisor} = awaitingPromotion.find(({id}) => id === subject) ?? {};
+  return {action: {kind: 'promote', deployment: subject, supervisor, label: 'Promote'}};
+}
+
+// The problem of a service names its replicas.
+const firstChild = ({subject, children}) => children[0] ?? subject;
+
+function showRuns(item) {
+  const href = childAddress(firstChild(item), 'runs');
+  return {action: {kind: 'open', href, label: 'Show its runs'}};
+}
+
+function nodeProblem({code, subject, child_count: count}, store) {
   const lost = code === 'node_lost';
   const assigned = store.nodes.find((node) => node.name === subject)?.children > 0;
-  const state = lost && !assigned ? (count === 1 ? 'is down' : 'are down') : 'may be down';
   // A node that children wait for must not be forgotten by a quick click.
   const action = !lost || assigned ? {kind: 'confirm-dead', label: 'Confirm it is dead…'}
                                    : count === 0 && {kind: 'forget', label: 'Forget it…'};
   return {
-    title: `Node ${subject} is ${lost ? 'lost' : 'silent'}` +
-        (count > 0 ? `: ${listNames(children, count)} ${state}` : ''),
     action: action &&
         {
           ...action, node: subject
@@ -159,7 +136,8 @@ function nodeProblem({code, subject, children, child_count: count}, store) {
 const isDrained = (node) => node?.state === 'drained' || node?.state === 'draining';
 const undrain = ({name}) => ({kind: 'undrain', node: name, label: `Undrain ${name}`});
 
-function childProblem({subject: name}, {children, nodes}) {
+function childProblem(item, {children, nodes}) {
+  const name = firstChild(item);
   const {state, waiting_for, restart_at} = children.get(name) ?? {};
   const drained = ['node', 'data'].includes(waiting_for) && nodes.find(isDrained);
   let action = {kind: 'open', href: childAddress(name), label: 'Open'};
@@ -167,18 +145,13 @@ function childProblem({subject: name}, {children, nodes}) {
   else if (drained) action = undrain(drained);
   else if (['backoff', 'starting', 'running'].includes(state))
     action = {kind: 'open', href: childAddress(name, 'logs'), label: 'Read its log'};
-  return {
-    title: `${name} ${child_titles[state] ?? 'is down'}`,
-    action,
-    restartAt: restart_at,
-    similar: {name, state, title: 'children are down'}
-  };
+  return {action, restartAt: restart_at};
 }
 
-function dataProblem({subject: name}, {children, nodes}) {
+function dataProblem(item, {children, nodes}) {
+  const name = firstChild(item);
   const home = nodes.find((node) => node.name === children.get(name)?.binding?.node);
   return {
-    title: `${name} is waiting for its data${home ? ` on ${home.name}` : ''}`,
     action: isDrained(home) ? undrain(home)
                             : {kind: 'open', href: childAddress(name), label: 'Open'}
   };
@@ -190,7 +163,6 @@ function mixedProblem({subject: name}, {services}) {
   if (outdated > 0) action = {kind: 'rollback', label: 'Roll back…'};
   else if (per_node) action = {kind: 'rollback', revision, label: 'Finish the rollout…'};
   return {
-    title: `Service ${name} has outdated or surplus replicas`,
     action: revision &&
         {
           ...action, service: name
@@ -198,53 +170,21 @@ function mixedProblem({subject: name}, {services}) {
   };
 }
 
-// ---- the warnings and notes of `brood status` that someone should act on
-
-const clusterWarning = ({code, detail}) =>
-    ({key: `warning/${code}`, title: titleOf(code), reason: sentence(detail)});
-
-const promotionWarning = ({id, supervisor}) => ({
-  key: `promotion/${id}`,
-  title: `Deployment ${id} awaits promotion`,
-  reason: 'Its canaries have passed. The other replicas keep their current revision until the ' +
-      'deployment is promoted.',
-  action: {kind: 'promote', deployment: id, supervisor, label: 'Promote'}
-});
-
-// The failure of a scheduled job is a problem instead.
-function failedJobWarnings(children) {
-  return [...children.values()]
-      .filter((child) => child.failed_run && !child.schedule)
-      .map(({name, state, failed_run: {reason}}) => ({
-        key: `run/${name}`,
-        href: childAddress(name),
-        reason,
-        ...failedJob(name),
-        similar: {name, state, title: 'jobs have failed'}
-      }));
-}
-
-// Many children with one problem are one line that leads to the list of them. Numbers in reasons
-// differ from child to child.
-function groupSimilar(lines) {
-  const groups = new Map();
-  for (const line of lines) {
-    const kind =
-        line.similar ? `${line.similar.title}/${line.reason.replace(/\d+/g, '#')}` : line.key;
-    if (!groups.has(kind)) groups.set(kind, []);
-    groups.get(kind).push(line);
-  }
-  return [...groups].flatMap(([kind, members]) => {
-    const count = members.length;
-    if (count < group_min) return members;
-    const {reason, similar: {title, state = ''}} = members[0];
-    const names = listNames(members.map((member) => member.similar.name), count);
+// Folds many problems with the same code into one line, which shows the details of the first.
+function foldByCode(items, lineOf) {
+  return [...new Set(items.map(({code}) => code))].flatMap((code) => {
+    const members = items.filter((item) => item.code === code);
+    const [first, count] = [members[0], members.length];
+    if (count < group_min) return members.map(lineOf);
+    const href = first.subject_type === 'node' ? '#/nodes' : '#/children';
     return {
-      key: `group/${kind}`,
-      title: `${formatNumber(count)} ${title}: ${names}`,
-      reason,
+      key: `group/${code}`,
+      level: levels[first.severity],
+      title: `${first.title}: ${listNames(members.map(({subject}) => subject), count)}`,
+      reason: `${first.subject}: ${first.detail}`,
+      advice: first.advice,
       count,
-      action: {kind: 'open', href: `#/children?state=${state}`, label: 'Show them'}
+      action: first.subject_type !== 'server' && {kind: 'open', href, label: 'Show them'}
     };
   });
 }

@@ -228,7 +228,7 @@ export class Store extends EventTarget {
 
   async #loadProblems() {
     try {
-      this.problems = (await read('v1/problems', {timeoutMs: 5000})).body;
+      this.problems = (await read('v1/problems?severity=info', {timeoutMs: 5000})).body;
     } catch (error) {
       if (error.status === 0) throw error;
       this.problems = {items: [], omitted: 0, error: error.message};

@@ -14,6 +14,7 @@ import sys
 import c_rules
 import manifest_schema
 import openapi
+import problems_page
 import spec_page
 from model import Schema, SchemaError
 
@@ -31,6 +32,7 @@ def stale_documents(schema):
     documents = {
         OPENAPI: openapi.generate(schema, read(OPENAPI)),
         SPEC_PAGE: spec_page.generate(schema, read(SPEC_PAGE), read),
+        "docs/reference/problems.md": problems_page.generate(read(problems_page.TABLE)),
         "docs/manifest.schema.json": manifest_schema.generate(schema),
     }
     return {path: text for path, text in documents.items() if text != read(path)}

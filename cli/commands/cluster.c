@@ -58,11 +58,11 @@ static void print_leases(const Brood__Cluster *cluster)
     if (cluster->tolerance != NULL) puts(cluster->tolerance->detail);
 }
 
-static void print_alarms(const char *label, Brood__Alarm *const *alarms, size_t count)
+static void print_server_problems(FILE *out, Brood__ClusterProblem *const *problems, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        g_autofree char *text = text_for_terminal(alarms[i]->detail);
-        printf("%s: %s\n", label, text);
+        g_autofree char *text = problem_text(problems[i]);
+        if (g_str_equal(problems[i]->subject_type, "server")) fprintf(out, "%s\n", text);
     }
 }
 
@@ -86,8 +86,7 @@ static void print_cluster(const struct api_response *response)
         puts("all servers support a newer state format; run 'brood cluster upgrade' to enable the "
              "new features (this cannot be undone)");
     }
-    print_alarms("alarm", cluster->alarms, cluster->n_alarms);
-    print_alarms("warning", cluster->warnings, cluster->n_warnings);
+    print_server_problems(stdout, cluster->problems, cluster->n_problems);
 }
 
 /* Without a leader it shows what one server knows, and still fails. */
@@ -135,15 +134,14 @@ static bool is_voter(const Brood__ClusterServer *server)
     return server != NULL && strcmp(server->role, "voter") == 0;
 }
 
-/* Alarms often explain a timeout, for example that a voter is unreachable. */
-static void report_alarms(struct api *api)
+/* The servers' problems often explain a timeout, for example that a voter is unreachable. */
+static void report_problems(struct api *api)
 {
     g_auto(api_response) response = {0};
-    if (!api_get_cluster(api, false, &response)) return;
-    for (size_t i = 0; i < response.cluster->n_alarms; i++) {
-        g_autofree char *detail = text_for_terminal(response.cluster->alarms[i]->detail);
-        fprintf(stderr, "brood: alarm: %s\n", detail);
-    }
+    api_get(api, "/v1/problems", &response);
+    message_autofree Brood__ClusterProblems *problems =
+        api_decode(&response, &brood__cluster_problems__descriptor);
+    if (problems != NULL) print_server_problems(stderr, problems->items, problems->n_items);
 }
 
 static int await_outcome(struct api *api, unsigned id, struct wait wait)
@@ -152,7 +150,7 @@ static int await_outcome(struct api *api, unsigned id, struct wait wait)
     g_autofree char *name = g_strdup_printf("%u", id);
     wait.name = name;
     int exit_code = wait_await(api, &wait);
-    if (exit_code == EXIT_TIMED_OUT) report_alarms(api);
+    if (exit_code == EXIT_TIMED_OUT) report_problems(api);
     if (exit_code == EXIT_DONE && output_is_for_people())
         printf("server %u: %s\n", id, wait.goal == GOAL_SERVER_JOINED ? "voter" : "removed");
     return exit_code;

@@ -1,14 +1,13 @@
 /* status: the cluster's health, as a summary for people and an exit code for monitoring. */
-#include "cli/status.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
-#include "cli/pages.h"
-#include "lib/client/endpoints.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include <stdio.h>
 
 #define TIMEOUT_DEFAULT_MS 10000 /* the usual timeout of a monitoring check */
-#define SHOWN_MAX 12
+#define SHOWN_PER_CODE 5         /* so that one cause cannot push the others off the screen */
 
 static struct {
     int64_t timeout_ms;
@@ -20,131 +19,95 @@ static const struct cli_option status_options[] = {
     {0},
 };
 
-/* ---------------------------------------------------------------- requests */
-
-/* Queries the servers that the leader reaches. For the others the leader has an alarm. Through
- * a proxy none can be queried, and the leader's slightly older copy of their alarms is used. */
-static cJSON *assemble_with_servers(struct api *api, struct status_known known)
+static const char *advice_for(const struct api_response *failed)
 {
-    g_autoptr(GPtrArray) urls = g_ptr_array_new_with_free_func(g_free);
-    g_autofree struct status_server *servers =
-        g_new0(struct status_server, known.cluster->n_servers);
-    bool through_proxy = endpoints_have_proxy(api_endpoints(api));
-    for (size_t i = 0; !through_proxy && i < known.cluster->n_servers; i++) {
-        const Brood__ClusterServer *server = known.cluster->servers[i];
-        if (!server->reachable) continue;
-        servers[urls->len].id = server->id;
-        g_ptr_array_add(urls, api_url_of(api, server->http));
-    }
-    g_autofree struct api_response *responses = g_new0(struct api_response, urls->len);
-    api_get_each(api, (const char *const *)urls->pdata, urls->len, "/v1/cluster?stale", responses);
-    for (guint i = 0; i < urls->len; i++)
-        if (api_decode_cluster(&responses[i])) servers[i].cluster = responses[i].cluster;
-        else servers[i].error = responses[i].error;
-    known.servers = servers;
-    known.server_count = urls->len;
-    cJSON *status = status_assemble(&known);
-    for (guint i = 0; i < urls->len; i++)
-        api_response_clear(&responses[i]);
+    if (failed->untrusted)
+        return "check --cacert or BROOD_CACERT, the host in the URL, and the clock";
+    if (failed->exit_code == EXIT_DENIED && !failed->foreign)
+        return "check the token in --token or BROOD_TOKEN";
+    if (failed->status == 0 && !failed->foreign)
+        return "check that a server is running at that address, and check the network";
+    if (failed->foreign || failed->status < 500)
+        return "check the URL in -s or BROOD_ADDR, and if you use a proxy, check that it can reach "
+               "a server";
+    return "a majority of servers must be able to reach each other; run 'brood cluster' to see "
+           "what the contacted server reports";
+}
+
+/* The report when the servers have given none; for message_free. */
+static Brood__ClusterStatus *status_unavailable(const struct api_response *failed)
+{
+    Brood__ClusterProblem *problem = message_new(&brood__cluster_problem__descriptor);
+    problem->id = g_strdup("cluster/cluster_unavailable");
+    problem->code = g_strdup("cluster_unavailable");
+    problem->subject_type = g_strdup("cluster");
+    problem->subject = g_strdup("");
+    problem->title = g_strdup("The cluster's health is unknown");
+    problem->detail = g_strdup(failed->error);
+    problem->advice = g_strdup(advice_for(failed));
+    Brood__ClusterStatus *status = message_new(&brood__cluster_status__descriptor);
+    status->summary = g_strdup("children may still be running: run 'brood agent status' on a node "
+                               "to see its children and lease (no server is needed)");
+    MESSAGE_APPEND(status, problems, problem);
     return status;
 }
 
-static bool is_scoped(const cJSON *token)
+static unsigned count_of(const Brood__ClusterStatus *status, const char *code)
 {
-    const cJSON *rules = json_member(token, "rules");
-    JSON_EACH (rule, rules)
-        if (json_is(rule, "scope", "all")) return false;
-    return cJSON_GetArraySize(rules) > 0;
+    EACH_REPEATED (const Brood__CountEntry, count, status, counts)
+        if (g_str_equal(count->key, code)) return count->value;
+    return 1;
 }
 
-static enum status_failure classify_failure(const struct api_response *failed)
+/* Appends the problems of one severity to `out`, and returns their number. */
+static unsigned describe(GString *out, const Brood__ClusterStatus *status,
+                         Brood__ClusterProblem__Severity severity, const char *label)
 {
-    if (failed->untrusted) return STATUS_UNTRUSTED;
-    if (failed->foreign || failed->status == 404) return STATUS_NO_API;
-    if (failed->exit_code == EXIT_DENIED) return STATUS_DENIED;
-    return failed->status == 0 ? STATUS_NO_RESPONSE : STATUS_NO_LEADER;
-}
-
-static cJSON *get_status(struct api *api, int *exit_code)
-{
-    g_auto(api_response) cluster = {0}, supervisors = {0}, problems = {0}, nodes = {0};
-    g_auto(api_response) jobs = {0}, paused = {0}, token = {0};
-    const struct api_response *failed = NULL;
-    if (!api_get_cluster(api, false, &cluster)) failed = &cluster;
-    else if (!pages_get(api, "/v1/supervisors", 0, 0, &supervisors)) failed = &supervisors;
-    else if (!api_get(api, "/v1/problems", &problems)) failed = &problems;
-    else if (!pages_get(api, "/v1/nodes", 0, 0, &nodes)) failed = &nodes;
-    else if (!api_get(api, "/v1/children?failed_run&limit=1000", &jobs)) failed = &jobs;
-    else if (!pages_get(api, "/v1/deployments?state=paused", 0, 0, &paused)) failed = &paused;
-    else if (!api_get(api, "/v1/tokens/self", &token)) failed = &token;
-    if (failed != NULL) {
-        *exit_code = failed->exit_code == EXIT_DENIED ? EXIT_DENIED : EXIT_NO_SERVER;
-        return status_unknown(failed->error, classify_failure(failed));
+    unsigned total = 0, shown = 0;
+    const char *code = "";
+    EACH_REPEATED (const Brood__ClusterProblem, problem, status, problems) {
+        if (problem->severity != severity) continue;
+        shown = g_str_equal(code, problem->code) ? shown + 1 : 0;
+        code = problem->code;
+        if (shown == 0) total += count_of(status, code);
+        if (shown == SHOWN_PER_CODE)
+            g_string_append_printf(out,
+                                   "%sand %u more of this kind (%s); use -o json to list them\n",
+                                   label, count_of(status, code) - shown, code);
+        if (shown >= SHOWN_PER_CODE) continue;
+        g_autofree char *text = problem_text(problem);
+        g_string_append_printf(out, "%s%s\n      %s\n", label, text, problem->advice);
     }
-    struct status_known known = {.cluster = cluster.cluster,
-                                 .supervisors = pages_items(&supervisors),
-                                 .problems = problems.json,
-                                 .nodes = pages_items(&nodes),
-                                 .failed_jobs = json_member(jobs.json, "items"),
-                                 .paused = pages_items(&paused),
-                                 .scoped = is_scoped(token.json)};
-    cJSON *status = assemble_with_servers(api, known);
-    *exit_code = json_true(status, "ok") ? EXIT_DONE : EXIT_FAILED;
-    return status;
+    return total;
 }
 
-/* ---------------------------------------------------------------- printing */
-
-static void print_problems(const cJSON *problems)
+static void print_status(const Brood__ClusterStatus *status)
 {
-    int count = cJSON_GetArraySize(problems), shown = 0;
-    printf("%d %s found:\n", count, count == 1 ? "problem" : "problems");
-    JSON_EACH (problem, problems) {
-        if (shown++ == SHOWN_MAX) {
-            printf("  and %d more; run 'brood ps' to list the children, problems first\n",
-                   count - SHOWN_MAX);
-            return;
-        }
-        g_autofree char *detail = text_for_terminal(json_string(problem, "detail"));
-        printf("  %s: %s\n      %s\n", json_string(problem, "subject"), detail,
-               json_string(problem, "advice"));
-    }
-}
-
-static void print_lines(const char *label, const cJSON *lines)
-{
-    JSON_EACH (line, lines) {
-        g_autofree char *text = text_for_terminal(line->valuestring);
-        printf("%s: %s\n", label, text);
-    }
-}
-
-static void print_status(const cJSON *status)
-{
-    const cJSON *warnings = json_member(status, "warnings");
-    const char *tolerance = json_string(json_member(status, "tolerance"), "detail");
-    const char *summary = json_string(status, "summary");
-    const char *cluster_id = json_string(status, "cluster_id");
-    if (json_true(status, "ok")) {
-        printf("%s: %s\n", cJSON_GetArraySize(warnings) > 0 ? "no problems" : "all is well",
-               summary);
-    } else {
-        print_problems(json_member(status, "problems"));
-        if (*summary != '\0') printf("there are %s\n", summary);
-    }
-    if (tolerance != NULL) puts(tolerance);
-    if (cluster_id != NULL) printf("cluster id: %s\n", cluster_id);
-    print_lines("warning", warnings);
-    print_lines("note", json_member(status, "notes"));
+    g_autoptr(GString) top = g_string_new(NULL), rest = g_string_new(NULL);
+    unsigned errors = describe(top, status, BROOD__CLUSTER_PROBLEM__SEVERITY__ERROR, "  ");
+    unsigned warnings =
+        describe(rest, status, BROOD__CLUSTER_PROBLEM__SEVERITY__WARNING, "warning: ");
+    describe(rest, status, BROOD__CLUSTER_PROBLEM__SEVERITY__INFO, "note: ");
+    if (status->ok) printf("%s: ", warnings > 0 ? "no errors" : "all is well");
+    else printf("%u %s found:\n%s", errors, errors == 1 ? "problem" : "problems", top->str);
+    puts(status->summary);
+    if (status->tolerance != NULL) puts(status->tolerance->detail);
+    if (status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
+    fputs(rest->str, stdout);
 }
 
 static int run_status(const struct invocation *call)
 {
-    int exit_code = EXIT_DONE;
+    g_auto(api_response) response = {0};
     api_limit(call->api, options.timeout_ms);
-    g_autoptr(cJSON) status = get_status(call->api, &exit_code);
+    api_get(call->api, "/v1/status", &response);
+    message_autofree Brood__ClusterStatus *status =
+        api_decode(&response, &brood__cluster_status__descriptor);
+    int exit_code = response.exit_code == EXIT_DENIED ? EXIT_DENIED : EXIT_NO_SERVER;
+    if (status != NULL) exit_code = status->ok ? EXIT_DONE : EXIT_FAILED;
+    else status = status_unavailable(&response);
     if (global_options.output == OUTPUT_JSON) {
-        g_autofree char *text = cJSON_PrintUnformatted(status);
+        g_autofree char *text = json_encode_text(&status->base, NULL);
         puts(text);
     } else {
         print_status(status);

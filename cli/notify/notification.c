@@ -68,7 +68,7 @@ static cJSON *describe_one(const struct notification_change *change, GString *ti
         int listed = 0, count = (int)json_number(problem, "child_count");
         JSON_EACH (child, json_member(problem, "children")) {
             if (listed == LISTED_MAX || !cJSON_IsString(child)) break;
-            g_string_append(body, listed++ == 0 ? "\nChildren that are down: " : ", ");
+            g_string_append(body, listed++ == 0 ? "\nAffected children: " : ", ");
             g_string_append(body, child->valuestring);
         }
         if (listed < count) g_string_append_printf(body, " and %d more", count - listed);

@@ -472,3 +472,10 @@ char *event_line(const cJSON *event)
     g_autofree char *raw = g_string_free(text, FALSE);
     return text_for_terminal(raw);
 }
+
+char *problem_text(const Brood__ClusterProblem *problem)
+{
+    g_autofree char *text =
+        g_strdup_printf("%s %s: %s", problem->subject_type, problem->subject, problem->detail);
+    return text_for_terminal(problem->subject[0] != '\0' ? text : problem->detail);
+}

@@ -67,4 +67,7 @@ char *running_text(const cJSON *child, int64_t now_ms);
 unsigned state_colour(const char *state);
 unsigned state_rank(const char *state);
 
+/* "node n1: DETAIL", fit for a terminal; for g_free. */
+char *problem_text(const Brood__ClusterProblem *problem);
+
 #endif

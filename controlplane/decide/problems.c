@@ -3,7 +3,6 @@
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
-#include "lib/model/auth/token_rules.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/rollout.h"
@@ -29,11 +28,9 @@ enum phase { NODES, STRAYS, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE }
 struct problem_search {
     const Brood__Token *token;
     uint64_t now_ms;
-    GPtrArray *items;  /* Brood__ClusterProblem */
-    GTree *counts;     /* code → Brood__CountEntry */
+    struct problem_list *list;
     GHashTable *nodes; /* name of a silent or lost node → its item, or NULL if that is omitted */
     GHashTable *first_events; /* see first_recent_event; NULL until needed */
-    uint32_t omitted;
     enum phase phase;
     char *after; /* where the phase continues; NULL: at its beginning */
 
@@ -42,49 +39,9 @@ struct problem_search {
     size_t examined;
 };
 
-/* ------------------------------------------------------------------ the result */
-
-/* Counts a problem, and returns its item for the caller to complete; NULL if it is omitted. */
-static Brood__ClusterProblem *add(struct problem_search *search, const char *code,
-                                  const char *subject_type, const char *subject)
+static const char *reason_text(const char *reason)
 {
-    Brood__CountEntry *count = g_tree_lookup(search->counts, code);
-    if (count == NULL) {
-        count = message_new(&brood__count_entry__descriptor);
-        count->key = g_strdup(code);
-        g_tree_insert(search->counts, count->key, count);
-    }
-    if (++count->value > PROBLEMS_PER_CODE_MAX) {
-        search->omitted++;
-        return NULL;
-    }
-    Brood__ClusterProblem *problem = message_new(&brood__cluster_problem__descriptor);
-    problem->id = g_strconcat(subject_type, "/", subject, NULL);
-    problem->code = g_strdup(code);
-    problem->subject_type = g_strdup(subject_type);
-    problem->subject = g_strdup(subject);
-    g_ptr_array_add(search->items, problem);
-    return problem;
-}
-
-/* Makes the id unique, for a subject that can have several problems at once. */
-static void qualify_id(Brood__ClusterProblem *problem)
-{
-    g_autofree char *id = problem->id;
-    problem->id = g_strconcat(id, *problem->subject != '\0' ? "/" : "", problem->code, NULL);
-}
-
-static void add_child_name(Brood__ClusterProblem *problem, const char *name)
-{
-    if (problem->child_count++ >= PROBLEMS_CHILDREN_MAX) return;
-    problem->children = g_renew(char *, problem->children, problem->n_children + 1);
-    problem->children[problem->n_children++] = g_strdup(name);
-}
-
-static char *state_and_reason(const char *state, const char *reason)
-{
-    bool known = reason != NULL && *reason != '\0';
-    return g_strconcat(state, ": ", known ? reason : "reason not known yet", NULL);
+    return reason != NULL && *reason != '\0' ? reason : "reason not known yet";
 }
 
 /* Counts the work of a visitor. Returns false if the step has to end after this record. */
@@ -98,61 +55,31 @@ static bool may_continue(struct problem_search *search, const char *name, size_t
 
 /* ------------------------------------------------------------------ all but children */
 
-void problem_search_add_alarm(struct problem_search *search, const Brood__Alarm *alarm)
-{
-    if (strcmp(alarm->code, "nodes_lost") == 0 || strcmp(alarm->code, "data_unavailable") == 0)
-        return;
-    g_autofree char *server = g_strdup_printf("%" G_GUINT64_FORMAT, alarm->server);
-    Brood__ClusterProblem *problem = NULL;
-    if (alarm->has_server) problem = add(search, alarm->code, "server", server);
-    else if (alarm->node != NULL) problem = add(search, alarm->code, "node", alarm->node);
-    else problem = add(search, alarm->code, "cluster", "");
-    if (problem == NULL) return;
-    qualify_id(problem);
-    problem->alarm = true;
-    problem->detail = g_strdup(alarm->detail);
-    problem->advice = g_strdup(alarm->advice != NULL ? alarm->advice : "brood cluster");
-}
-
 static bool judge_node(const struct node_record *node, struct problem_search *search)
 {
     bool lost = node->state == BROOD__NODE_STATE__NODE_LOST;
     if (!lost && node->state != BROOD__NODE_STATE__NODE_SILENT)
         return may_continue(search, node->name, 1);
     Brood__ClusterProblem *problem =
-        add(search, lost ? "node_lost" : "node_silent", "node", node->name);
+        problem_raise(search->list, lost ? PROBLEM_NODE_LOST : PROBLEM_NODE_SILENT, node->name,
+                      "%s: %s", lost ? "lost" : "silent", reason_text(node->reason));
     g_hash_table_insert(search->nodes, g_strdup(node->name), problem);
-    if (problem != NULL) {
-        problem->detail = state_and_reason(lost ? "lost" : "silent", node->reason);
-        if (!lost) problem->advice = g_strdup("check the node's machine, network and agent");
-        else if (state_node_may_run_children(search->state, node))
-            problem->advice =
-                g_strdup_printf("bring the node back; " ADVICE_CONFIRM_DEAD, node->name);
-        else
-            problem->advice = g_strconcat("restart the node's agent; if the node is permanently "
-                                          "gone, run: brood nodes rm ",
-                                          node->name, NULL);
-    }
+    if (lost && state_node_may_run_children(search->state, node))
+        problem_advise(problem, "bring the node back; " ADVICE_CONFIRM_DEAD, node->name);
     return may_continue(search, node->name, 1);
 }
 
-/* A stray belongs to no known supervisor, so only a token that may read everything sees it. */
 static void judge_strays(struct problem_search *search)
 {
-    if (search->token != NULL && !token_allows_all(search->token, READ)) return;
     g_autoptr(GPtrArray) strays = state_strays(search->state, NULL, NULL);
     EACH_POINTER (const Brood__Stray, stray, strays) {
+        if (stray->fate != FATE(KEEP)) continue;
         Brood__ClusterProblem *problem =
-            stray->fate == FATE(KEEP) ? add(search, "stray_process", "node", stray->node) : NULL;
-        if (problem == NULL) continue;
-        g_free(problem->id);
-        problem->id = g_strconcat("node/", stray->node, "/stray_process/", stray->name, NULL);
-        problem->detail = g_strdup_printf(
-            "runs '%s', which the recovered state does not place there", stray->name);
+            problem_raise(search->list, PROBLEM_UNEXPECTED_PROCESS, stray->node,
+                          "runs '%s', which the recovered state does not place there", stray->name);
         bool is_known = state_child(search->state, stray->name) != NULL;
-        problem->advice =
-            g_strconcat(is_known ? "" : "apply its manifest, or run: ", "brood nodes stop-stray ",
-                        stray->name, NULL);
+        problem_advise(problem, "%sbrood nodes stop-stray %s",
+                       is_known ? "" : "apply its manifest, or run: ", stray->name);
     }
 }
 
@@ -160,7 +87,6 @@ static void judge_strays(struct problem_search *search)
 static bool is_stuck(const struct problem_search *search, const struct deployment *deployment)
 {
     const Brood__Deployment *head = deployment->head;
-    if (head->state != DEPLOYMENT(PAUSED)) return false;
     return head->n_failing > 0 || head->halt != HALT(NONE) ||
            (!head->awaits_promotion &&
             deployment_token_has_ended(search->state, deployment, search->now_ms));
@@ -169,26 +95,27 @@ static bool is_stuck(const struct problem_search *search, const struct deploymen
 static void judge_deployment(const struct deployment *deployment, struct problem_search *search)
 {
     const Brood__Deployment *head = deployment->head;
-    if (!is_stuck(search, deployment) ||
+    if (head->state != DEPLOYMENT(PAUSED) ||
         !access_deployment(search->state, search->token, READ, head->create_index, NULL))
         return;
-    Brood__ClusterProblem *problem = add(search, "deployment_paused", "deployment", head->id);
-    if (problem == NULL) return;
-    problem->detail = state_and_reason("paused", head->reason);
-    problem->advice = advice_for_paused_deployment(head->id, head->awaits_promotion);
+    enum problem_code code = is_stuck(search, deployment) ? PROBLEM_DEPLOYMENT_PAUSED
+                             : head->awaits_promotion     ? PROBLEM_PROMOTION_AWAITED
+                                                          : PROBLEM_DEPLOYMENT_WAITING;
+    Brood__ClusterProblem *problem =
+        problem_raise(search->list, code, head->id, "%s: %s",
+                      code == PROBLEM_PROMOTION_AWAITED ? "awaits promotion" : "paused",
+                      reason_text(head->reason));
+    g_autofree char *advice = advice_for_paused_deployment(head->id, head->awaits_promotion);
+    problem_advise(problem, "%s", advice);
 }
 
 static bool judge_supervisor(const struct supervisor_record *supervisor,
                              struct problem_search *search)
 {
-    Brood__ClusterProblem *problem = NULL;
     if (supervisor->reason[0] != '\0' &&
         access_supervisor(search->token, READ, supervisor->name, NULL))
-        problem = add(search, "supervisor_failed", "supervisor", supervisor->name);
-    if (problem != NULL) {
-        problem->detail = g_strdup(supervisor->reason);
-        problem->advice = g_strdup("fix the cause, then start the supervisor's children");
-    }
+        problem_raise(search->list, PROBLEM_SUPERVISOR_FAILED, supervisor->name, "%s",
+                      supervisor->reason);
     return may_continue(search, supervisor->name, 1);
 }
 
@@ -197,11 +124,12 @@ static bool judge_service(const struct service_record *record, struct problem_se
     if (!access_service(search->token, READ, record, NULL))
         return may_continue(search, record->name, 1);
     message_autofree Brood__Service *service = service_describe(search->state, record);
-    Brood__ClusterProblem *problem =
-        service->mixed ? add(search, "service_mixed", "service", service->name) : NULL;
-    if (problem != NULL) {
-        problem->detail = advice_describe_mixed_service(service);
-        problem->advice = advice_for_mixed_service(service);
+    if (service->mixed) {
+        g_autofree char *detail = advice_describe_mixed_service(service);
+        g_autofree char *advice = advice_for_mixed_service(service);
+        problem_advise(
+            problem_raise(search->list, PROBLEM_SERVICE_MIXED, service->name, "%s", detail), "%s",
+            advice);
     }
     return may_continue(search, record->name, 1 + service->replicas);
 }
@@ -325,71 +253,52 @@ static bool is_down(struct problem_search *search, const struct child_record *ch
            (!job && (is_in_crash_loop(child, search->now_ms) || fails_repeatedly(search, child)));
 }
 
-/* The code of the child's own problem, or NULL. */
-static const char *code_of(struct problem_search *search, const struct child_record *child)
+/* The code of the child's own problem, or PROBLEM_CODE_COUNT. */
+static enum problem_code code_of(struct problem_search *search, const struct child_record *child)
 {
-    if (child_awaits_data(child)) return "data_unavailable";
+    if (child_awaits_data(child)) return PROBLEM_DATA_UNAVAILABLE;
     if (child->state == CHILD(UNKNOWN) && child->node != NULL &&
         g_hash_table_contains(search->nodes, child->node) &&
         !is_in_crash_loop(child, search->now_ms))
-        return NULL; /* the node's problem names it */
-    if (is_down(search, child)) return "child_down";
+        return PROBLEM_CODE_COUNT; /* the node's problem names it */
+    if (is_down(search, child)) return PROBLEM_CHILD_DOWN;
     bool runs_old_spec = child->prefetch != NULL && child->prefetch->error != NULL;
     if (runs_old_spec && child->state == CHILD(RUNNING) && !spec_is_job(child->spec))
-        return "fetch_failed";
-    return NULL;
+        return PROBLEM_FETCH_FAILED;
+    return PROBLEM_CODE_COUNT;
 }
 
 static void add_child(struct problem_search *search, const struct child_record *child,
-                      const char *code)
+                      enum problem_code code)
 {
-    Brood__ClusterProblem *problem = add(search, code, "child", child->name);
-    if (problem == NULL) return;
     const char *state = json_enum_name(&brood__child_state__descriptor, (int)child->state);
     bool loops = is_in_crash_loop(child, search->now_ms);
     bool repeats = fails_repeatedly(search, child);
-    if (repeats && child->reason[0] == '\0')
-        problem->detail =
-            g_strdup_printf("%s: failing repeatedly (%u times so far)", state, child->rare->ends);
-    else if (loops && child->reason[0] == '\0')
-        problem->detail =
-            g_strdup_printf("%s: crashed %u times in a row", state, child->rare->streak);
-    else problem->detail = state_and_reason(state, child->reason);
-    if (child_awaits_data(child))
-        problem->advice = g_strdup("bring its node or disk back; use --rebind only if the data is "
-                                   "lost, or you have copied or restored it");
-    else if (child->state == CHILD(STOPPED))
-        problem->advice =
-            g_strconcat("a rollout is waiting for it; run: brood start ", child->name, NULL);
+    g_autofree char *history = NULL;
+    if (repeats)
+        history = g_strdup_printf("failing repeatedly (%u times so far)", child->rare->ends);
+    else if (loops) history = g_strdup_printf("crashed %u times in a row", child->rare->streak);
+    Brood__ClusterProblem *problem =
+        problem_raise_child(search->list, code, child, "%s: %s", state,
+                            child->reason[0] != '\0' ? child->reason : reason_text(history));
+    if (child_awaits_data(child)) return;
+    if (child->state == CHILD(STOPPED))
+        problem_advise(problem, "a rollout is waiting for it; run: brood start %s", child->name);
     else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
              child->state == CHILD(STARTING))
-        problem->advice = g_strdup_printf("brood logs %s; brood show %s", child->name, child->name);
-    else problem->advice = g_strconcat("brood show ", child->name, NULL);
+        problem_advise(problem, "brood logs %s; brood show %s", child->name, child->name);
 }
 
 /* Nobody waits for the result of a scheduled run, unlike that of a job that was started by hand. */
-static void judge_scheduled_job(struct problem_search *search, const struct child_record *child)
+static void judge_failed_run(struct problem_search *search, const struct child_record *child)
 {
     const Brood__Run *run = child_run(child, child->rare->failed_run);
     if (run == NULL) return;
-    Brood__ClusterProblem *problem = add(search, "job_failed", "child", child->name);
-    if (problem == NULL) return;
-    qualify_id(problem);
-    g_autofree char *what = g_strdup_printf("run %" G_GUINT64_FORMAT " has failed", run->number);
-    problem->detail = state_and_reason(what, run->reason);
-    problem->advice = g_strdup_printf("brood logs %s --run %" G_GUINT64_FORMAT "; brood dismiss %s",
-                                      child->name, run->number, child->name);
-}
-
-static void add_lost_spec(struct problem_search *search, const struct child_record *child)
-{
-    Brood__ClusterProblem *problem = add(search, "spec_differs", "child", child->name);
-    if (problem == NULL) return;
-    qualify_id(problem);
-    problem->detail = g_strdup_printf(
-        "runs on '%s' with a spec that differs from the recovered one", child->node);
-    problem->advice =
-        g_strdup("apply its current manifest; the process keeps running if it matches");
+    Brood__ClusterProblem *problem = problem_raise_child(
+        search->list, child->spec->scheduled ? PROBLEM_JOB_FAILED : PROBLEM_MANUAL_JOB_FAILED,
+        child, "run %" G_GUINT64_FORMAT " has failed: %s", run->number, reason_text(run->reason));
+    problem_advise(problem, "brood logs %s --run %" G_GUINT64_FORMAT "; brood dismiss %s",
+                   child->name, run->number, child->name);
 }
 
 /* The node whose silence or loss keeps the child from running, if there is one. */
@@ -405,7 +314,8 @@ static bool judge_child(const struct child_record *child, struct problem_search 
 {
     if (!access_child(search->token, READ, child, NULL))
         return may_continue(search, child->name, 1);
-    const char *node = missing_node_of(child), *code = code_of(search, child);
+    const char *node = missing_node_of(child);
+    enum problem_code code = code_of(search, child);
     Brood__ClusterProblem *cause = node != NULL ? g_hash_table_lookup(search->nodes, node) : NULL;
     if (cause != NULL && cause->child_count == 0) {
         /* Children that are still assigned to the node may be running there. */
@@ -414,27 +324,34 @@ static bool judge_child(const struct child_record *child, struct problem_search 
             g_strdup_printf("%s; children that %s down: ", detail,
                             state_node_child_count(search->state, node) > 0 ? "may be" : "are");
     }
-    if (cause != NULL) add_child_name(cause, child->name);
-    if (code != NULL) add_child(search, child, code);
-    if (child_runs_lost_spec(child) && child_is_in_doubt(child)) add_lost_spec(search, child);
-    if (child->spec->scheduled) judge_scheduled_job(search, child);
+    problem_add_child(cause, child->name);
+    if (code != PROBLEM_CODE_COUNT) add_child(search, child, code);
+    if (child_runs_lost_spec(child) && child_is_in_doubt(child))
+        problem_raise_child(search->list, PROBLEM_SPEC_DIFFERS, child,
+                            "runs on '%s' with a spec that differs from the recovered one",
+                            child->node);
+    if (child->rare->failed_run != 0) judge_failed_run(search, child);
     return may_continue(search, child->name, 1);
 }
 
 /* ------------------------------------------------------------------ the search */
 
-static int compare_codes(const void *a, const void *b)
+static void name_children_in_detail(Brood__ClusterProblem *problem)
 {
-    return strcmp(a, b);
+    if (problem == NULL || problem->child_count == 0) return;
+    g_autofree char *detail = problem->detail;
+    g_autofree char *names = node_names_text(
+        problem->children, MIN(problem->n_children, CHILDREN_IN_DETAIL), problem->child_count);
+    problem->detail = g_strconcat(detail, names, NULL);
 }
 
-struct problem_search *problem_search_new(const Brood__Token *token, uint64_t now_ms)
+struct problem_search *problem_search_new(struct problem_list *list, const Brood__Token *token,
+                                          uint64_t now_ms)
 {
     struct problem_search *search = g_new0(struct problem_search, 1);
     search->token = token;
     search->now_ms = now_ms;
-    search->items = g_ptr_array_new();
-    search->counts = g_tree_new(compare_codes);
+    search->list = list;
     search->nodes = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     return search;
 }
@@ -472,35 +389,15 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
         if (search->after != NULL) return true;
         search->phase++;
     }
+    EACH_HASH_KEY (const char, node, search->nodes)
+        name_children_in_detail(g_hash_table_lookup(search->nodes, node));
     return false;
 }
 
-static void name_children_in_detail(Brood__ClusterProblem *problem)
+void problem_search_free(struct problem_search *search)
 {
-    if (problem->child_count == 0) return;
-    g_autofree char *detail = problem->detail;
-    g_autofree char *names = node_names_text(
-        problem->children, MIN(problem->n_children, CHILDREN_IN_DETAIL), problem->child_count);
-    problem->detail = g_strconcat(detail, names, NULL);
-}
-
-Brood__ClusterProblems *problem_search_finish(struct problem_search *search)
-{
-    Brood__ClusterProblems *problems = message_new(&brood__cluster_problems__descriptor);
-    g_autoptr(GPtrArray) counts = g_ptr_array_new();
-    EACH_TREE_VALUE (Brood__CountEntry, count, search->counts)
-        g_ptr_array_add(counts, count);
-    problems->counts = (Brood__CountEntry **)g_ptr_array_steal(counts, &problems->n_counts);
-    problems->items =
-        (Brood__ClusterProblem **)g_ptr_array_steal(search->items, &problems->n_items);
-    problems->omitted = search->omitted;
-    for (size_t i = 0; i < problems->n_items; i++)
-        name_children_in_detail(problems->items[i]);
-    g_ptr_array_unref(search->items);
-    g_tree_destroy(search->counts);
     g_hash_table_unref(search->nodes);
     g_clear_pointer(&search->first_events, g_hash_table_unref);
     g_free(search->after);
     g_free(search);
-    return problems;
 }

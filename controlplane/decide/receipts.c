@@ -26,7 +26,7 @@ void receipts_note(struct receipts *receipts, struct receipt receipt, uint64_t l
     lag_update(&receipts->grants, receipt.stamp_ms, elapsed_ms);
     lag_update(&receipts->assignments, receipt.assignments_index, elapsed_ms);
     bool stays_slow =
-        MIN(receipts->round_trip_ms, receipt.round_trip_ms) >= MAX(lease_ms / 20, SLOW_MIN_MS);
+        MIN(receipts->round_trip_ms, receipt.round_trip_ms) >= MAX(lease_ms / 25, SLOW_MIN_MS);
     receipts->slow_ms = stays_slow ? receipts->slow_ms + elapsed_ms : 0;
     receipts->round_trip_ms = receipt.round_trip_ms;
 }

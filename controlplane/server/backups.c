@@ -20,6 +20,7 @@
 
 #define PREFIX "brood-"
 #define SUFFIX ".snapshot"
+#define INCOMPLETE_MARK "/incomplete" /* a file among the blobs; it contains the reason */
 #define PIECE_BYTES ((size_t)1024 * 1024)
 #define LEFT_BEHIND_S 3600
 #define POLL_MS 500
@@ -164,15 +165,28 @@ static bool may_continue(void *data, GError **error)
     return check_room(job->folder, job->options.disk_reserve, error);
 }
 
-/* The state is worth saving even without a blob, but such a backup must not replace older ones. */
-static void store_blobs(struct job *job, const char *blobs)
+/* The state is worth saving even without a blob, but such a backup must not replace older ones.
+ * It is marked, so that the next leader reports it too. */
+static bool store_blobs(struct job *job, const char *blobs, GError **error)
 {
     g_autofree char *newest = path_of(job->folder, job->owner, job->found.newest_ms);
     g_autofree char *earlier = g_strconcat(newest, BACKUP_BLOBS_SUFFIX, NULL);
     struct blob_source source = {
         .folder = job->server_blobs, .earlier = earlier, .may_continue = may_continue, .data = job};
-    if (!backup_blobs_copy(blobs, snapshot_file_description(job->copy), &source, &job->prune_error))
-        g_prefix_error(&job->prune_error, "the newest backup is incomplete: ");
+    if (backup_blobs_copy(blobs, snapshot_file_description(job->copy), &source, &job->prune_error))
+        return true;
+    g_prefix_error(&job->prune_error, "the newest backup is incomplete: ");
+    g_autofree char *mark = g_strconcat(blobs, INCOMPLETE_MARK, NULL);
+    return g_file_set_contents(mark, job->prune_error->message, -1, error);
+}
+
+static void read_incomplete_mark(struct job *job)
+{
+    g_autofree char *newest = path_of(job->folder, job->owner, job->found.newest_ms);
+    g_autofree char *mark = g_strconcat(newest, BACKUP_BLOBS_SUFFIX INCOMPLETE_MARK, NULL);
+    g_autofree char *reason = NULL;
+    if (g_file_get_contents(mark, &reason, NULL, NULL))
+        error_set(&job->prune_error, ERROR_FAILED, "%s", reason);
 }
 
 /* The snapshot gets its name last, so that an interrupted backup is never taken for a whole one. */
@@ -188,7 +202,7 @@ static bool store(struct job *job, GError **error)
         more = snapshot_file_write(job->copy, piece, PIECE_BYTES);
         good = may_continue(job, error) && new_file_write(file, piece->data, piece->len, error);
     }
-    if (good) store_blobs(job, blobs);
+    good = good && store_blobs(job, blobs, error);
     good = good && may_continue(job, error) && new_file_keep(g_steal_pointer(&file), error);
     new_file_drop(file);
     if (!good) remove_if_orphaned(blobs); /* the next attempt may need the space */
@@ -205,6 +219,7 @@ static void job_run(void *data)
             backups_prune(job->folder, job->owner, job->at_ms, job->options.keep,
                           &job->prune_error);
     }
+    if (!job->stores) read_incomplete_mark(job);
     g_clear_pointer(&job->copy, snapshot_file_free);
 }
 
@@ -261,7 +276,7 @@ static void job_finish(struct backups *backups)
     if (job->error == NULL) {
         backups->listed = true;
         backups->failed_ms = 0;
-        if (job->stores) record_prune_result(backups, job->prune_error);
+        if (job->stores || job->prune_error != NULL) record_prune_result(backups, job->prune_error);
     } else {
         backups->failed_ms = clock_wall_ms();
     }

@@ -27,6 +27,7 @@ struct removal_watch {
     char **addresses;       /* known at the start; queried in addition to those in the state */
     unsigned release_pause; /* ticks until the release may be reported again */
     unsigned poll_pause;    /* ticks until the leader polls the other servers again */
+    uint64_t polled_ms;     /* when it last did, by clock_boot_ms */
     char *cluster_id;       /* NULL: to be learnt, from the state or from the others */
 };
 
@@ -92,11 +93,12 @@ static void on_peer_view(const struct call_response *response, void *data)
     const struct removal_watch *watch = data;
     const Brood__Cluster *view = response->message;
     if (view != NULL && g_strcmp0(view->cluster_id, watch->cluster_id) == 0)
-        peer_reports_put(watch->plane->peer_reports, view, clock_boot_ms());
+        peer_reports_put(watch->plane->peer_reports, view, watch->polled_ms, clock_boot_ms());
 }
 
 static void poll_peers(struct removal_watch *watch, char **addresses)
 {
+    watch->polled_ms = clock_boot_ms();
     watch->poll_pause = PEER_REPORT_INTERVAL_MS / POLL_MS;
     for (size_t i = 0; addresses[i] != NULL; i++)
         if (strcmp(addresses[i], watch->identity->self->http) != 0)

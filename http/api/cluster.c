@@ -1,11 +1,11 @@
-/* cluster.c — the cluster: its leader, settings and alarms; adding and removing servers. */
+/* cluster.c — the cluster: its leader and settings; adding and removing servers. */
 #include "http/api/cluster.h"
 #include "config.h"
-#include "http/api/alarms.h"
 #include "http/api/blobs/server_removal.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/api/peer_limits.h"
+#include "http/api/problems.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "http/waiting.h"
@@ -54,11 +54,6 @@ static void describe_servers(Brood__Cluster *cluster, struct http_thread *thread
     }
 }
 
-static void add_alarm(const Brood__Alarm *alarm, void *alarms)
-{
-    g_ptr_array_add(alarms, message_copy(&alarm->base));
-}
-
 void cluster_get(struct request *request)
 {
     struct http_thread *thread = request->thread;
@@ -88,14 +83,13 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, known_format, state_known_format(state));
     MESSAGE_SET(cluster, flush_ms, thread->status.flush_ms);
     describe_servers(cluster, thread, state);
-    g_autoptr(GPtrArray) alarms = g_ptr_array_new();
-    alarms_each(thread, state, add_alarm, alarms);
-    cluster->alarms = (Brood__Alarm **)g_ptr_array_steal(alarms, &cluster->n_alarms);
     cluster_leases_describe(cluster, thread, state);
-    g_autoptr(GPtrArray) warnings = g_ptr_array_new();
-    warnings_each(thread, state, request->caller.rules, cluster->tolerance, add_alarm, warnings);
-    cluster->warnings = (Brood__Alarm **)g_ptr_array_steal(warnings, &cluster->n_warnings);
+    struct problem_list *list = problem_list_new(request->caller.rules);
+    problems_add_own(list, thread, state);
     request_read_unlock(request);
+    message_autofree Brood__ClusterProblems *own = problem_list_finish(list, SEVERITY(INFO));
+    EACH_REPEATED (const Brood__ClusterProblem, problem, own, items)
+        MESSAGE_APPEND(cluster, problems, message_copy(&problem->base));
     response_message(request, MHD_HTTP_OK, &cluster->base);
 }
 

@@ -54,6 +54,7 @@ bool blobs_receive(struct request *request, struct fault *fault);
 void blobs_respond(struct request *request, unsigned status);
 /* problems.c */
 route_handler problems_list;
+route_handler problems_status;
 /* targets.c */
 route_handler targets_children, targets_agents;
 /* snapshot.c */

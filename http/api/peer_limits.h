@@ -4,7 +4,7 @@
 
 /* The size of an array for server_status_peers. */
 #define PEERS_MAX 16
-/* A longer silence of the leader raises an alarm and fails the health check `contact`. */
+/* A longer silence of the leader is a problem and fails the health check `contact`. */
 #define CONTACT_MAX_MS 5000
 
 #endif

@@ -1,36 +1,158 @@
 #include "http/api/problems.h"
 
+#include "controlplane/blobs/blob_upkeep.h"
+#include "controlplane/decide/cluster_problems.h"
 #include "controlplane/decide/problems.h"
-#include "http/api/alarms.h"
+#include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/model/auth/token_rules.h"
+#include "lib/model/json/json.h"
 
-static void add_alarm(const Brood__Alarm *alarm, void *search)
+void problems_add_own(struct problem_list *list, struct http_thread *thread,
+                      const struct state *state)
 {
-    problem_search_add_alarm(search, alarm);
+    const struct server_status *status = &thread->status;
+    struct foreign_agents *agents = thread->server->foreign_agents;
+    g_autofree char *foreign = foreign_agents_describe(agents, true, clock_boot_ms());
+    g_autofree char *unverified = foreign_agents_describe(agents, false, clock_boot_ms());
+    g_autofree char *ignored_lease = controlplane_describe_ignored_lease(thread->plane, state);
+    char disk[200] = "";
+    if (status->disk.level != DISK_ENOUGH)
+        server_status_describe_disk(&status->disk, disk, sizeof disk);
+    const struct server_facts facts = {
+        .id = thread->server->options.server_id,
+        .wall_ms = clock_wall_ms(),
+        .leaderless = status->leader_id == 0,
+        .leader_silent = !status->leads && status->last_contact_ms > CONTACT_MAX_MS,
+        .catching_up = status->catching_up,
+        .insecure = thread->server->options.insecure,
+        .flush_ms = status->flush_ms,
+        .missing_blobs = blob_upkeep_missing(thread->server->blob_upkeep),
+        .foreign_backups = status->backups.found.foreign,
+        .certificate_expires_s = status->certificate_good_until,
+        .failure = status->failed ? status->failure : NULL,
+        .disk = disk,
+        .credentials = status->credentials_error,
+        .ignored_lease = ignored_lease,
+        .backup = status->backups.error,
+        .pruning = status->backups.prune_error,
+        .newest_foreign_backup = status->backups.found.newest_foreign,
+        .foreign_agent = foreign,
+        .unverified_foreign_agent = unverified};
+    server_problems_find(list, &facts);
 }
 
-Brood__ClusterProblems *problems_find(struct request *request)
+static void add_followers(struct problem_list *list, struct http_thread *thread)
 {
-    struct problem_search *search = problem_search_new(request->caller.rules, clock_wall_ms());
-    alarms_each(request->thread, request_read_lock(request), add_alarm, search);
+    struct server_peer peers[PEERS_MAX];
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
+    for (const struct server_peer *peer = peers; peer < peers + count; peer++) {
+        if (peer->id == thread->status.id) continue;
+        struct peer_report *report =
+            peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
+        const struct follower_facts facts = {
+            .id = peer->id,
+            .reachable = peer->reachable,
+            .catching_up = peer->catching_up,
+            .role = peer->role,
+            .refusal = peer->refusal,
+            .problems = report != NULL ? report->problems : NULL,
+            .round_trip_ms = report != NULL ? peer_report_round_trip_ms(report) : 0};
+        follower_problems_find(list, &facts);
+        g_clear_pointer(&report, peer_report_unref);
+    }
+}
+
+static void add_leader_view(struct problem_list *list, struct http_thread *thread,
+                            const struct state *state, const Brood__Token *viewer)
+{
+    message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
+    const struct cluster_facts facts = {.leases = leader_loop_leases(thread->plane->leader),
+                                        .boot_ms = clock_boot_ms(),
+                                        .wall_ms = clock_wall_ms(),
+                                        .moves_held_ms = thread->status.moves_held_ms,
+                                        .tolerance = tolerance,
+                                        .viewer = viewer};
+    cluster_problems_find(list, state, &facts);
+    add_followers(list, thread);
+    EACH_NODE (node, state, NULL) {
+        g_autofree char *error = NULL;
+        int64_t expires_s =
+            agent_certificates_get(thread->server->agent_certificates, node->name, &error);
+        node_credential_problems_find(list, node, expires_s, error, facts.wall_ms);
+    }
+}
+
+Brood__ClusterProblems *problems_find(struct request *request, const Brood__Token *viewer,
+                                      Brood__ClusterProblem__Severity lowest)
+{
+    struct problem_list *list = problem_list_new(viewer);
+    const struct state *state = request_read_lock(request);
+    problems_add_own(list, request->thread, state);
+    if (request->thread->status.leads) add_leader_view(list, request->thread, state, viewer);
     request_read_unlock(request);
-    alarms_each_of_followers(request->thread, add_alarm, search);
+
     uint64_t index = request->shown_index;
+    struct problem_search *search = problem_search_new(list, viewer, clock_wall_ms());
     for (bool more = true; more;) {
         more = problem_search_step(search, request_read_lock(request));
         request_read_unlock(request);
     }
+    problem_search_free(search);
     request->shown_index = index; /* later changes may be missing from the first steps */
-    return problem_search_finish(search);
+    return problem_list_finish(list, lowest);
 }
 
 void problems_list(struct request *request)
 {
+    const char *name = request_parameter(request, "severity");
+    int lowest = json_enum_value(&brood__cluster_problem__severity__descriptor,
+                                 name != NULL ? name : "error");
+    if (lowest < 0) {
+        response_problem(request, FAULT_INVALID, "/severity",
+                         "'severity' must be error, warning or info");
+        return;
+    }
     http_thread_status(request->thread);
-    message_autofree Brood__ClusterProblems *problems = problems_find(request);
+    message_autofree Brood__ClusterProblems *problems =
+        problems_find(request, request->caller.rules, (Brood__ClusterProblem__Severity)lowest);
     response_message(request, MHD_HTTP_OK, &problems->base);
+}
+
+static char *summarize(const struct state *state, const Brood__Token *viewer)
+{
+    size_t servers = state_server_count(state), children = state_child_count(state), ready = 0;
+    EACH_NODE (node, state, NULL)
+        ready += g_str_equal(state_node_state_name(state, node), "ready");
+    g_autofree char *rest =
+        token_allows_all(viewer, BROOD__RULE__RIGHT__READ)
+            ? g_strdup_printf(", %zu %s", children, children == 1 ? "child" : "children")
+            : g_strdup("; this report covers only the token's scope");
+    return g_strdup_printf("%zu server%s, %zu ready node%s%s", servers, servers == 1 ? "" : "s",
+                           ready, ready == 1 ? "" : "s", rest);
+}
+
+void problems_status(struct request *request)
+{
+    http_thread_status(request->thread);
+    message_autofree Brood__ClusterStatus *status = message_new(&brood__cluster_status__descriptor);
+    const struct state *state = request_read_lock(request);
+    status->summary = summarize(state, request->caller.rules);
+    status->cluster_id = g_strdup(state_settings(state).cluster_id);
+    status->tolerance = cluster_leases_tolerance(request->thread, state);
+    request_read_unlock(request);
+
+    message_autofree Brood__ClusterProblems *found =
+        problems_find(request, request->caller.rules, SEVERITY(INFO));
+    Brood__ClusterStatus response = *status; /* borrows from both messages */
+    response.ok = found->n_items == 0 || found->items[0]->severity != SEVERITY(ERROR);
+    response.problems = found->items;
+    response.n_problems = found->n_items;
+    MESSAGE_BORROW(&response, counts, found);
+    response_message(request, MHD_HTTP_OK, &response.base);
 }

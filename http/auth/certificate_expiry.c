@@ -44,12 +44,15 @@ void agent_certificates_note(struct agent_certificates *certificates, const char
     pthread_mutex_unlock(&certificates->mutex);
 }
 
-char *agent_certificates_error(struct agent_certificates *certificates, const char *node)
+int64_t agent_certificates_get(struct agent_certificates *certificates, const char *node,
+                               char **error)
 {
     pthread_mutex_lock(&certificates->mutex);
-    char *error = g_strdup(g_hash_table_lookup(certificates->errors, node));
+    const struct tls_identity *shown = g_hash_table_lookup(certificates->by_node, node);
+    int64_t expires_s = shown != NULL ? shown->expires_s : 0;
+    *error = g_strdup(g_hash_table_lookup(certificates->errors, node));
     pthread_mutex_unlock(&certificates->mutex);
-    return error;
+    return expires_s;
 }
 
 struct tls_identity agent_certificates_first(struct agent_certificates *certificates,

@@ -15,8 +15,10 @@ void agent_certificates_free(struct agent_certificates *certificates);
  * on its disk, or NULL; it is copied. */
 void agent_certificates_note(struct agent_certificates *certificates, const char *node,
                              const struct tls_identity *shown, const char *error);
-/* The last `error` of `node`, for g_free; NULL if there is none. */
-char *agent_certificates_error(struct agent_certificates *certificates, const char *node);
+/* When the certificate of `node` expires, in seconds since 1970; 0 if it is unknown. Sets `error`
+ * to the node's last error, for g_free, or to NULL. */
+int64_t agent_certificates_get(struct agent_certificates *certificates, const char *node,
+                               char **error);
 /* The certificate that expires first among the nodes of `state`; role TLS_NOBODY if there is none.
  */
 struct tls_identity agent_certificates_first(struct agent_certificates *certificates,

@@ -1,5 +1,5 @@
 /* foreign_agents.h — refuses the requests of agents that belong to another cluster, and remembers
- * the latest one for an alarm. Each server has its own record; nothing is replicated. Any thread.
+ * the latest one as a problem. Each server has its own record; nothing is replicated. Any thread.
  */
 #ifndef BROOD_HTTP_AUTH_FOREIGN_AGENTS_H
 #define BROOD_HTTP_AUTH_FOREIGN_AGENTS_H

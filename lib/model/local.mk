@@ -73,7 +73,8 @@ schema: $(schema_headers)
 descriptor_set = lib/model/schema/descriptors.pb
 apigen = $(PYTHON) -B $(srcdir)/build-aux/apigen
 apigen_sources = build-aux/apigen/__main__.py build-aux/apigen/c_rules.py build-aux/apigen/manifest_schema.py \
-	build-aux/apigen/model.py build-aux/apigen/openapi.py build-aux/apigen/spec_page.py
+	build-aux/apigen/model.py build-aux/apigen/openapi.py build-aux/apigen/problems_page.py \
+	build-aux/apigen/spec_page.py
 apigen_inputs = $(descriptor_set) $(apigen_sources) lib/model/limits.h
 CLEANFILES += $(descriptor_set) lib/model/schema/field_tables.c
 EXTRA_DIST += $(apigen_sources)

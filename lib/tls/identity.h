@@ -8,7 +8,6 @@
 #include <stdint.h>
 
 #define TLS_NAME_SIZE 64
-#define CERTIFICATE_ALARM_DAYS 30 /* before its expiry */
 
 enum tls_role { TLS_NOBODY, TLS_SERVER, TLS_AGENT, TLS_CLIENT };
 

@@ -8,7 +8,7 @@ groups:
       # Only the leader has this metric. The range and the aggregation keep the alert firing while the leader changes,
       # and when the code does, as from node_silent to node_lost.
       - alert: BroodProblem
-        expr: max without (instance, code) (max_over_time(brood_problem[1m]))
+        expr: max without (instance, code) (max_over_time(brood_problem{severity="error"}[1m]))
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -29,17 +29,10 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape the server {{ $labels.instance }}"
 
-      - alert: BroodOutageWouldStopChildren
-        expr: max without (instance) (brood_nodes_at_risk) > 0
+      - alert: BroodWarning
+        expr: max without (instance, code) (max_over_time(brood_problem{severity="warning"}[1m]))
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} nodes would stop their children in an outage of the servers"
-
-      - alert: BroodTokensExpireSoon
-        expr: max without (instance) (brood_tokens_expiring) > 0
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $value }} tokens expire soon and have no replacement"
-          description: "Run `brood status` with an admin token to list them."
+          summary: "Warning: {{ $labels.id }}"
+          description: "Run `brood status` for details and advice."

@@ -272,6 +272,13 @@ class Cluster:
 
     # ------------------------------------------------------------ reading the state
 
+    def problems(self, severity="info", **options):
+        """Maps each code of at least this severity to its problems, as lines "SUBJECT: DETAIL"."""
+        found = {}
+        for each in self.api("GET", f"/v1/problems?severity={severity}", **options)["items"]:
+            found.setdefault(each["code"], []).append(f"{each['subject']}: {each['detail']}")
+        return {code: "\n".join(lines) for code, lines in found.items()}
+
     def nodes(self, **options):
         return self.api("GET", "/v1/nodes", **options)["items"]
 

@@ -48,7 +48,7 @@ def test_one_message_for_each_problem_and_one_for_its_end(cluster):
     problems = [
         "child/web",
         "child/nightly/job_failed",
-        f"deployment/{deployment}",
+        f"deployment/{deployment}/deployment_paused",
         f"server/{follower}/server_unreachable",
     ]
     for problem in problems:

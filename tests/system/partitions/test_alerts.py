@@ -86,19 +86,26 @@ def values_of(label, expression):
     return sorted(labels[label] for labels in query(expression) or [])
 
 
+def subject_of(problem):
+    if problem.get("subject_type") in (None, "server", "cluster"):
+        return "cluster"
+    return f"{problem['subject_type']} {problem['subject']}"
+
+
 def alerted():
     """The subjects of the critical alerts, as `brood status` names them."""
     return sorted(
-        f"{labels['subject_type']} {labels['subject']}"
-        if labels.get("subject_type") not in (None, "server", "cluster")
-        else "cluster"
-        for labels in query('ALERTS{alertstate="firing",severity="critical"}')
+        subject_of(labels) for labels in query('ALERTS{alertstate="firing",severity="critical"}')
     )
 
 
 def reported(cluster):
     done = cluster.run("status", "-o", "json", "--timeout", "3s", server=cluster.front)
-    subjects = sorted(problem["subject"] for problem in json.loads(done.stdout)["problems"])
+    subjects = sorted(
+        subject_of(each)
+        for each in json.loads(done.stdout)["problems"]
+        if each["severity"] == "error"
+    )
     expect_equal(done.returncode != 0, bool(subjects), "whether brood status fails")
     return subjects
 

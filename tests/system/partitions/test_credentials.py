@@ -94,7 +94,7 @@ def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster
         found["acknowledged"] and not any(found[fault] for fault in faults),
         f"a write failed or was repeated: {found}",
     )
-    alarms = [alarm["code"] for alarm in watch(cluster, before)["alarms"]]
+    alarms = [alarm["code"] for alarm in watch(cluster, before)["problems"]]
     expect("credentials_refused" not in alarms, f"alarms: {alarms}")
     remark(
         f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, "
@@ -113,7 +113,7 @@ def test_invalid_new_certificates_are_ignored_and_raise_an_alarm(cluster):
         """This server's own: with its connections it may have lost its lead."""
         return {
             alarm["code"]: alarm["detail"]
-            for alarm in cluster.get("/v1/cluster?stale").json["alarms"]
+            for alarm in cluster.get("/v1/cluster?stale").json["problems"]
         }.get("credentials_refused", "")
 
     other = next(machine for machine in cluster.servers if machine != server)

@@ -75,15 +75,17 @@ class Nodes(machines.Machines):
         expect_equal(done.returncode, exits, f"brood {' '.join(arguments)}: {done.stderr}")
         return done.stderr
 
-    def problems(self):
+    def database_problems(self):
         status = json.loads(self.run("status", "-o", "json").stdout)
-        return [one["detail"] for one in status["problems"] if one["subject"] == f"child {NAME}"]
+        return [one["detail"] for one in status["problems"] if one["subject"] == NAME]
 
     def waits(self, step, *words):
         """The status has all the words, and it stays down although another node is ready."""
 
         def said():
-            return [text for text in self.problems() if all(word in text for word in words)]
+            return [
+                text for text in self.database_problems() if all(word in text for word in words)
+            ]
 
         (text,) = wait_until(f"the status says {words}", said, 90 * self.slow, 0.2)
         assert_stays("it waits", lambda: self.child(NAME)["binding"]["waits"], 3)
@@ -94,7 +96,7 @@ class Nodes(machines.Machines):
         child = self.wait_state(NAME, "running", seconds=90)
         expect_equal((child["node"], child["binding"]["node"]), (node, node), "its node")
         expect_equal(self.sql(node, "select count(*) from t"), str(self.rows), "its rows")
-        expect_equal(self.problems(), [], "its problems")
+        expect_equal(self.database_problems(), [], "its problems")
         print(f"{step}: runs on {node} with {self.rows} rows", flush=True)
         self.sql(node, f"insert into t select generate_series(1, {ROWS})")
         self.rows += ROWS
@@ -217,7 +219,7 @@ def test_postgresql_keeps_its_process_through_a_restore(cluster):
     cluster.wait_ready(60)
     cluster.brood_does("nodes", "confirm-list")
     wait_until("the era has settled", lambda: not cluster.api("GET", "/v1/cluster")["settling"])
-    (problem,) = cluster.problems()
+    (problem,) = cluster.database_problems()
     expect("differs" in problem, problem)
     expect(cluster.run("restart", NAME).returncode != 0, "a restart with the older spec succeeded")
     cluster.brood_does("apply", "-f", newer)

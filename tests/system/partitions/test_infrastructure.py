@@ -90,8 +90,10 @@ def test_status_and_metrics_warn_while_a_node_renews_slowly(cluster):
         return cluster.get("/metrics").text
 
     cluster.wires.slow_down("n2", f"delay={cluster.lease_ms // 30}")
-    wait_until("a warning", lambda: " s on n2" in cluster.run("status").stdout, every=1)
-    expect('brood_warnings{code="slow_renewals"} 1' in metrics(), "the warning has no metric")
+    wait_until(
+        "a warning", lambda: "n2: lease renewals take" in cluster.run("status").stdout, every=1
+    )
+    expect('brood_problems{code="slow_renewals"} 1' in metrics(), "the warning has no metric")
     seconds = float(metrics().split("\nbrood_slowest_renewal_seconds ")[1].split()[0])
     expect(seconds > cluster.lease_ms / 20 / 1000, f"the slowest renewal takes {seconds} s")
 
@@ -167,12 +169,10 @@ def test_nodes_find_a_new_leader_through_a_load_balancer(cluster):
 
 
 @machines(host_names=True, agents=1)
-def test_status_ends_before_its_timeout_without_name_servers(cluster):
+def test_status_needs_no_name_servers(cluster):
     cluster.name_servers.silence(2)
-    began = time.monotonic()
-    status = cluster.run("status", "--timeout", "12s")
-    expect(time.monotonic() - began < 12, "status has used up its timeout")
-    expect("cannot resolve" in status.stdout, f"status: {status.stdout}")
+    status = cluster.run("status")
+    expect("cluster id" in status.stdout, f"status: {status.stdout}")
 
 
 # ------------------------------------------------------------ outages and partitions

@@ -56,7 +56,7 @@ def test_children_of_a_partitioned_node_fail_over_in_time(cluster):
         expect_equal(now[name], pid, f"{name} on another node")
     wait_until(
         "brood status warns of the fence",
-        lambda: "children were stopped on n1" in cluster.run("status").stdout,
+        lambda: "n1: children were stopped" in cluster.run("status").stdout,
     )
 
 
@@ -427,7 +427,7 @@ def test_a_node_that_misses_the_end_of_an_outage_runs_on_while_it_has_witnesses(
         lambda: all(process_alive(pid) for pid, _ in before.values()),
         cluster.lease_ms / 1000,
     )
-    alarm = "on n1 are not moved, because witnesses have kept them running"
+    alarm = "n1: its children are not moved, because witnesses have kept them running"
     wait_until("an alarm names n1", lambda: alarm in cluster.run("status").stdout, every=0.2)
     began = time.monotonic_ns()
     cluster.wires.cut("n1")

@@ -242,7 +242,7 @@ class Driver:
         reply = self.apply(workloads)
         self.send(["nodes", "confirm-list"], "PATCH", "cluster", {"confirm_nodes": True})
         codes = {each["code"] for each in self.get("problems")["items"]}
-        expect(not codes & {"spec_differs", "stray_process", "nodes_unconfirmed"}, codes)
+        expect(not codes & {"spec_differs", "unexpected_process", "nodes_unconfirmed"}, codes)
         return reply
 
     def kill_agent(self, node):

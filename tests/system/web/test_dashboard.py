@@ -628,7 +628,9 @@ def test_a_failing_rollout_shows_how_far_it_is_and_what_the_child_wrote(trial):
     )
     deployment, card = roll_out(trial, crash, stable_ms=2500, on_failure="pause")
     trial.wait_text(f"{card} .state", "paused")
-    trial.wait_text(f'#problem-list [data-key="deployment/{deployment}"]', "dash-web-1")
+    trial.wait_text(
+        f'#problem-list [data-key="deployment/{deployment}/deployment_paused"]', "dash-web-1"
+    )
     trial.wait_text(f"{card} .deployment-count", "1 of 3")
     trial.wait_text(f"{card} .deployment-failing p", "dash-web-1 failed")
     trial.wait_text(f"{card} pre", MARKUP + "\nno such column: price")
@@ -678,7 +680,7 @@ def scripts_of_replicas(trial):
 def test_a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
     trial.click("#deployment-list [data-action=abort]")
     trial.confirm()
-    problem = '#problem-list [data-key="service/dash-web"]'
+    problem = '#problem-list [data-key="service/dash-web/service_mixed"]'
     trial.wait_text(problem, "1 of 3 replicas do not have revision")
     trial.wait_text(f"{SERVICE} .state", "mixed")
     trial.click("#deployments-more")
@@ -690,9 +692,9 @@ def test_a_mixed_service_is_a_problem_whose_button_rolls_it_back(trial):
     trial.browser.wait("return !document.querySelector(arguments[0]);", problem, what="it ends")
 
 
-def test_canaries_that_have_passed_are_a_warning_whose_button_promotes_them(trial):
+def test_canaries_that_have_passed_are_a_note_whose_button_promotes_them(trial):
     deployment, card = roll_out(trial, "echo 3", stable_ms=0, canary=1)
-    problem = f'#problem-list [data-key="promotion/{deployment}"]'
+    problem = f'#problem-list [data-key="deployment/{deployment}/promotion_awaited"]'
     trial.wait_text(problem, "awaits promotion")
     buttons = trial.browser.texts(f"{card} button")
     expect(buttons == ["Promote", "Abort…", "Roll back…"], f"offered: {buttons}")

@@ -5,7 +5,6 @@
 
 Suite *api_suite(void);
 Suite *human_suite(void);
-Suite *status_suite(void);
 Suite *table_suite(void);
 Suite *yaml_suite(void);
 Suite *manifest_file_suite(void);

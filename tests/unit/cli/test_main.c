@@ -9,7 +9,6 @@ int main(void)
     srunner_add_suite(runner, yaml_suite());
     srunner_add_suite(runner, manifest_file_suite());
     srunner_add_suite(runner, options_suite());
-    srunner_add_suite(runner, status_suite());
     srunner_add_suite(runner, exit_code_suite());
     srunner_add_suite(runner, notifier_suite());
     srunner_add_suite(runner, release_suite());

@@ -30,6 +30,7 @@ TCase *flapping_tests(void);
 TCase *names_tests(void);
 TCase *placement_tests(void);
 TCase *token_review_tests(void);
+TCase *problem_list_tests(void);
 TCase *problem_tests(void);
 TCase *waiting_tests(void);
 TCase *rebalance_tests(void);

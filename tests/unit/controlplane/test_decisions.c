@@ -113,6 +113,7 @@ int main(void)
     suite_add_tcase(suite, names_tests());
     suite_add_tcase(suite, placement_tests());
     suite_add_tcase(suite, token_review_tests());
+    suite_add_tcase(suite, problem_list_tests());
     suite_add_tcase(suite, problem_tests());
     suite_add_tcase(suite, rebalance_tests());
     suite_add_tcase(suite, replica_tests());

@@ -112,28 +112,12 @@ START_TEST(a_secret_that_stays_needs_no_newline)
 }
 END_TEST
 
-START_TEST(a_certificate_that_expires_within_30_days_is_reported)
-{
-    enum { DAY_S = 24 * 60 * 60 };
-    struct server_status status = {.id = 2};
-    char text[200];
-    ck_assert(!server_status_describe_certificate(&status, DAY_S, text, sizeof text)); /* no TLS */
-    status.certificate_good_until = 100 * DAY_S;
-    ck_assert(!server_status_describe_certificate(&status, 70 * DAY_S - 1, text, sizeof text));
-    ck_assert(server_status_describe_certificate(&status, 70 * DAY_S, text, sizeof text));
-    ck_assert_ptr_nonnull(strstr(text, "expires in 30 days, on 1970-04-11"));
-    ck_assert(server_status_describe_certificate(&status, 101 * DAY_S, text, sizeof text));
-    ck_assert_ptr_nonnull(strstr(text, "expired on 1970-04-11"));
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("peer_credentials");
     TCase *files = tcase_create("files");
     tcase_add_test(files, a_secret_file_must_be_private_and_of_valid_length);
     tcase_add_test(files, a_file_may_hold_several_secrets);
-    tcase_add_test(files, a_certificate_that_expires_within_30_days_is_reported);
     tcase_add_test(files, a_secret_that_is_half_written_replaces_none);
     tcase_add_test(files, a_secret_that_stays_needs_no_newline);
     suite_add_tcase(suite, files);

@@ -13,6 +13,7 @@
 
 static uint64_t now_ms;
 static const Brood__Token *token;
+static struct problem_list *list;
 
 static void submit(Brood__Command *command)
 {
@@ -83,12 +84,14 @@ static Brood__ClusterProblems *complete(struct problem_search *search)
 {
     while (problem_search_step(search, state))
         continue;
-    return problem_search_finish(search);
+    problem_search_free(search);
+    return problem_list_finish(list, SEVERITY(ERROR));
 }
 
 static Brood__ClusterProblems *find(void)
 {
-    return complete(problem_search_new(token, now_ms));
+    list = problem_list_new(token);
+    return complete(problem_search_new(list, token, now_ms));
 }
 
 /* "ID=CODE[CHILD,…]" of each, separated by spaces. Frees `problems`; the text is static. */
@@ -259,9 +262,9 @@ START_TEST(a_missing_node_names_the_children_that_are_down)
     ck_assert(g_str_has_suffix(silent->items[0]->detail, "that may be down: a, b"));
     submit(NODE_CHANGE("n1", LOST));
     submit(assign(state, "a", "n2"));
-    ck_problems("node/n1=node_lost[b] child/b=child_down");
+    ck_problems("child/b=child_down node/n1=node_lost[b]");
     message_autofree Brood__ClusterProblems *problems = find();
-    ck_assert(g_str_has_suffix(problems->items[0]->detail, "; children that are down: b"));
+    ck_assert(g_str_has_suffix(problems->items[1]->detail, "; children that are down: b"));
 }
 END_TEST
 
@@ -292,8 +295,8 @@ START_TEST(a_deployment_is_a_problem_if_a_failure_has_paused_it)
     if (_i == 0) submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
     else submit(report(state, "a", CHILD(FAILED), true));
     ck_assert_int_eq(state_deployment(state, number)->head->state, DEPLOYMENT(PAUSED));
-    g_autofree char *wanted =
-        g_strdup_printf("deployment/d-%" G_GUINT64_FORMAT "=deployment_paused", number);
+    g_autofree char *wanted = g_strdup_printf(
+        "deployment/d-%" G_GUINT64_FORMAT "/deployment_paused=deployment_paused", number);
     ck_problems(_i == 0 ? "" : wanted);
 }
 END_TEST
@@ -309,8 +312,8 @@ START_TEST(a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it)
     if (_i == 0) submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__PAUSE));
     submit(revoke_token(id));
     ck_assert_int_eq(state_deployment(state, number)->head->state, DEPLOYMENT(PAUSED));
-    g_autofree char *wanted =
-        g_strdup_printf("deployment/d-%" G_GUINT64_FORMAT "=deployment_paused", number);
+    g_autofree char *wanted = g_strdup_printf(
+        "deployment/d-%" G_GUINT64_FORMAT "/deployment_paused=deployment_paused", number);
     ck_problems(_i == 0 ? "" : wanted);
     submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__RESUME));
     ck_problems("");
@@ -337,7 +340,7 @@ START_TEST(a_stopped_member_is_a_problem_while_a_rollout_waits_for_it)
     submit(report(state, "db-0", CHILD(STOPPED), true));
     ck_problems("");
     submit(release_of_members("/bin/b"));
-    ck_problems("child/db-0=child_down");
+    ck_problems("service/db/child_down=child_down[db-0]");
     submit(REQUEST("db-0", START));
     ck_problems("");
 }
@@ -361,27 +364,9 @@ START_TEST(a_service_on_mixed_revisions_is_a_problem_with_a_remedy)
     number = state_revision(state);
     ck_problems("");
     submit(deployment_request(number, BROOD__DEPLOYMENT_REQUEST__KIND__ABORT));
-    ck_problems("service/web=service_mixed");
+    ck_problems("service/web/service_mixed=service_mixed");
     message_autofree Brood__ClusterProblems *problems = find();
     ck_assert_ptr_nonnull(strstr(problems->items[0]->advice, "brood rollback web --to 2"));
-}
-END_TEST
-
-START_TEST(each_alarm_is_one_problem_unless_it_counts_others)
-{
-    const char *alarms[] = {
-        "'code':'server_unreachable','server':2", "'code':'server_unreachable','server':3",
-        "'code':'agent_waits','node':'n1'", "'code':'moves_held'", "'code':'nodes_lost'"};
-    struct problem_search *search = problem_search_new(NULL, now_ms);
-    for (size_t i = 0; i < G_N_ELEMENTS(alarms); i++) {
-        g_autofree char *text = g_strdup_printf("{'detail':'d','advice':'a',%s}", alarms[i]);
-        message_autofree Brood__Alarm *alarm = message_of(&brood__alarm__descriptor, text);
-        problem_search_add_alarm(search, alarm);
-    }
-    ck_assert_str_eq(summary(complete(search)),
-                     "server/2/server_unreachable=server_unreachable "
-                     "server/3/server_unreachable=server_unreachable "
-                     "node/n1/agent_waits=agent_waits cluster/moves_held=moves_held");
 }
 END_TEST
 
@@ -393,7 +378,7 @@ START_TEST(a_token_sees_only_the_children_in_its_scope)
     run_child(state, "b", "n1");
     submit(NODE_CHANGE("n1", LOST));
     token = reader;
-    ck_problems("node/n1=node_lost[a] child/a=child_down");
+    ck_problems("child/a=child_down node/n1=node_lost[a]");
 }
 END_TEST
 
@@ -411,15 +396,16 @@ START_TEST(the_work_of_a_step_and_the_result_are_bounded)
         }
     }
     submit(NODE_CHANGE("n1", LOST));
-    struct problem_search *search = problem_search_new(NULL, now_ms);
+    list = problem_list_new(NULL);
+    struct problem_search *search = problem_search_new(list, NULL, now_ms);
     ck_assert(problem_search_step(search, state));
     message_autofree Brood__ClusterProblems *problems = complete(search);
     ck_assert_uint_eq(problems->n_items, 1 + PROBLEMS_PER_CODE_MAX);
     ck_assert_uint_eq(problems->omitted, 5);
     ck_assert_str_eq(problems->counts[0]->key, "child_down");
     ck_assert_uint_eq(problems->counts[0]->value, count);
-    ck_assert_uint_eq(problems->items[0]->n_children, PROBLEMS_CHILDREN_MAX);
-    ck_assert_uint_eq(problems->items[0]->child_count, count);
+    ck_assert_uint_eq(problems->items[PROBLEMS_PER_CODE_MAX]->n_children, PROBLEMS_CHILDREN_MAX);
+    ck_assert_uint_eq(problems->items[PROBLEMS_PER_CODE_MAX]->child_count, count);
 }
 END_TEST
 
@@ -441,7 +427,6 @@ TCase *problem_tests(void)
     tcase_add_loop_test(tests, a_deployment_is_a_problem_if_the_end_of_its_token_has_paused_it, 0,
                         2);
     tcase_add_test(tests, a_service_on_mixed_revisions_is_a_problem_with_a_remedy);
-    tcase_add_test(tests, each_alarm_is_one_problem_unless_it_counts_others);
     tcase_add_test(tests, a_token_sees_only_the_children_in_its_scope);
     tcase_add_test(tests, the_work_of_a_step_and_the_result_are_bounded);
     tcase_add_test(tests, a_stopped_member_is_a_problem_while_a_rollout_waits_for_it);

@@ -10,6 +10,5 @@ tests_unit_http_test_http_SOURCES = tests/unit/http/test_main.c tests/lib/cases.
 	tests/unit/http/test_reading.c tests/unit/http/test_agents.c tests/unit/http/test_openapi.c \
 	tests/unit/http/test_forwarding.c tests/unit/http/test_messages.c tests/unit/http/test_services.c \
 	tests/unit/http/test_log_places.c tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h
-tests_unit_http_test_http_CPPFLAGS = $(AM_CPPFLAGS) -DALARMS=\"$(abs_top_srcdir)/http/api/alarms.c\"
 tests_unit_http_test_http_LDADD = $(HTTP_LIBS) $(SERVER_LIBS) $(CHECK_LIBS)
 endif

@@ -257,8 +257,8 @@ START_TEST(an_agent_of_another_cluster_is_refused_on_every_route)
         400);
 
     const cJSON *cluster = expect(200, "GET", "/v1/cluster", NULL)->json;
-    ck_assert_str_eq(text_of(cluster, "alarms/0/code"), "foreign_agents");
-    ck_assert_ptr_nonnull(strstr(text_of(cluster, "alarms/0/detail"),
+    ck_assert_str_eq(text_of(cluster, "problems/0/code"), "foreign_agents");
+    ck_assert_ptr_nonnull(strstr(text_of(cluster, "problems/0/detail"),
                                  "node n1 at 127.0.0.1 belongs to cluster 0123"));
     g_autofree char *id = g_strdup(text_of(cluster, "cluster_id"));
     g_autofree char *header = g_strdup_printf("X-Brood-Cluster: %s\r\n", id);

@@ -1,4 +1,3 @@
-#include "http/api/alarms.h"
 #include "tests/unit/http/api_fixture.h"
 #include "tests/unit/http/suites.h"
 
@@ -343,9 +342,9 @@ START_TEST(a_failure_text_cut_within_a_character_is_still_utf8)
         g_string_append(why, "é"); /* two bytes each; an odd number of bytes is kept */
     api_fail(why->str);
     struct response *response = expect(200, "GET", "/v1/cluster?stale", NULL);
-    ck_assert_str_eq(text_of(response->json, "alarms/0/code"), "server_failed");
+    ck_assert_str_eq(text_of(response->json, "problems/0/code"), "server_failed");
     ck_assert(g_utf8_validate(response->body, -1, NULL));
-    ck_assert(g_str_has_suffix(text_of(response->json, "alarms/0/detail"), "é\uFFFD"));
+    ck_assert(g_str_has_suffix(text_of(response->json, "problems/0/detail"), "é\uFFFD"));
 }
 END_TEST
 
@@ -369,30 +368,16 @@ START_TEST(a_problem_is_both_listed_and_a_metric)
     settle("web"); /* there is no node */
     struct response *response = expect(200, "GET", "/v1/problems", NULL);
     ck_assert_str_eq(text_of(response->json, "items/0/id"), "child/web");
+    response = expect(200, "GET", "/v1/status", NULL);
+    ck_assert_str_eq(text_of(response->json, "problems/0/id"), "child/web");
     const char *text = expect(200, "GET", "/metrics", NULL)->body;
     ck_assert_ptr_nonnull(strstr(text, "\nbrood_problems{code=\"child_down\"} 1\n"));
-    ck_assert_ptr_nonnull(strstr(text, "\nbrood_problem{id=\"child/web\",code=\"child_down\","
-                                       "subject_type=\"child\",subject=\"web\"} 1\n"));
+    ck_assert_ptr_nonnull(strstr(text,
+                                 "\nbrood_problem{id=\"child/web\",code=\"child_down\","
+                                 "subject_type=\"child\",subject=\"web\",severity=\"error\"} 1\n"));
     expect(200, "POST", "/v1/children/web/stop", NULL);
     ck_assert_ptr_null(text_of(expect(200, "GET", "/v1/problems", NULL)->json, "items/0/id"));
-    ck_assert_ptr_null(strstr(expect(200, "GET", "/metrics", NULL)->body, "\nbrood_problem"));
-}
-END_TEST
-
-START_TEST(each_alarm_of_a_server_has_its_own_advice)
-{
-    g_autofree char *source = NULL;
-    g_autoptr(GRegex) raised =
-        g_regex_new("raise_alarm\\(\\s*(?!&?warnings)[&\\w]+, \"(\\w+)\"", 0, 0, NULL);
-    g_autoptr(GMatchInfo) match = NULL;
-    unsigned count = 0;
-    ck_assert(g_file_get_contents(ALARMS, &source, NULL, NULL));
-    for (g_regex_match(raised, source, 0, &match); g_match_info_matches(match); count++) {
-        g_autofree char *code = g_match_info_fetch(match, 1);
-        ck_assert_msg(alarm_advice(code) != NULL, "%s has no advice", code);
-        g_match_info_next(match, NULL);
-    }
-    ck_assert_uint_ge(count, 20);
+    ck_assert_ptr_null(strstr(expect(200, "GET", "/metrics", NULL)->body, "child_down"));
 }
 END_TEST
 
@@ -415,7 +400,6 @@ TCase *resources_tests(void)
     tcase_add_test(tests, the_server_reports_its_health);
     tcase_add_test(tests, a_failure_text_cut_within_a_character_is_still_utf8);
     tcase_add_test(tests, a_problem_is_both_listed_and_a_metric);
-    tcase_add_test(tests, each_alarm_of_a_server_has_its_own_advice);
     tcase_add_test(tests, metrics_name_each_child_on_request);
     return tests;
 }

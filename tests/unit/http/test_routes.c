@@ -33,6 +33,7 @@ START_TEST(every_blocking_route_declares_its_interest)
                                              g_str_has_suffix(routes[i].pattern, "/assignments"));
         /* Problems and outcomes also change with the time, and Prometheus polls for its targets. */
         bool is_polled = g_str_equal(routes[i].pattern, "/v1/problems") ||
+                         g_str_equal(routes[i].pattern, "/v1/status") ||
                          g_str_has_suffix(routes[i].pattern, "/outcome") ||
                          g_str_has_prefix(routes[i].pattern, "/v1/targets/");
         ck_assert_msg((reads && !is_polled) == (routes[i].interest != NULL), "%s",

@@ -145,12 +145,10 @@ def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(
     try:
 
         def alarm():
-            return [
-                a for a in cluster.api("GET", "/v1/cluster")["alarms"] if a["code"] == "moves_held"
-            ]
+            return cluster.problems().get("moves_held")
 
         said = wait_until("moves are held", alarm, every=0.05)
-        remark(said[0]["detail"])
+        remark(said)
         expect(
             "brood_moves_held 1" in cluster.get("/metrics").text,
             "the metrics do not say that moves are held",

@@ -37,7 +37,7 @@ def test_each_child_of_a_leaving_node_moves_as_soon_as_it_has_ended(cluster):
     )
     expect(process_alive(slow["pid"]), "slow has ended")
     expect_equal(cluster.node("n1")["state"], "leaving", "the node")
-    expect("node n1 is shutting down" in cluster.run("status").stdout, "status does not say so")
+    expect("node n1: shutting down" in cluster.run("status").stdout, "status does not say so")
     wait_until("slow was signalled", lambda: seen.exists() and seen.read_text())
     expect('"stopping"' in seen.read_text(), f"at its signal it was {seen.read_text()}")
 

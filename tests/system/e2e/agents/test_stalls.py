@@ -52,11 +52,8 @@ def test_an_agent_whose_main_loop_hangs_keeps_its_lease_and_says_so(cluster):
             every=0.1,
         )
         expect("agent is not responding" in node["reason"], node)
-        alarms = cluster.get("/v1/cluster").json["alarms"]
-        expect(
-            any(f"{name}: the agent is not responding" in alarm["detail"] for alarm in alarms),
-            alarms,
-        )
+        problems = cluster.problems()
+        expect(f"{name}: the agent is not responding" in problems["agent_waits"], problems)
         cluster.put({"name": "other", "command": ["/bin/sleep", "1000"]})
         expect(
             cluster.child("other")["node"] != name, "a new child is placed where the agent hangs"
@@ -139,10 +136,7 @@ def test_an_agent_with_a_frozen_disk_still_stops_and_signals_children(cluster):
         wait_until("the signal has come", lambda: os.path.exists(note))
         wait_until(
             "an alarm says what is waited for",
-            lambda: any(
-                "writing to '" in alarm["detail"]
-                for alarm in cluster.get("/v1/cluster").json["alarms"]
-            ),
+            lambda: "writing to '" in cluster.problems().get("agent_waits", ""),
             every=0.1,
         )
         expect("agent is not responding" not in cluster.node("n1")["reason"], cluster.node("n1"))
@@ -255,10 +249,7 @@ def test_output_to_a_frozen_disk_uses_bounded_memory_and_costs_no_lease(cluster)
             fcntl.flock(closed, fcntl.LOCK_UN)
             wait_until(
                 "an alarm names the disk",
-                lambda: any(
-                    "writing the output of" in alarm["detail"]
-                    for alarm in cluster.get("/v1/cluster").json["alarms"]
-                ),
+                lambda: "writing the output of" in cluster.problems().get("agent_waits", ""),
                 every=0.2,
             )
             wait_until(
@@ -421,10 +412,7 @@ def test_a_slow_user_lookup_delays_only_the_starts_that_need_it(cluster):
     expect_equal(cluster.child("late")["incarnation"] or 0, 0, "the starts of the one that waits")
     wait_until(
         "an alarm says what is waited for",
-        lambda: any(
-            "looking up user 'daemon'" in alarm["detail"]
-            for alarm in cluster.get("/v1/cluster").json["alarms"]
-        ),
+        lambda: "looking up user 'daemon'" in cluster.problems().get("agent_waits", ""),
         seconds,
         0.1,
     )

@@ -370,6 +370,6 @@ def test_a_server_without_a_leader_returns_503_but_serves_stale_reads(cluster):
         done = list(pool.map(lambda arguments: cluster.run(*arguments, server=left), commands))
     for arguments, one in zip(commands, done):
         expect(one.returncode == 8 and "leader" in one.stderr, f"{arguments}: {one}")
-    expect("alarm: no leader is known" in done[2].stdout, "cluster shows what it knows")
+    expect(": no leader is known" in done[2].stdout, "cluster shows what it knows")
     shown = json.loads(done[3].stdout)
     expect_equal((shown["leader"], shown["answered_by"]), (None, left), "cluster -o json")

@@ -30,8 +30,7 @@ def waits_for_data(cluster, words):
     child = wait_until(f"db waits: {words}", waiting)
     problems = json.loads(cluster.run("status", "-o", "json").stdout)["problems"]
     expect(any(words in problem["detail"] for problem in problems), problems)
-    alarms = cluster.api("GET", "/v1/cluster")["alarms"]
-    expect("data_unavailable" in [alarm["code"] for alarm in alarms], alarms)
+    expect("data_unavailable" in [problem["code"] for problem in problems], problems)
     return child
 
 

@@ -26,10 +26,6 @@ def settings(cluster):
     return cluster.api("GET", "/v1/cluster")
 
 
-def codes(cluster, kind):
-    return [item["code"] for item in settings(cluster)[kind]]
-
-
 def local_status(cluster, node):
     directory = os.path.join(cluster.data, f"agent-{node}")
     return json.loads(run(cluster, "-o", "json", "agent", "status", "--data-dir", directory))
@@ -73,7 +69,7 @@ def test_the_lease_settings_change_on_a_running_cluster(cluster):
         "nodes at risk",
     )
     due_to_load = {"slow_flushes", "slow_renewals"}
-    expect_equal(set(codes(cluster, "warnings")) - due_to_load, {"nodes_at_risk"}, "warnings")
+    expect_equal(set(cluster.problems("warning")) - due_to_load, {"nodes_at_risk"}, "warnings")
     expect("brood_nodes_at_risk 2\n" in cluster.get("/metrics").text, "the metric")
     expect_equal(cluster.child("web")["pid"], pid, "the child's pid")
 
@@ -116,16 +112,16 @@ def test_maintenance_suspends_fence_and_failover_and_names_nodes_that_lack_it(cl
 @pytest.mark.cluster(servers=2, agents=1, lease_ms=SHORT_LEASE_MS, restart=False)
 def test_the_death_of_the_only_witness_raises_an_alarm_until_it_is_confirmed(cluster):
     cluster.wait_settled()
-    expect("two_servers" in codes(cluster, "warnings"), "two servers get no warning")
+    expect("two_servers" in cluster.problems(), "two servers get no warning")
     cluster.kill_node("n1")
-    wait_until("the alarm", lambda: "lease_unconfirmed" in codes(cluster, "alarms"), every=0.1)
+    wait_until("the alarm", lambda: "lease_unconfirmed" in cluster.problems(), every=0.1)
     said = run(cluster, "status", code=1)
     expect("brood nodes confirm-dead n1" in said, f"status does not name the command: {said}")
     refusal = cluster.api("PUT", "/v1/agents/n1", {"id": "new", "boot_id": "new"}, status=(409,))
     expect("confirm-dead" in refusal["detail"], f"the refusal of another agent: {refusal}")
     run(cluster, "nodes", "confirm-dead", "n1", "--reason", "it is off")
     expect_equal(cluster.node("n1")["state"], "lost", "the node")
-    wait_until("the alarm ends", lambda: "lease_unconfirmed" not in codes(cluster, "alarms"))
+    wait_until("the alarm ends", lambda: "lease_unconfirmed" not in cluster.problems())
 
 
 @pytest.mark.timeout(120)
@@ -146,18 +142,17 @@ def test_a_recovered_cluster_names_the_witnesses_that_it_waits_for(cluster):
     expect("confirm-dead" in said, said)
     server.start()
 
-    def alarm():
-        alarms = settings(cluster)["alarms"]
-        return next((one["detail"] for one in alarms if one["code"] == "era_unsettled"), None)
+    def awaited(what):
+        items = cluster.api("GET", "/v1/problems")["items"]
+        return [one["subject"] for one in items if one["code"] == f"recovery_awaits_{what}"]
 
-    detail = wait_until("the alarm", alarm, every=0.1)
-    expect("n2, n3, n4" in detail and "confirm-dead" in detail, detail)
+    wait_until("it names them", lambda: awaited("witness") == ["n2", "n3", "n4"], every=0.1)
     expect_equal(run(cluster, "nodes", "confirm-dead", "n4"), "n4: confirmed dead\n", "output")
     wait_until("it settles", lambda: not settings(cluster)["settling"], every=0.1)
-    expect("since the recovery: n2, n3." in alarm(), alarm())
+    expect_equal(awaited("node"), ["n2", "n3"], "the awaited nodes")
     for node in ("n2", "n3"):
         run(cluster, "nodes", "confirm-dead", node)
-    expect_equal(alarm(), None, "the alarm")
+    expect_equal(awaited("node"), [], "the awaited nodes")
     expect("confirm-list" in cluster.run("status").stdout, "the status asks for a confirmation")
     run(cluster, "nodes", "confirm-list")
     expect("confirm-list" not in cluster.run("status").stdout, "the confirmation ends the alarm")
@@ -171,8 +166,8 @@ def test_a_cluster_that_is_recovered_from_a_maintenance_window_says_why_it_waits
     call(cluster.brood, "server", "recover", "--data-dir", server.directory, "--yes")
     server.start()
     wait_until("the era begins", lambda: settings(cluster)["settling"], every=0.1)
-    said = [one["detail"] for one in settings(cluster)["warnings"] if one["code"] == "long_lease"]
-    expect(said and "nothing is started for 600 s" in said[0], f"the warnings: {said}")
+    said = cluster.problems()["recovery_delayed"]
+    expect("nothing is started for 600 s" in said, f"the warnings: {said}")
 
 
 @pytest.mark.timeout(90)
@@ -219,4 +214,4 @@ def test_the_only_node_needs_witnesses_only_for_a_fenced_child(cluster):
     cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
     wait_until("no risk", lambda: settings(cluster)["tolerance"]["survives_outage"])
     cluster.put({"name": "db", "command": ["/bin/sleep", "1000"], "partition": "fence"})
-    wait_until("the warning", lambda: "nodes_at_risk" in codes(cluster, "warnings"))
+    wait_until("the warning", lambda: "nodes_at_risk" in cluster.problems())

@@ -28,7 +28,7 @@ ALLOWED = {
         GET usage, GET export, GET names,
         GET children, GET supervisors, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
-        GET problems""",
+        GET problems, GET status""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
     "metrics read operate admin": "GET /metrics",
     "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content",

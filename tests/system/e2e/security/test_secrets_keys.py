@@ -66,7 +66,13 @@ def wait_key_alarms(server, expected):
     def reached():
         status, view = server.api("GET", "/v1/cluster")
         expect_equal(status, 200, "GET /v1/cluster")
-        found = [(a["code"], a["server"]) for a in view["alarms"] if "secrets_key" in a["code"]]
+        status, problems = server.api("GET", "/v1/problems")
+        expect_equal(status, 200, "GET /v1/problems")
+        found = [
+            (each["code"], int(each["subject"]))
+            for each in problems["items"]
+            if "secrets_key" in each["code"]
+        ]
         expect_equal(found, expected, "the alarms about keys")
         return all(member["version"] for member in view["servers"])
 
@@ -160,7 +166,7 @@ def test_a_server_without_the_secrets_key_is_named_and_stores_nothing_plain(clus
     cluster.apply([SLEEP | NOWHERE | {"name": "api", "count": 1}])
     wait_key_alarms(cluster.server(odd), [("secrets_key_missing", odd)])
     done = cluster.run("status")
-    expect(done.returncode == 1 and f"server {odd} has no secrets key" in done.stdout, f"{done}")
+    expect(done.returncode == 1 and f"server {odd}: has no secrets key" in done.stdout, f"{done}")
     wait_until(
         "as a follower it passes the node's request on",
         lambda: "sealed-value" in cluster.get("/v1/agents/n1/assignments", server=odd).text,

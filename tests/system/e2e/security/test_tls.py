@@ -114,10 +114,6 @@ def agent_address(cluster, node):
     return re.findall(r" http=(\S+)", cluster.programs[f"agent-{node}"].log_text())[-1]
 
 
-def alarms(cluster):
-    return {alarm["code"]: alarm["detail"] for alarm in cluster.api("GET", "/v1/cluster")["alarms"]}
-
-
 def cpu_s(program):
     fields = (
         pathlib.Path(f"/proc/{program.process.pid}/stat").read_text().rpartition(")")[2].split()
@@ -386,7 +382,7 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
         ),
     )
     expect_answer(kept, "/livez", 200)
-    expect_equal(alarms(cluster), {}, "alarms")
+    expect_equal(cluster.problems("error"), {}, "alarms")
     cluster.authority.issue("agent", "n1", "--days", "20")
     cluster.authority.issue("server", 1, "--days", "10")
     wait_until(
@@ -400,7 +396,8 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     )
     wait_until(
         "both ends are alarms",
-        lambda: set(alarms(cluster)) == {"certificate_expires", "agent_certificate_expires"},
+        lambda: set(cluster.problems("error"))
+        == {"certificate_expires", "agent_certificate_expires"},
         every=0.1,
     )
     expiries = cluster.server(1).metrics(
@@ -414,7 +411,8 @@ def test_tls_answers_each_bad_certificate_with_its_reason(cluster):
     os.truncate(cluster.authority.files("server", 1)[0], 300)
     wait_until(
         "a cut file is refused",
-        lambda: "contains no usable certificate" in alarms(cluster).get("credentials_refused", "")
+        lambda: "contains no usable certificate"
+        in cluster.problems("error").get("credentials_refused", "")
         and re.search(
             "previous credentials.*contains no usable certificate", cluster.server(1).log_text()
         ),
@@ -435,11 +433,11 @@ def test_an_agents_unusable_files_are_an_alarm_until_they_are_corrected(cluster)
     wait_until(
         "the leader raises the alarm",
         lambda: "contains no usable certificate"
-        in alarms(cluster).get("agent_credentials_refused", ""),
+        in cluster.problems("error").get("agent_credentials_refused", ""),
         every=0.1,
     )
     cluster.authority.issue("agent", "n1")
-    wait_until("the alarm ends", lambda: not alarms(cluster), every=0.1)
+    wait_until("the alarm ends", lambda: not cluster.problems("error"), every=0.1)
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
@@ -489,8 +487,8 @@ def test_a_node_on_loopback_is_a_warning_only_if_the_servers_are_not(cluster):
             "the node registers",
             lambda: send_request(connect(address), "PUT", "/v1/agents/n4", body).status == 200,
         )
-        found = send_request(connect(address), "GET", "/v1/cluster").json["warnings"]
-        return [one["detail"] for one in found if one["code"] == "loopback_nodes"]
+        found = send_request(connect(address), "GET", "/v1/status").json["problems"]
+        return [one["subject"] for one in found if one["code"] == "loopback_nodes"]
 
     expect_equal(warnings(cluster.address(), "127.0.0.1"), [], "warnings on one machine")
     expect("n4" in "".join(warnings(remote.http, "127.0.0.1")), "no warning names the node")
@@ -783,11 +781,10 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
                 in cluster.run("logs", "talker", server=number).stdout,
             )
     expect_equal([len(cluster.starts(name)) for name in names], [1, 1, 1], "starts of each child")
-    wait_until("brood status finds all well with the servers", lambda: not alarms(cluster))
-    expect(
-        "did not report" not in cluster.run("status").stdout,
-        "brood status does not reach every server",
+    wait_until(
+        "brood status finds all well with the servers", lambda: not cluster.problems("error")
     )
+    wait_until("every server reports", lambda: "server_unreported" not in cluster.problems())
 
 
 @pytest.mark.cluster(servers=1, agents=0)

@@ -92,8 +92,7 @@ def test_running_commands_reload_their_token_file_and_report_revocation(cluster)
 
 
 def warning(cluster, code, headers=None):
-    warnings = cluster.api("GET", "/v1/cluster", headers=headers)["warnings"]
-    return "".join(one["detail"] for one in warnings if one["code"] == code)
+    return cluster.problems(headers=headers).get(code, "")
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)
@@ -114,7 +113,7 @@ def test_tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluste
     server.wrapper = shifted(cluster, 0)
     cluster.start()
     wait_until("it warns", lambda: stolen in warning(cluster, "tokens_unconfirmed"))
-    expect("taken: 4." in warning(cluster, "tokens_unconfirmed", reader), "a reader gets a count")
+    expect(warning(cluster, "tokens_unconfirmed", reader).endswith(": 4"), "a reader gets a count")
     output(cluster, "token", "revoke", stolen)
     output(cluster, "token", "confirm")
     expect_equal(warning(cluster, "tokens_unconfirmed"), "", "after the confirmation")
@@ -126,6 +125,19 @@ def test_tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluste
     expect_equal(server.metrics("brood_tokens_expiring"), (1,), "5 days ahead")
     new_token(cluster, "monthly", "read all", ttl_ms=30 * DAY_MS)
     expect_equal(warning(cluster, "tokens_expiring"), "", "with a successor")
+
+
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_a_scoped_token_sees_only_its_problems_and_the_metrics_show_all(cluster):
+    for name in ("mine", "other"):
+        cluster.put({"name": name, "command": ["/bin/true"]}, wait=None)
+    output(cluster, "maintenance", "on", "--for", "10m")
+    wait_until("both wait", lambda: cluster.problems().get("child_down", "").count("\n") == 1)
+    status = cluster.api("GET", "/v1/status", headers=holder(cluster, "team", "read prefix:mine"))
+    expect_equal([each["id"] for each in status["problems"]], ["child/mine"], "its problems")
+    expect_equal(status["counts"], {"child_down": 1}, "its counts")
+    metrics = cluster.get("/metrics", headers=holder(cluster, "scraper", "metrics all")).text
+    expect('id="child/other"' in metrics and 'id="cluster/maintenance"' in metrics, metrics)
 
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0)

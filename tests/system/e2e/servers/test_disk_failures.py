@@ -383,7 +383,7 @@ def test_a_leader_with_a_full_disk_refuses_writes_and_serves_on(cluster):
             time.sleep(0.1)
         expect_equal(ready_text(leader)[0], 200, "/readyz")
         expect("[!] room" in ready_text(leader)[1], "/readyz does not tell of it")
-        alarms = [alarm["code"] for alarm in cluster_of(leader)["alarms"]]
+        alarms = [alarm["code"] for alarm in cluster_of(leader)["problems"]]
         expect("disk_low" in alarms, f"no alarm: {alarms}")
         expect_equal(wait_leader(leader), number, "the leader")
         grown.disks[leader].empty()

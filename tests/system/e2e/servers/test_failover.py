@@ -109,10 +109,7 @@ def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
 
     def warns_after_a_write():
         cluster.server(cluster.wait_leader()).put(f"c{time.monotonic_ns()}")
-        return any(
-            warning["code"] == "slow_flushes" and f"server {follower.number} " in warning["detail"]
-            for warning in cluster.api("GET", "/v1/cluster")["warnings"]
-        )
+        return f"{follower.number}: needs" in cluster.problems().get("slow_flushes", "")
 
     with contextlib.ExitStack() as stack:
         stack.callback(cluster.stop, signal.SIGKILL)

@@ -194,12 +194,8 @@ def test_a_dead_server_is_replaced_in_one_command(cluster):
         living = grown.servers[:2]
 
         def missed():
-            alarms = (cluster_of(living[0]) or {"alarms": []})["alarms"]
-            return [
-                alarm["detail"].split()[1]
-                for alarm in alarms
-                if alarm["code"] == "server_unreachable"
-            ]
+            alarms = (living[0].api("GET", "/v1/problems")[1] or {"items": []})["items"]
+            return [alarm["subject"] for alarm in alarms if alarm["code"] == "server_unreachable"]
 
         wait_until("the dead server alone raises an alarm", lambda: missed() == ["3"], every=0.05)
         expect_equal(

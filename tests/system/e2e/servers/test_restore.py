@@ -285,7 +285,7 @@ def test_a_node_keeps_its_newer_specs_until_the_operator_decides(cluster):
 
     def differences():
         codes = [each["code"] for each in cluster.api("GET", "/v1/problems")["items"]]
-        return [code for code in codes if code in ("stray_process", "spec_differs")]
+        return [code for code in codes if code in ("unexpected_process", "spec_differs")]
 
     def crash(name):
         """Returns the pid of the next process, which must have the newer spec."""
@@ -303,7 +303,7 @@ def test_a_node_keeps_its_newer_specs_until_the_operator_decides(cluster):
         pid = cluster.put(spec(name, "2"))["pid"]
         wait_until("it has started", lambda: pid in [each[2] for each in cluster.starts(name)])
     cluster.restore(file)
-    expect_equal(differences(), ["stray_process", "spec_differs"], "the problems")
+    expect_equal(differences(), ["unexpected_process", "spec_differs"], "the problems")
     expect_equal(cluster.run("restart", "db").returncode, 4, "exit code of a downgrade")
     cluster.kill("agent-n1")
     pid = crash("db")

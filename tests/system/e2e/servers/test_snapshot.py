@@ -181,7 +181,8 @@ def copies_in(folder):
 
 def alarms_of(server):
     return {
-        alarm["code"]: alarm["detail"] for alarm in (cluster_of(server) or {"alarms": []})["alarms"]
+        alarm["code"]: alarm["detail"]
+        for alarm in (cluster_of(server) or {"problems": []})["problems"]
     }
 
 
@@ -238,7 +239,7 @@ def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluste
         server.start()
         wait_until(
             "it says that the folder is missing",
-            lambda: folder in alarms_of(server).get("snapshot_failed", ""),
+            lambda: folder in alarms_of(server).get("backup_failed", ""),
         )
         expect(server.put("before"), "a write")
         expect(not os.path.exists(folder), "the folder was made")
@@ -246,12 +247,12 @@ def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluste
         try:
             wait_until(
                 "copies are kept",
-                lambda: len(copies_in(folder)) == 2 and "snapshot_failed" not in alarms_of(server),
+                lambda: len(copies_in(folder)) == 2 and "backup_failed" not in alarms_of(server),
             )
             disk.fill()
             wait_until(
                 "it says that there is no room",
-                lambda: "MiB reserved" in alarms_of(server).get("snapshot_failed", ""),
+                lambda: "MiB reserved" in alarms_of(server).get("backup_failed", ""),
             )
             expect_equal(len(copies_in(folder)), 2, "copies that are left")
             expect(server.put("meanwhile"), "a write")
@@ -259,7 +260,7 @@ def test_failed_periodic_snapshots_raise_an_alarm_and_do_not_block_writes(cluste
             wait_until(
                 "copies are kept again",
                 lambda: held_in(cluster, folder, copies_in(folder)[-1])["children"] == 2
-                and "snapshot_failed" not in alarms_of(server),
+                and "backup_failed" not in alarms_of(server),
             )
             wait_until(
                 "nothing is left of those that failed",
@@ -338,7 +339,7 @@ def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cl
         own = wait_until("it saves a backup", lambda: set(copies_in(folder)) - foreign)
         wait_until("it prunes that backup", lambda: not own & set(copies_in(folder)))
         expect(foreign <= set(copies_in(folder)), "foreign backups were deleted")
-        warnings = wait_until("it responds", lambda: cluster_of(server))["warnings"]
+        warnings = wait_until("it responds", lambda: cluster_of(server))["problems"]
         (detail,) = (each["detail"] for each in warnings if each["code"] == "foreign_backups")
         expect(f"({len(foreign)}, " in detail, f"the warning counts them: {detail}")
 
@@ -352,10 +353,27 @@ def test_periodic_backups_have_their_blobs_and_are_pruned_only_by_their_owner(cl
         wait_until("backups share the blob", lambda: any(c.stat().st_nlink > 1 for c in copies()))
         os.unlink(f"{server.directory}/blobs/{blob}")
         wait_until("the shared copy is damaged", lambda: copies()[-1].write_bytes(b"damaged"))
-        wait_until("an alarm", lambda: blob in alarms_of(server).get("snapshot_failed", ""))
+        wait_until("an alarm", lambda: blob in alarms_of(server).get("backup_failed", ""))
         wait_until("incomplete backups replace nothing", lambda: len(copies()) > 3)
+        server.end()
+        flags, server.flags = server.flags, [
+            "--snapshot-dir",
+            str(folder),
+            "--snapshot-every",
+            "1h",
+        ]
+        server.start()
+        wait_until(
+            "a new leader reports it", lambda: blob in alarms_of(server).get("backup_failed", "")
+        )
+        server.end()
+        server.flags = flags
+        server.start()
         add_blob(server, PROGRAM)
-        wait_until("pruning resumes", lambda: len(copies()) == 2 and not alarms_of(server))
+        wait_until(
+            "pruning resumes",
+            lambda: len(copies()) == 2 and "backup_failed" not in alarms_of(server),
+        )
 
         lose_disk(server)
         real = copies_in(folder)

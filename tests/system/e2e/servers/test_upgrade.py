@@ -134,7 +134,7 @@ def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):
         return answer if "[+] leader" in answer.text else None
 
     first = wait_until("it knows its leader", has_leader, every=0.001)
-    alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["alarms"]]
+    alarms = [alarm["code"] for alarm in back.get("/v1/cluster?stale").json["problems"]]
     if "[-] log" in back.get("/readyz").text:
         expect("catching_up" in alarms, f"the alarms of a server that is not ready: {alarms}")
     wait_until("it is ready", lambda: back.get("/readyz").status == 200, every=0.001)

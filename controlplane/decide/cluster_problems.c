@@ -1,0 +1,337 @@
+#include "controlplane/decide/cluster_problems.h"
+
+#include "controlplane/decide/token_review.h"
+#include "controlplane/decide/tolerance.h"
+#include "lib/base/address.h"
+#include "lib/base/utc.h"
+#include "lib/model/auth/token_rules.h"
+#include "lib/model/lease_terms.h"
+#include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/sealed_secrets.h"
+
+#include <inttypes.h>
+
+#define AGENT_WAIT_MAX_MS 3000 /* for a start or a disk write */
+#define SLOW_FLUSH_MS 250      /* an election then takes more than a second */
+#define DISTANT_SERVER_MS 600  /* an election then takes several terms */
+#define DAY_S INT64_C(86400)
+#define CERTIFICATE_RENEWAL_S (30 * DAY_S) /* before its expiry */
+
+/* For g_free; NULL unless the certificate needs renewal. */
+static char *describe_expiry(int64_t expires_s, uint64_t wall_ms)
+{
+    int64_t left_s = expires_s - (int64_t)(wall_ms / 1000);
+    if (expires_s == 0 || left_s > CERTIFICATE_RENEWAL_S) return NULL;
+    char date[UTC_SIZE];
+    utc_format((uint64_t)expires_s * 1000, date);
+    if (left_s < 0) return g_strdup_printf("expired on %.19sZ", date);
+    return g_strdup_printf("expires in %" PRId64 " days, on %.19sZ", left_s / DAY_S, date);
+}
+
+/* ------------------------------------------------------------------ servers */
+
+void server_problems_find(struct problem_list *list, const struct server_facts *facts)
+{
+    g_autofree char *expiry = describe_expiry(facts->certificate_expires_s, facts->wall_ms);
+    const struct {
+        enum problem_code code;
+        const char *prefix, *text;
+    } faults[] = {
+        {PROBLEM_NO_LEADER, "", facts->leaderless ? "no leader is known" : NULL},
+        {PROBLEM_LEADER_SILENT, "", facts->leader_silent ? "no contact with the leader" : NULL},
+        {PROBLEM_CATCHING_UP, "", facts->catching_up ? "catching up with the leader's log" : NULL},
+        {PROBLEM_INSECURE, "runs with --insecure: ",
+         facts->insecure ? "anyone who can reach its API controls the cluster" : NULL},
+        {PROBLEM_SERVER_FAILED, "", facts->failure},
+        {PROBLEM_DISK_LOW, "", facts->disk},
+        {PROBLEM_CERTIFICATE_EXPIRES, "its certificate, or its CA, ", expiry},
+        {PROBLEM_CREDENTIALS_REFUSED,
+         "still uses its previous certificate and secrets, because the new files are invalid: ",
+         facts->credentials},
+        {PROBLEM_BACKUP_FAILED, "cannot write a backup to --snapshot-dir: ", facts->backup},
+        {PROBLEM_BACKUP_FAILED, "cannot delete old backups: ", facts->pruning},
+        {PROBLEM_FOREIGN_AGENTS, "", facts->foreign_agent},
+        {PROBLEM_FOREIGN_AGENTS_UNVERIFIED, "", facts->unverified_foreign_agent},
+        {PROBLEM_LEASE_OPTION_IGNORED, "", facts->ignored_lease},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(faults); i++) {
+        if (faults[i].text == NULL || faults[i].text[0] == '\0') continue;
+        problem_raise_server(list, faults[i].code, facts->id, "%s%s", faults[i].prefix,
+                             faults[i].text);
+    }
+    if (facts->missing_blobs > 0)
+        problem_raise_server(list, PROBLEM_BLOBS_MISSING, facts->id,
+                             "cannot copy %u %s from the other servers; see its log for the cause",
+                             facts->missing_blobs, facts->missing_blobs == 1 ? "blob" : "blobs");
+    if (facts->flush_ms >= SLOW_FLUSH_MS)
+        problem_raise_server(list, PROBLEM_SLOW_FLUSHES, facts->id,
+                             "needs %u ms to flush a write to its disk. An election takes five "
+                             "flushes, during which no lease is renewed",
+                             facts->flush_ms);
+    if (facts->foreign_backups > 0)
+        problem_raise_server(list, PROBLEM_FOREIGN_BACKUPS, facts->id,
+                             "--snapshot-dir has backups of another cluster, or from before a "
+                             "recovery (%u, the newest is %s)",
+                             facts->foreign_backups, facts->newest_foreign_backup);
+}
+
+void follower_problems_find(struct problem_list *list, const struct follower_facts *facts)
+{
+    if (!facts->reachable) {
+        problem_raise_server(list, PROBLEM_SERVER_UNREACHABLE, facts->id,
+                             "this %s does not respond%s%s", facts->role,
+                             facts->refusal[0] != '\0' ? ": " : "", facts->refusal);
+        return;
+    }
+    if (facts->catching_up)
+        problem_raise_server(list, PROBLEM_CATCHING_UP, facts->id,
+                             "lacks part of the leader's log");
+    if (facts->problems == NULL) {
+        problem_raise_server(list, PROBLEM_SERVER_UNREPORTED, facts->id,
+                             "has not reported its condition to the leader");
+        return;
+    }
+    /* For these, the leader's own knowledge is newer than the report. */
+    static const char *const superseded[] = {"no_leader", "leader_silent", "catching_up", NULL};
+    EACH_POINTER (const Brood__ClusterProblem, problem, facts->problems)
+        if (!g_strv_contains(superseded, problem->code)) problem_list_add(list, problem);
+    if (facts->round_trip_ms > DISTANT_SERVER_MS)
+        problem_raise_server(list, PROBLEM_SERVER_DISTANT, facts->id,
+                             "a round trip takes %" PRIu64 " ms, so elections will be slow",
+                             facts->round_trip_ms);
+}
+
+static void judge_secrets_keys(struct problem_list *list, const struct state *state)
+{
+    const Brood__ServerRecord *usual = state_server_with_usual_keys(state);
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        if (!server_keys_are_known(server)) continue;
+        const char *missing = state_key_missing_on(state, server);
+        g_autofree char *keys = server_describe_keys(server);
+        if (missing != NULL) {
+            problem_raise_server(list, PROBLEM_SECRETS_KEY_MISSING, server->id,
+                                 "has %s, but secrets were sealed with the key %s", keys, missing);
+        } else if (usual != NULL &&
+                   !server_has_same_keys(server, usual->secrets_keys, usual->n_secrets_keys)) {
+            g_autofree char *others = server_describe_keys(usual);
+            problem_raise_server(list, PROBLEM_SECRETS_KEYS_DIFFER, server->id,
+                                 "has %s, but server %" PRIu64 " has %s", keys, usual->id, others);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ nodes */
+
+void node_credential_problems_find(struct problem_list *list, const struct node_record *node,
+                                   int64_t expires_s, const char *error, uint64_t wall_ms)
+{
+    g_autofree char *expiry = describe_expiry(expires_s, wall_ms);
+    if (expiry != NULL)
+        problem_raise(list, PROBLEM_AGENT_CERTIFICATE_EXPIRES, node->name, "its certificate %s",
+                      expiry);
+    if (error != NULL && !node_is_gone(node))
+        problem_raise(list, PROBLEM_AGENT_CREDENTIALS_REFUSED, node->name,
+                      "the agent still uses its previous certificates, and would fail to restart, "
+                      "because the new files are invalid: %s",
+                      error);
+}
+
+static void judge_lease(struct problem_list *list, const struct state *state,
+                        const struct cluster_facts *facts, const struct node_record *node)
+{
+    struct lease_status status;
+    if (!leases_status(facts->leases, node->name, node->session, facts->boot_ms, &status)) return;
+    const struct agent_stall *stall = leases_stall(facts->leases, node->name, node->session);
+    if (stall != NULL && (agent_stall_hangs(stall) || stall->waited_ms >= AGENT_WAIT_MAX_MS)) {
+        g_autofree char *what = agent_stall_describe(stall);
+        problem_raise(list, PROBLEM_AGENT_WAITS, node->name, "%s", what);
+    }
+    if (status.slow)
+        problem_raise(list, PROBLEM_SLOW_RENEWALS, node->name,
+                      "lease renewals take %.1f s, so a shorter interruption than usual would stop "
+                      "children",
+                      (double)status.round_trip_ms / 1000);
+    if (status.fenced)
+        problem_raise(list, PROBLEM_RECENT_FENCES, node->name,
+                      "children were stopped in the last %d minutes, because the lease was not "
+                      "renewed in time",
+                      RECENT_FENCE_MS / 60000);
+    if (state_era(state).settling) return; /* see judge_recovery */
+    if (status.stuck && leases_is_straggler(facts->leases, node->name, facts->boot_ms))
+        problem_raise(list, PROBLEM_LEASE_EXTENDED, node->name,
+                      "its children are not moved, because witnesses have kept them running since "
+                      "an outage");
+    else if (status.stuck)
+        problem_raise(list, PROBLEM_LEASE_UNCONFIRMED, node->name,
+                      "its children are not moved, because they may still be running. Too few "
+                      "witnesses can reach the leader to confirm that the lease has expired");
+    /* A node that is cut off does not learn that maintenance has ended or the lease is shorter. */
+    uint64_t end_ms = leases_end_ms(facts->leases, node->name, node->session);
+    uint64_t usual_ms = (uint64_t)lease_terms_duration_ms(state_lease_terms(state));
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT && end_ms >= facts->boot_ms + 2 * usual_ms &&
+        facts->wall_ms >= state_settings(state).maintenance_until)
+        problem_raise(list, PROBLEM_LONG_LEASE, node->name,
+                      "its children are not moved for %" PRIu64
+                      " s, because it may hold a longer lease from earlier settings",
+                      (end_ms - facts->boot_ms) / 1000);
+}
+
+static bool advertises_loopback(const Brood__AgentRegistration *registration)
+{
+    return (registration->http != NULL && address_is_loopback(registration->http)) ||
+           (registration->address != NULL && address_host_is_loopback(registration->address));
+}
+
+static void judge_nodes(struct problem_list *list, const struct state *state,
+                        const struct cluster_facts *facts)
+{
+    g_auto(GStrv) servers = state_server_addresses(state);
+    bool is_local = true;
+    for (char **server = servers; *server != NULL; server++)
+        is_local = is_local && address_is_loopback(*server);
+    EACH_NODE (node, state, NULL) {
+        const char *shown = state_node_state_name(state, node);
+        if (g_str_equal(shown, "drained") || g_str_equal(shown, "draining"))
+            problem_raise(list, PROBLEM_NODE_DRAINED, node->name, "%s", shown);
+        else if (g_str_equal(shown, "leaving"))
+            problem_raise(list, PROBLEM_NODE_LEAVING, node->name,
+                          "shutting down: each child stops first, and then moves to another node");
+        else if (g_str_equal(shown, "left"))
+            problem_raise(list, PROBLEM_NODE_LEFT, node->name, "left: its agent was stopped");
+        if (node->aside_reason != NULL)
+            problem_raise(list, PROBLEM_NODES_SET_ASIDE, node->name, "%s", node->aside_reason);
+        if (node_is_gone(node)) continue;
+        judge_lease(list, state, facts, node);
+        if (!is_local && advertises_loopback(node->registration))
+            problem_raise(list, PROBLEM_LOOPBACK_NODES, node->name,
+                          "advertises a loopback address, so other machines cannot reach its "
+                          "children or read their output");
+    }
+}
+
+/* ------------------------------------------------------------------ the cluster */
+
+/* The first phase of a recovery, in which earlier leases expire. */
+static void judge_recovery(struct problem_list *list, const struct state *state,
+                           const struct cluster_facts *facts)
+{
+    const Brood__LeaseTerms *terms = state_lease_terms(state);
+    if (terms->longest->maintenance_ms > 0)
+        problem_raise(list, PROBLEM_RECOVERY_DELAYED, NULL,
+                      "nothing is started for %" PRId64 " s after the leader's election, because "
+                      "nodes may still hold long leases from an earlier maintenance window",
+                      (terms->longest->maintenance_ms + 999) / 1000);
+    if (!leases_era_is_stuck(facts->leases, facts->boot_ms)) return;
+    if (leases_is_straggler(facts->leases, NULL, facts->boot_ms)) {
+        problem_raise(list, PROBLEM_RECOVERY_AWAITS_LEASE, NULL,
+                      "the recovered cluster starts no children while witnesses extend the lease "
+                      "of a node that has not reconnected");
+        return;
+    }
+    g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+    for (unsigned slot = 0; slot < WITNESS_SLOTS; slot++) {
+        const Brood__Witness *witness = lease_terms_witness(terms, slot);
+        if (witness == NULL || state_witness_is_gone(state, witness)) continue;
+        const struct node_record *node = state_node(state, witness->name);
+        if ((node == NULL || node->state != BROOD__NODE_STATE__NODE_READY) &&
+            g_hash_table_add(seen, witness->name))
+            problem_raise(list, PROBLEM_RECOVERY_AWAITS_WITNESS, witness->name,
+                          "the recovered cluster starts no children until more witnesses contact "
+                          "the leader");
+    }
+}
+
+/* The second phase, in which the nodes report what they run. */
+static void judge_awaited_nodes(struct problem_list *list, const struct state *state)
+{
+    bool awaits = false;
+    EACH_NODE (node, state, NULL) {
+        if (!state_node_is_awaited(state, node)) continue;
+        awaits = true;
+        problem_raise(list, PROBLEM_RECOVERY_AWAITS_NODE, node->name,
+                      "has not reconnected since the recovery. Children that were not found "
+                      "running are not started, because they may be on this node");
+    }
+    if (!awaits)
+        problem_raise(list, PROBLEM_NODES_UNCONFIRMED, NULL,
+                      "children that were not found running are not started, because they may be "
+                      "on a node that the recovered cluster does not know");
+}
+
+static void judge_schedules(struct problem_list *list, const struct state *state, uint64_t wall_ms)
+{
+    size_t errors = state_schedule_errors(state);
+    if (errors > 0)
+        problem_raise(list, PROBLEM_SCHEDULE_ERROR, NULL,
+                      "the leader cannot compute the due times of %zu %s", errors,
+                      errors == 1 ? "schedule" : "schedules");
+    /* No schedule is ahead unless some command was, so the scan is rarely needed. */
+    if (state_at_ms(state) <= wall_ms + SCHEDULE_AHEAD_MS) return;
+    EACH_CHILD (child, walk_scheduled(state))
+        if (schedule_is_ahead(child, wall_ms))
+            problem_raise_child(list, PROBLEM_SCHEDULES_AHEAD, child,
+                                "does not run, because the leader's clock is behind a time that "
+                                "the schedule has already reached");
+}
+
+static bool concerns(const Brood__Token *viewer, const Brood__Token *token)
+{
+    return token_allows_all(viewer, BROOD__RULE__RIGHT__READ) ||
+           g_strcmp0(viewer->id, token->id) == 0 ||
+           token_administers(viewer, token->rules, token->n_rules);
+}
+
+static void judge_tokens(struct problem_list *list, const struct state *state,
+                         const struct cluster_facts *facts)
+{
+    g_autoptr(GPtrArray) expiring = tokens_expiring_soon(state, facts->wall_ms);
+    g_autoptr(GPtrArray) unconfirmed = tokens_unconfirmed(state, facts->wall_ms);
+    for (guint i = expiring->len; i-- > 0;)
+        if (!concerns(facts->viewer, expiring->pdata[i])) g_ptr_array_remove_index(expiring, i);
+    if (expiring->len > 0) {
+        g_autofree char *names = tokens_describe(expiring, facts->viewer);
+        char at[UTC_SIZE];
+        utc_format(((const Brood__Token *)expiring->pdata[0])->expires_at, at);
+        problem_raise(list, PROBLEM_TOKENS_EXPIRING, NULL,
+                      "some tokens expire soon: %s. The first expires at %.19sZ", names, at);
+    }
+    if (unconfirmed->len > 0) {
+        g_autofree char *names = tokens_describe(unconfirmed, facts->viewer);
+        problem_raise(list, PROBLEM_TOKENS_UNCONFIRMED, NULL,
+                      "these tokens predate the recovery, and are valid even if they were revoked "
+                      "after the backup was taken: %s",
+                      names);
+    }
+}
+
+void cluster_problems_find(struct problem_list *list, const struct state *state,
+                           const struct cluster_facts *facts)
+{
+    if (facts->moves_held_ms > 0)
+        problem_raise(list, PROBLEM_MOVES_HELD, NULL,
+                      "more than half of the nodes were lost at once: children are not moved for "
+                      "another %" PRIu64 " s",
+                      (facts->moves_held_ms + 999) / 1000);
+    if (facts->wall_ms < state_settings(state).maintenance_until) {
+        char until[UTC_SIZE];
+        utc_format(state_settings(state).maintenance_until, until);
+        problem_raise(list, PROBLEM_MAINTENANCE, NULL,
+                      "maintenance is on until %.19sZ: the children of a node that fails are not "
+                      "moved",
+                      until);
+    }
+    if (state_server_count(state) == 2)
+        problem_raise(list, PROBLEM_TWO_SERVERS, NULL,
+                      "two servers are less reliable than one: the quorum is lost if either fails");
+    if (facts->tolerance->n_at_risk > 0) {
+        g_autofree char *risk = tolerance_describe_risk(facts->tolerance);
+        problem_raise(list, PROBLEM_NODES_AT_RISK, NULL, "%s", risk);
+    }
+    if (state_era(state).settling) judge_recovery(list, state, facts);
+    else if (!state_knows_all_nodes(state)) judge_awaited_nodes(list, state);
+    judge_secrets_keys(list, state);
+    judge_nodes(list, state, facts);
+    judge_schedules(list, state, facts->wall_ms);
+    judge_tokens(list, state, facts);
+}

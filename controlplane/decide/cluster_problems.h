@@ -1,0 +1,49 @@
+/* cluster_problems.h — the problems of servers, leases, tokens and settings. Most depend on facts
+ * that are not replicated, which the caller gathers. Pure; all arguments are borrowed. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_CLUSTER_PROBLEMS_H
+#define BROOD_CONTROLPLANE_DECIDE_CLUSTER_PROBLEMS_H
+
+#include "controlplane/decide/leases.h"
+#include "controlplane/decide/problem_list.h"
+
+/* What a server knows about itself. A text describes a fault; NULL or "" means there is none. */
+struct server_facts {
+    uint64_t id;
+    uint64_t wall_ms;
+    bool leaderless, leader_silent, catching_up, insecure;
+    unsigned flush_ms, missing_blobs, foreign_backups;
+    int64_t certificate_expires_s; /* since 1970; 0: there is no certificate */
+    const char *failure, *disk, *credentials, *ignored_lease;
+    const char *backup, *pruning, *newest_foreign_backup;
+    const char *foreign_agent, *unverified_foreign_agent;
+};
+void server_problems_find(struct problem_list *list, const struct server_facts *facts);
+
+/* What the leader knows about another server. */
+struct follower_facts {
+    uint64_t id;
+    bool reachable, catching_up;
+    const char *role, *refusal; /* as in struct server_peer */
+    const GPtrArray *problems;  /* those that it has reported; NULL: there is no recent report */
+    uint64_t round_trip_ms;
+};
+void follower_problems_find(struct problem_list *list, const struct follower_facts *facts);
+
+/* Judges the certificate that a node last presented (`expires_s` is 0 if none), and the error that
+ * it reported about its files (may be NULL). */
+void node_credential_problems_find(struct problem_list *list, const struct node_record *node,
+                                   int64_t expires_s, const char *error, uint64_t wall_ms);
+
+/* What the leader knows about the cluster, apart from the state. */
+struct cluster_facts {
+    const struct leases *leases;
+    uint64_t boot_ms, wall_ms; /* now, by the clock of the leases and since 1970 */
+    uint64_t moves_held_ms;    /* how much longer; 0: moves are not held */
+    const Brood__Tolerance *tolerance;
+    const Brood__Token *viewer; /* the list's token */
+};
+/* O(nodes + tokens). */
+void cluster_problems_find(struct problem_list *list, const struct state *state,
+                           const struct cluster_facts *facts);
+
+#endif

@@ -1,0 +1,133 @@
+/* The table of problem codes. Each row is
+ *
+ *     ROW(CODE, SEVERITY, SUBJECT_TYPE, title, advice)
+ *
+ * In the advice, {} stands for the subject. Problems of one severity are listed in the order of the
+ * rows. `make update-api-docs` generates docs/reference/problems.md from this file.
+ *
+ * There is no include guard: define ROW, include the file, and undefine ROW. */
+
+/* The whole cluster is affected. */
+ROW(NO_LEADER, ERROR, SERVER, "No leader is known",
+    "start the other servers; a majority must be able to reach each other")
+ROW(LEADER_SILENT, ERROR, SERVER, "The leader is silent", "check the network between the servers")
+ROW(MOVES_HELD, ERROR, CLUSTER, "Failover is postponed",
+    "bring the nodes back; if a node is permanently down, run 'brood nodes confirm-dead NODE'")
+ROW(RECOVERY_AWAITS_LEASE, ERROR, CLUSTER, "The recovery is waiting for an extended lease",
+    "reconnect every running agent, or stop it")
+ROW(RECOVERY_AWAITS_WITNESS, ERROR, NODE, "The recovery is waiting for a witness",
+    "bring the node back; if the machine is off, run 'brood nodes confirm-dead {}'")
+ROW(RECOVERY_AWAITS_NODE, ERROR, NODE, "The recovery is waiting for a node",
+    "bring the node back; if the machine is off, run 'brood nodes confirm-dead {}'")
+ROW(NODES_UNCONFIRMED, ERROR, CLUSTER, "The recovered list of nodes is not confirmed",
+    "reconnect or turn off each node that 'brood nodes' does not list, then run 'brood nodes "
+    "confirm-list'")
+
+/* Workloads. */
+ROW(SUPERVISOR_FAILED, ERROR, SUPERVISOR, "A supervisor has stopped its children",
+    "fix the cause, then start the supervisor's children")
+ROW(CHILD_DOWN, ERROR, CHILD, "A child is down", "brood show {}")
+ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
+    "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
+    "restored it")
+ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood dismiss {}")
+ROW(SCHEDULE_ERROR, ERROR, CLUSTER, "Due times cannot be computed",
+    "install tzdata on every server; run 'brood show JOB' to see the error")
+ROW(SCHEDULES_AHEAD, ERROR, CHILD, "A schedule is ahead of the leader's clock",
+    "correct the servers' clocks; then run 'brood resume {}'")
+ROW(DEPLOYMENT_PAUSED, ERROR, DEPLOYMENT, "A deployment cannot continue", "brood deployments")
+ROW(SERVICE_MIXED, ERROR, SERVICE, "A service has outdated or surplus replicas", "brood show {}")
+ROW(FETCH_FAILED, ERROR, CHILD, "New artifacts cannot be fetched", "brood show {}")
+ROW(UNEXPECTED_PROCESS, ERROR, NODE, "A process is missing from the recovered state",
+    "apply its manifest, or stop it")
+ROW(SPEC_DIFFERS, ERROR, CHILD, "A process does not match its recovered spec",
+    "apply its current manifest; the process keeps running if it matches")
+ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood dismiss {}")
+ROW(PROMOTION_AWAITED, INFO, DEPLOYMENT, "A deployment awaits promotion", "brood deployments")
+ROW(DEPLOYMENT_WAITING, INFO, DEPLOYMENT, "An operator has paused a deployment",
+    "brood deployments")
+
+/* Servers. */
+ROW(SERVER_FAILED, ERROR, SERVER, "A server's disk has failed",
+    "check the server's disk; the server restarts when the disk works again")
+ROW(SERVER_UNREACHABLE, ERROR, SERVER, "A server cannot be reached",
+    "restart the server with the same options; if it is permanently lost, run 'brood cluster "
+    "replace {} NEW'")
+ROW(DISK_LOW, ERROR, SERVER, "A server's disk is almost full",
+    "free up space on the disk that holds the server's data directory")
+ROW(CATCHING_UP, ERROR, SERVER, "A server is catching up",
+    "wait, and do not stop another server; if this persists, check the server's disk")
+ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
+    "free up space on the server's disk, or push the files again; 'brood blobs --missing' lists "
+    "the missing files")
+ROW(BACKUP_FAILED, ERROR, SERVER, "A backup has failed",
+    "check the --snapshot-dir directory and its disk; if a blob is missing or damaged, push it "
+    "again")
+ROW(TWO_SERVERS, WARNING, CLUSTER, "There are only two servers", "add a third server")
+ROW(SLOW_FLUSHES, WARNING, SERVER, "A server's disk is slow",
+    "move the data directory to a faster disk")
+ROW(SERVER_DISTANT, WARNING, SERVER, "A server responds slowly to the leader",
+    "check the network and the load, or move the servers closer together")
+ROW(FOREIGN_BACKUPS, WARNING, SERVER, "Some backups are never deleted automatically",
+    "if this cluster has lost its data, restore one; otherwise move or delete them when they are "
+    "no longer needed")
+ROW(LEASE_OPTION_IGNORED, WARNING, SERVER, "A server's --lease-ms is ignored", "remove the option")
+ROW(SERVER_UNREPORTED, INFO, SERVER, "A server's condition is unknown",
+    "if this persists, check that the leader can reach the server's --http address")
+
+/* Credentials. */
+ROW(INSECURE, ERROR, SERVER, "A server runs without TLS",
+    "configure TLS certificates; see 'brood tls --help'")
+ROW(CERTIFICATE_EXPIRES, ERROR, SERVER, "A server's certificate needs renewal",
+    "replace the certificate file; the server reloads it automatically")
+ROW(AGENT_CERTIFICATE_EXPIRES, ERROR, NODE, "A node's certificate needs renewal",
+    "run 'brood tls cert --agent {}' and install the new files on the node")
+ROW(CREDENTIALS_REFUSED, ERROR, SERVER, "A server's new credentials are invalid",
+    "correct the files named in the error; the server reloads them automatically")
+ROW(AGENT_CREDENTIALS_REFUSED, ERROR, NODE, "A node's new credentials are invalid",
+    "correct the files named in the error; the agent reloads them automatically")
+ROW(SECRETS_KEY_MISSING, ERROR, SERVER, "A server lacks a secrets key",
+    "add the missing key to the key file (--secrets-key-file) and restart the server; if no secret "
+    "needs the key any more, run 'brood secret reseal'")
+ROW(SECRETS_KEYS_DIFFER, ERROR, SERVER, "The servers have different secrets keys",
+    "give all servers the same --secrets-key-file, and restart them")
+ROW(FOREIGN_AGENTS, ERROR, SERVER, "An agent of another cluster is refused",
+    "if this cluster was created by mistake, mount the servers' data directories and restart the "
+    "servers; otherwise run 'brood agent status' on that node")
+/* Only a warning, because anybody can send such a request. */
+ROW(FOREIGN_AGENTS_UNVERIFIED, WARNING, SERVER, "An unauthenticated agent names another cluster",
+    "if the node is yours, check that the servers have their data directories")
+ROW(TOKENS_EXPIRING, WARNING, TOKEN, "Tokens expire soon",
+    "create a new token with the same name, or revoke a token that is no longer needed")
+ROW(TOKENS_UNCONFIRMED, WARNING, CLUSTER, "Tokens from before the recovery are still valid",
+    "review the list in 'brood token', revoke again any tokens and nodes that were revoked after "
+    "the backup, and run 'brood token confirm'")
+
+/* Nodes. */
+ROW(LEASE_UNCONFIRMED, ERROR, NODE, "Too few witnesses confirm that a lease has expired",
+    "bring the node back; if the machine is off, run 'brood nodes confirm-dead {}'")
+ROW(LEASE_EXTENDED, ERROR, NODE, "Only witnesses extend a node's lease",
+    "restore the node's access to the servers, or stop its agent")
+ROW(NODE_SILENT, ERROR, NODE, "A node is silent", "check the node's machine, network and agent")
+ROW(NODE_LOST, ERROR, NODE, "A node is lost",
+    "restart the node's agent; if the node is permanently gone, run: brood nodes rm {}")
+ROW(AGENT_WAITS, ERROR, NODE, "An agent is blocked", "check the node's disk and its agent's log")
+ROW(NODES_SET_ASIDE, ERROR, NODE, "A node is avoided", "check the agent's log")
+ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop children",
+    "run 'brood agent status' on a node to see which witnesses it reaches")
+ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on", "to end it, run 'brood maintenance off'")
+ROW(RECOVERY_DELAYED, WARNING, CLUSTER, "The recovery is waiting for long leases to expire",
+    "wait; neither witnesses nor confirm-dead shorten this time")
+ROW(LONG_LEASE, WARNING, NODE, "A failover is waiting for an earlier lease to expire",
+    "if the machine is off, run 'brood nodes confirm-dead {}'")
+ROW(RECENT_FENCES, WARNING, NODE, "A node has recently fenced children",
+    "check the network and the agent's log")
+ROW(SLOW_RENEWALS, WARNING, NODE, "A node renews its lease slowly",
+    "check the network and the load, or lengthen the lease with 'brood cluster set --lease'")
+/* Only a warning, because everything works if the node is on the same machine as the servers. */
+ROW(LOOPBACK_NODES, WARNING, NODE, "A node advertises a loopback address",
+    "set the agent's --http (and --advertise, if used) to a network address of its machine")
+ROW(NODE_DRAINED, INFO, NODE, "A node is draining or drained",
+    "run 'brood undrain {}' to allow children on it again")
+ROW(NODE_LEAVING, INFO, NODE, "A node is shutting down", "wait until its children have moved")
+ROW(NODE_LEFT, INFO, NODE, "A node has left", "start its agent, or run 'brood nodes rm {}'")
