@@ -502,8 +502,7 @@ START_TEST(the_warden_never_allocates_heap_memory)
     struct rig *rig = rig_open();
     rig_start_script(rig, "loud", "head -c 500000 /dev/zero");
     rig_await_death(rig_expect(rig, WARDEN_STARTED, "loud").started.pid);
-    rig_expect(rig, WARDEN_LOST, "loud");
-    rig_expect(rig, WARDEN_EXITED, "loud");
+    rig_expect_loss_and_exit(rig, "loud");
     rig_expect(rig, WARDEN_EMPTY, "loud");
     rig_lease(rig, rig_now_ms() + HOUR_MS, HOUR_MS);
     rig_start(rig, &(struct rig_child){.name = "fenced",

@@ -20,15 +20,14 @@ START_TEST(no_child_waits_for_an_agent_that_does_not_read)
                      "head -c 500000 /dev/zero; head -c 500000 /dev/zero >&2; echo end");
     struct received started = rig_expect(rig, WARDEN_STARTED, "web");
     rig_await_death(started.started.pid);
-    struct received lost = rig_expect(rig, WARDEN_LOST, "web");
-    rig_expect(rig, WARDEN_EXITED, "web");
+    uint64_t lost_bytes = rig_expect_loss_and_exit(rig, "web");
     rig_expect(rig, WARDEN_EMPTY, "web");
     uint64_t read_bytes = 0;
     for (int i = 0; i < 2; i++)
         for (ssize_t size; (size = read(started.output[i], text, sizeof text)) > 0;)
             read_bytes += (uint64_t)size;
     ck_assert_uint_ge(read_bytes, 4); /* the last line remains; all before it may be discarded */
-    ck_assert_uint_eq(lost.lost.bytes + read_bytes, 1000004);
+    ck_assert_uint_eq(lost_bytes + read_bytes, 1000004);
     rig_free(rig);
 }
 END_TEST

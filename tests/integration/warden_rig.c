@@ -416,6 +416,19 @@ struct received rig_expect(struct rig *rig, enum warden_message_kind kind, const
     return received;
 }
 
+uint64_t rig_expect_loss_and_exit(struct rig *rig, const char *name)
+{
+    uint64_t bytes = 0;
+    struct received received = rig_expect(rig, WARDEN_LOST, name);
+    while (received.header.kind == WARDEN_LOST) {
+        bytes += received.lost.bytes;
+        ck_assert(rig_receive(rig, &received));
+    }
+    ck_assert_uint_eq(received.header.kind, WARDEN_EXITED);
+    ck_assert_str_eq(received.about.identity.name, name);
+    return bytes;
+}
+
 bool rig_is_silent(struct rig *rig)
 {
     struct pollfd polled = {.fd = rig->socket, .events = POLLIN};

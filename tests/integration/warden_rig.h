@@ -101,6 +101,9 @@ void rig_send(struct rig *rig, const void *message, size_t size);
 bool rig_receive(struct rig *rig, struct received *received);
 /* The next message must be of that kind, and about `name` when that is not NULL. */
 struct received rig_expect(struct rig *rig, enum warden_message_kind kind, const char *name);
+/* Expects reports of lost output, which may come in several parts, and then the child's exit.
+ * Returns the number of bytes lost. */
+uint64_t rig_expect_loss_and_exit(struct rig *rig, const char *name);
 bool rig_is_silent(struct rig *rig);
 
 uint64_t rig_now_ms(void);
