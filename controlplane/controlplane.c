@@ -138,6 +138,7 @@ static void on_applied(void *data, const struct entry_header *header, struct app
 {
     struct controlplane *plane = data;
     plane->changed = true;
+    shared_state_follow_time(plane->state, leader_loop_leads(plane->leader));
     proposals_applied(plane->proposals, header, result);
 }
 
@@ -153,6 +154,7 @@ static void on_restored(void *data)
     plane->changed = true;
     plane->traced = 0;
     trace_note(TRACE_SERVER, "snapshot loaded");
+    shared_state_follow_time(plane->state, false);
     leader_loop_restored(plane->leader);
 }
 
@@ -189,13 +191,14 @@ struct controlplane *controlplane_open(uv_loop_t *loop, const struct controlplan
     struct controlplane *plane = g_new0(struct controlplane, 1);
     plane->options = *options;
     plane->status = status_board_new(options->server_id);
-    plane->proposals = proposals_open(loop, plane->status, on_renewal, plane, error);
+    plane->state = shared_state_new();
+    plane->proposals = proposals_open(loop, plane->state, plane->status, on_renewal, plane, error);
     if (plane->proposals == NULL) {
+        shared_state_free(plane->state);
         status_board_free(plane->status);
         g_free(plane);
         return NULL;
     }
-    plane->state = shared_state_new();
     uv_prepare_init(loop, &plane->turn);
     uv_timer_init(loop, &plane->tick);
     plane->turn.data = plane->tick.data = plane;

@@ -49,7 +49,6 @@ struct leader_loop {
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
         terms_in_flight, schedules_in_flight;
-    uint64_t wall_ms;       /* at the last tick */
     uint64_t evaluated_ms;  /* the last search for bad nodes */
     uint64_t held_until_ms; /* moves, as last published */
 };
@@ -401,7 +400,8 @@ static void run_round(struct leader_loop *loop)
         loop->rebuild = false;
         reconciler_rebuild(loop->reconciler, state);
     }
-    reconciler_step(loop->reconciler, state, clock_wall_ms(), is_time_up, &end_ns, commands);
+    reconciler_step(loop->reconciler, state, shared_state_steady_ms(loop->state), is_time_up,
+                    &end_ns, commands);
     propose_all(loop, commands, &loop->in_flight);
     /* Work is left, and no commit will wake the loop. */
     if (loop->in_flight == 0 && reconciler_has_work(loop->reconciler))
@@ -489,7 +489,21 @@ static void find_bad_nodes(struct leader_loop *loop, const struct state *state, 
     uint64_t now_ms = clock_boot_ms();
     if (now_ms < loop->evaluated_ms + MIN(state_node_count(state), EVALUATE_MAX_MS)) return;
     loop->evaluated_ms = now_ms;
-    bad_nodes_evaluate(state, clock_wall_ms(), commands);
+    bad_nodes_evaluate(state, shared_state_steady_ms(loop->state), commands);
+}
+
+/* Time enters the state only with commands. So an idle leader proposes one that has no other
+ * effect, periodically and after its clock was set back. */
+static void record_time(struct leader_loop *loop, const struct state *state, uint64_t steady_ms)
+{
+    uint64_t last_ms = state_steady_ms(state);
+    if (steady_ms < last_ms + STEADY_RECORD_MS &&
+        clock_wall_ms() + SCHEDULE_AHEAD_MS >= state_date_of(state, last_ms))
+        return;
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_FORGET;
+    command->forget = message_new(&brood__forget__descriptor);
+    propose(loop, command, &loop->in_flight);
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -515,19 +529,17 @@ static void on_tick(uv_timer_t *timer)
         reconciler_watch_nodes(loop->reconciler, state, loop->leases, clock_boot_ms(), commands);
         shared_state_unlock(loop->state);
         find_bad_nodes(loop, state, commands);
-        drain_deadlines_tick(state, clock_wall_ms(), commands);
+        drain_deadlines_tick(state, shared_state_steady_ms(loop->state), commands);
         publish_hold(loop, reconciler_held_until_ms(loop->reconciler));
         propose_all(loop, commands, &loop->nodes_in_flight);
     }
     tick_terms(loop, state);
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
-    uint64_t now_ms = clock_wall_ms();
-    /* If the clock was set back, re-evaluate everything that waits for a time. */
-    if (now_ms + 1000 < loop->wall_ms) loop->rebuild = true;
-    loop->wall_ms = now_ms;
+    uint64_t now_ms = shared_state_steady_ms(loop->state);
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
     if (loop->in_flight == 0) propose_reasons(loop);
+    if (loop->in_flight == 0) record_time(loop, state, now_ms);
 }
 
 /* ---- opening and closing */

@@ -27,6 +27,7 @@
 #define STOPPING "this server is stopping; nothing was changed"
 
 struct proposals {
+    const struct shared_state *state; /* for its clock */
     pthread_mutex_t mutex; /* guards the next four; the rest is for the loop thread only */
     GQueue incoming;
     size_t collected; /* the length of `writes`, for other threads */
@@ -98,6 +99,7 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
                       Brood__Command *command)
 {
     MESSAGE_SET(command, at_ms, clock_wall_ms());
+    MESSAGE_SET(command, steady_ms, shared_state_steady_ms(proposals->state));
     operation->kind = OPERATION_WRITE;
     note_command(operation, command);
     operation->changes = count_changes(command);
@@ -463,7 +465,8 @@ static void on_wake(uv_async_t *async)
     (void)async; /* as on_gap */
 }
 
-struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
+struct proposals *proposals_open(uv_loop_t *loop, const struct shared_state *state,
+                                 struct status_board *board,
                                  void (*renew)(void *data, struct operation *renewal), void *data,
                                  GError **error)
 {
@@ -480,6 +483,7 @@ struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
     uv_timer_init(loop, &proposals->gap);
     pthread_mutex_init(&proposals->mutex, NULL);
     proposals->board = board;
+    proposals->state = state;
     proposals->renew = renew;
     proposals->renew_data = data;
     proposals->next_sequence = 1;

@@ -4,7 +4,7 @@
 #define BROOD_CONTROLPLANE_PROPOSALS_H
 
 #include "controlplane/decide/leases.h"
-#include "raft_fsm/fsm.h"
+#include "controlplane/shared_state.h"
 #include <uv.h>
 
 struct proposals;
@@ -29,7 +29,7 @@ struct operation {
     struct lease_renewal renewal;
 };
 
-/* Stamps `command->at_ms` and queues a packed copy. Any thread. Faults, besides the command's own:
+/* Stamps the command and queues a packed copy. Any thread. Faults, besides the command's own:
  * - FAULT_NO_LEADER, FAULT_TOO_LARGE, FAULT_UNAVAILABLE (full queue, bad disk): nothing happened;
  * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum responded within 10 s. */
 void proposals_submit(struct proposals *proposals, struct operation *operation,
@@ -58,7 +58,8 @@ struct raft_node;
 struct status_board;
 
 /* `renew(data, renewal)` fills in the response to a renewal that has passed its barrier. */
-struct proposals *proposals_open(uv_loop_t *loop, struct status_board *board,
+struct proposals *proposals_open(uv_loop_t *loop, const struct shared_state *state,
+                                 struct status_board *board,
                                  void (*renew)(void *data, struct operation *renewal), void *data,
                                  GError **error);
 /* Until a node is attached, every operation is refused. */

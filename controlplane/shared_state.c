@@ -3,6 +3,7 @@
 #include "raft_fsm/store/access.h"
 
 #include "controlplane/consensus/raft_node.h"
+#include "lib/base/clock.h"
 #include <pthread.h>
 
 struct shared_state {
@@ -11,6 +12,8 @@ struct shared_state {
     struct state *empty;
     void (*changed)(void *data);
     void *changed_data;
+    uint64_t opened_ms;                /* CLOCK_BOOTTIME */
+    _Atomic uint64_t steady_offset_ms; /* steady time minus CLOCK_BOOTTIME, modulo 2^64 */
 };
 
 const struct state *shared_state_read(struct shared_state *shared)
@@ -33,11 +36,31 @@ void shared_state_try(struct shared_state *shared, const Brood__Command *command
     shared_state_done(shared);
 }
 
+uint64_t shared_state_steady_ms(const struct shared_state *shared)
+{
+    uint64_t offset_ms = shared->steady_offset_ms;
+    return clock_boot_ms() + offset_ms;
+}
+
+void shared_state_follow_time(struct shared_state *shared, bool leads)
+{
+    const struct state *state = shared_state_peek(shared);
+    uint64_t steady_ms = state_steady_ms(state);
+    if (leads && shared_state_steady_ms(shared) >= steady_ms) return;
+    /* Only dates tell the age of a command from before this server started. A large age may come
+     * from a wrong clock, and is not counted. */
+    uint64_t now_ms = clock_boot_ms(), age_ms = clock_wall_ms() - state_date_of(state, steady_ms);
+    if (age_ms > now_ms - shared->opened_ms && age_ms <= 2 * STEADY_RECORD_MS) steady_ms += age_ms;
+    shared->steady_offset_ms = steady_ms - now_ms;
+}
+
 struct shared_state *shared_state_new(void)
 {
     struct shared_state *shared = g_new(struct shared_state, 1);
     *shared = (struct shared_state){.lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP,
-                                    .empty = state_new()};
+                                    .empty = state_new(),
+                                    .opened_ms = clock_boot_ms()};
+    shared->steady_offset_ms = -shared->opened_ms;
     return shared;
 }
 
@@ -45,6 +68,7 @@ void shared_state_attach(struct shared_state *shared, const struct raft_node *no
 {
     shared_state_lock(shared);
     shared->node = node;
+    if (node != NULL) shared_state_follow_time(shared, false);
     shared_state_unlock(shared);
 }
 

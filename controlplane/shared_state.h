@@ -15,6 +15,9 @@ void shared_state_done(struct shared_state *shared);
 /* A dry run: state_try under the read lock. */
 void shared_state_try(struct shared_state *shared, const Brood__Command *command,
                       struct apply_result *result);
+/* The current steady time (see state_steady_ms). Any thread, with or without the lock. */
+uint64_t shared_state_steady_ms(const struct shared_state *shared);
+#define STEADY_RECORD_MS 600000 /* the longest time that a leader lets pass without a command */
 
 /* ---- loop thread only */
 
@@ -22,6 +25,9 @@ void shared_state_try(struct shared_state *shared, const Brood__Command *command
 struct shared_state *shared_state_new(void);
 void shared_state_attach(struct shared_state *shared, const struct raft_node *node);
 void shared_state_free(struct shared_state *shared);
+/* Sets this server's steady time from the state, after each change. A leader never sets it back,
+ * or it would lose the duration of every commit. */
+void shared_state_follow_time(struct shared_state *shared, bool leads);
 /* The state, without a lock: nobody else changes it. */
 const struct state *shared_state_peek(const struct shared_state *shared);
 /* The write lock. It also guards the leader's leases, which are read together with the state. */

@@ -310,8 +310,9 @@ char *render_node(const struct state *state, const struct node_record *node, con
                 node->eligible && (!aside || node_is_flapping(node)) && !node->draining &&
                     !node->leaving);
     MESSAGE_SET(&message, set_aside, aside);
-    MESSAGE_SET(&message, penalty, state_node_penalty(state, node->name, NULL, state_at_ms(state)));
-    SET_NONZERO(&message, drain_deadline_at, node->drain_until_ms);
+    MESSAGE_SET(&message, penalty,
+                state_node_penalty(state, node->name, NULL, state_steady_ms(state)));
+    SET_NONZERO(&message, drain_deadline_at, node->drain_deadline_at);
     message.has_lease_remaining_ms = lease_remaining_ms >= 0;
     message.lease_remaining_ms = lease_remaining_ms;
     MESSAGE_SET(&message, children, (uint32_t)state_node_child_count(state, node->name));

@@ -9,7 +9,6 @@
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
-#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
@@ -287,7 +286,8 @@ static void check(struct request *request, enum wake_reason reason)
     const struct state *state = request_read_lock(request);
     expected->server_has_blobs = probes && probe_blobs(request, state, wait, is_self);
     const Brood__Verdict *verdict = wait->verdict =
-        verdict_judge(state, expected, &wait->seen, now_ms, clock_wall_ms());
+        verdict_judge(state, expected, &wait->seen, now_ms,
+                      shared_state_steady_ms(request->thread->plane->state));
     if (was_bounded || verdict->bounded)
         wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
     /* A request that does not wait still needs the probe's first result. */

@@ -4,14 +4,15 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
-#include "lib/model/limits.h"
 #include "lib/model/message_check.h"
+#include "raft_fsm/child/due_runs.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
 #include <raft.h>
 #include <string.h>
@@ -24,7 +25,7 @@
 static uint64_t command_digest(const Brood__Command *command)
 {
     Brood__Command bare = *command;
-    bare.has_at_ms = bare.has_received_revision = false;
+    bare.has_at_ms = bare.has_steady_ms = bare.has_received_revision = false;
     bare.caller = NULL;
     size_t size;
     g_autofree uint8_t *packed = message_pack(&bare.base, &size);
@@ -108,14 +109,18 @@ static void remember(struct state *state, const Brood__Command *command, uint64_
     state_remember_key(state, record);
 }
 
-/* A new leader's clock may lag, and any clock may jump. Idempotency keys must survive that, so they
- * age by steady_ms, which advances by at most LIMIT_STEADY_STEP_MS per command. */
-static void advance_time(struct state *state, uint64_t at_ms)
+static void advance_time(struct state *state, const Brood__Command *command)
 {
-    if (at_ms > state->stamp_ms)
-        state->steady_ms += MIN(at_ms - state->stamp_ms, LIMIT_STEADY_STEP_MS);
-    state->stamp_ms = at_ms;
-    state->at_ms = MAX(state->at_ms, at_ms);
+    bool was_set_back = command->at_ms + SCHEDULE_AHEAD_MS < state->stamp_ms;
+    bool is_measured = command->has_steady_ms && state->steady_ms != 0;
+    state->steady_ms = MAX(state->steady_ms, is_measured ? command->steady_ms : command->at_ms);
+    state->stamp_ms = command->at_ms;
+    if (!was_set_back) return;
+    /* These wait for a date, which may now be far in the future. */
+    state->maintenance_until =
+        MIN(state->maintenance_until, state->stamp_ms + (uint64_t)state->maintenance_ms);
+    schedules_follow_clock(state);
+    engines_run(state); /* the command itself may be refused */
 }
 
 void state_apply(struct state *state, const Brood__Command *command, struct apply_result *result)
@@ -124,7 +129,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
     memset(result, 0, sizeof *result);
     state->revision += 1;
     state->made = 0;
-    advance_time(state, command->at_ms);
+    advance_time(state, command);
     result->revision = state->revision;
     if (!message_check(&command->base, &result->fault)) return;
     if (!access_command(state, command, &result->fault)) return;

@@ -303,6 +303,7 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     add_pulse(renewer, &request);
     request.has_reports_pending = request.reports_pending = renewer->reports_pending;
     MESSAGE_SET(&request, assignments_index, renewer->assignments_index);
+    MESSAGE_SET(&request, clock_ms, clock_wall_ms());
     uint64_t fenced_ms = renewer->fenced_ms;
     if (fenced_ms != 0) MESSAGE_SET(&request, since_fence_ms, clock_boot_ms() - fenced_ms);
     request.waited_ms = (int64_t)waits_longest(waits_for);

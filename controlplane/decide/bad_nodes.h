@@ -12,7 +12,7 @@
 #define BAD_NODE_PROOF_MS 10000 /* and each runs well elsewhere this much later */
 #define GOOD_NODE_POINTS 16     /* it is taken back below this total */
 
-/* Appends commands (commands.h). `at_ms` is wall-clock time. If more than half of the ready nodes
+/* Appends commands (commands.h). `at_ms` is steady time. If more than half of the ready nodes
  * look bad, the cause is probably elsewhere, and none is set aside. Cost: O(nodes + penalties). */
 void bad_nodes_evaluate(const struct state *state, uint64_t at_ms, GPtrArray *commands);
 

@@ -5,7 +5,7 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Appends a command (commands.h) for each node that has such a replica. `at_ms` is wall-clock time.
+/* Appends a command (commands.h) for each node that has such a replica. `at_ms` is steady time.
  * Cost: O(waiting moves). */
 void drain_deadlines_tick(const struct state *state, uint64_t at_ms, GPtrArray *commands);
 

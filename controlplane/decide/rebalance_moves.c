@@ -99,7 +99,7 @@ static bool is_open(const struct search *search, const struct mover *mover, stru
     return fit_refusal(&mover->fit, &place->load).reason == NULL &&
            !node_is_flapping(place->load.node) &&
            state_node_penalty(search->state, place->load.node->name, mover->fit.child->name,
-                              state_at_ms(search->state)) == 0;
+                              state_steady_ms(search->state)) == 0;
 }
 
 /* Compares children ÷ weight of `a` and `b`, after adding `more_a` and `more_b` children. */
@@ -274,7 +274,7 @@ static bool has_failed(const struct search *search, const struct child_record *c
 {
     EACH_POINTER (const struct place, place, search->places) {
         if (state_node_penalty(search->state, place->load.node->name, child->name,
-                               state_at_ms(search->state)) > 0) {
+                               state_steady_ms(search->state)) > 0) {
             return true;
         }
     }

@@ -235,12 +235,8 @@ static bool may_place(const struct round *round, const struct child_record *chil
 static void decide_placement(struct round *round, const struct child_record *child)
 {
     char reason[LIMIT_TEXT_BYTES];
-    /* No wait is longer than this. A later time means that the clock was set back, or was ahead on
-     * another server. */
-    bool sound = child->rare->not_before_ms <= round->at_ms + LIMIT_RESTART_WAIT_MS;
-    /* A finished wait does not begin again when the clock is set back. */
     bool waits = child->state == BROOD__CHILD_STATE__BACKOFF;
-    if (waits && child->rare->not_before_ms > round->at_ms && sound) {
+    if (waits && child->rare->not_before_ms > round->at_ms) {
         set_due(round->reconciler, child->name, child->rare->not_before_ms);
         return;
     }

@@ -20,7 +20,7 @@ void reconciler_observe(struct reconciler *reconciler, const struct event *event
 /* Adds the children of a proposed command again, since it may have been refused as stale. */
 void reconciler_requeue(struct reconciler *reconciler, const Brood__Command *command);
 
-/* Works through the work list and the children due at `at_ms` (wall clock), and appends commands
+/* Works through the work list and the children due at `at_ms` (steady time), and appends commands
  * (commands.h). Stops when the list is empty, the commands are full, or `is_time_up`, which is
  * called after each child and may be NULL. The cost per child grows with the nodes, so only the
  * caller's clock can bound a round. */

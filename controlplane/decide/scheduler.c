@@ -228,7 +228,7 @@ static void evaluate(const struct scheduler *scheduler, struct candidate *candid
             memory_free_for(*node_load_memory(fit->state, &candidate->load), fit->child, needed);
     if (candidate->penalised)
         candidate->penalty = state_node_penalty(fit->state, candidate->load.node->name,
-                                                fit->child->name, state_at_ms(fit->state));
+                                                fit->child->name, state_steady_ms(fit->state));
     candidate->preferred = candidate->refusal.reason == NULL
                                ? scheduler_preferred(candidate->load.node, fit->rules)
                                : 0;

@@ -10,6 +10,7 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/address.h"
+#include "lib/base/clock.h"
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
@@ -60,6 +61,7 @@ void cluster_get(struct request *request)
     const struct server_status *status = http_thread_status(thread);
     message_autofree Brood__Cluster *cluster = message_new(&brood__cluster__descriptor);
     MESSAGE_SET(cluster, answered_by, thread->server->options.server_id);
+    MESSAGE_SET(cluster, answered_at, clock_wall_ms());
     MESSAGE_SET(cluster, term, status->term);
     cluster->version = g_strdup(thread->server->options.version);
     cluster->libraft = g_strdup(LIBRAFT_VERSION);

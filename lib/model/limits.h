@@ -74,8 +74,6 @@
 #define LIMIT_IDEMPOTENCY_KEYS 10000
 #define LIMIT_IDEMPOTENCY_KEY_BYTES 128
 #define LIMIT_IDEMPOTENCY_MS 3600000
-/* How far one command can age idempotency keys, however far the leader's clock jumps. */
-#define LIMIT_STEADY_STEP_MS 60000
 #define LIMIT_NAMES 10000          /* external names: each refresh is a log entry */
 #define LIMIT_NAME_TTL_MIN_MS 1000 /* long enough for an election and a retried refresh */
 #define LIMIT_NAME_TTL_MAX_MS 86400000

@@ -35,7 +35,7 @@ static uint64_t exhausted_wait_ms(uint32_t times, uint64_t max_ms)
 bool child_was_displaced(const struct state *state, const struct child_record *child)
 {
     return child->rare->exhausted > 0 &&
-           child->rare->not_before_ms + EXHAUSTED_FORGET_MS >= state->stamp_ms;
+           child->rare->not_before_ms + EXHAUSTED_FORGET_MS >= state->steady_ms;
 }
 
 /* The effects of a release other than the child's new record. */
@@ -79,8 +79,8 @@ static void release_to_restart(struct state *state, struct child_record *next, u
     uint64_t wait_ms = exhausted_wait_ms(next->rare->exhausted, child_may_start_later(next)
                                                                     ? UNSTARTABLE_WAIT_MAX_MS
                                                                     : LIMIT_RESTART_WAIT_MS);
-    next->rare->not_before_ms = state->stamp_ms + MAX(wait_ms, min_wait_ms);
-    next->rare->restart_at_ms = next->rare->not_before_ms;
+    next->rare->not_before_ms = state->steady_ms + MAX(wait_ms, min_wait_ms);
+    next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
 }
 
 /* The agent ended the assignment: the child completed, failed, spent its budget or was fenced. */
@@ -111,7 +111,7 @@ static void release_by_status(struct state *state, struct child_record *next,
     }
     if (status->state == BROOD__CHILD_STATE__COMPLETED) {
         child_transition(next, ON_SUCCEEDED);
-        next->rare->ended_at_ms = state->at_ms;
+        next->rare->ended_at_ms = state->steady_ms;
         next->rare->exhausted = 0;
         shared_string_set(&next->reason, reason);
         return;
@@ -164,7 +164,7 @@ static void release_to_place(const struct state *state, const struct child_recor
                              struct child_record *next)
 {
     bool waits = old->reported_state == BROOD__CHILD_STATE__BACKOFF && next->rare->streak > 0 &&
-                 old->rare->restart_at_ms > state->stamp_ms;
+                 old->rare->restart_steady_ms > state->steady_ms;
     if (old->assigned_generation != old->generation && child_was_displaced(state, old))
         shared_string_set(&next->previous_node, NULL);
     child_transition(next, waits ? ON_CRASHED : ON_RELEASED);
@@ -177,8 +177,8 @@ static void release_to_place(const struct state *state, const struct child_recor
     }
     next->failure = old->failure;
     next->rare->not_before_ms =
-        MIN(old->rare->restart_at_ms, state->stamp_ms + LIMIT_RESTART_WAIT_MS);
-    next->rare->restart_at_ms = next->rare->not_before_ms;
+        MIN(old->rare->restart_steady_ms, state->steady_ms + LIMIT_RESTART_WAIT_MS);
+    next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
     shared_string_set(&next->reason, old->reported_reason);
 }
 
@@ -265,6 +265,19 @@ static void release_stopped(struct child_record *next, const Brood__ChildStatus 
     next->rare->stopped_by_supervisor = false;
 }
 
+/* The dates in a status come from the node's clock, and are only shown. Durations are counted from
+ * the arrival of the report. */
+static void copy_status(const struct state *state, struct child_record *next,
+                        const Brood__ChildStatus *status)
+{
+    if (status->has_started_at && status->started_at != next->started_at_ms)
+        next->started_steady_ms = state->steady_ms;
+    if (!status->has_restart_at) next->rare->restart_steady_ms = 0;
+    else if (status->restart_at != next->rare->restart_at_ms)
+        next->rare->restart_steady_ms = state->steady_ms + status->restart_in_ms;
+    child_copy_status(next, status);
+}
+
 /* A copy of the record without its assignment. The caller sets its state. */
 static struct child_record *without_node(struct state *state, const struct child_record *child,
                                          enum release_reason why, const Brood__ChildStatus *status,
@@ -274,7 +287,7 @@ static struct child_record *without_node(struct state *state, const struct child
     *ends = 0;
     if (status != NULL) {
         *ends = child_note_ends(next, child, status);
-        child_copy_status(next, status);
+        copy_status(state, next, status);
         run_note_status(next, status);
     }
     handoff_apply_end(state, next, status);
@@ -372,7 +385,7 @@ void child_release(struct state *state, const struct child_record *child, enum r
         supervisor_stop_all(state, next->spec->supervisor, consequence.reason);
     } else if (consequence.restart) {
         sibling_restart_begin(state, next,
-                              consequence.wait_ms > 0 ? state->stamp_ms + consequence.wait_ms : 0);
+                              consequence.wait_ms > 0 ? state->steady_ms + consequence.wait_ms : 0);
     }
     g_free(consequence.reason);
 }
@@ -446,7 +459,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     if (was_killed) record_kill(state, next, status);
     uint32_t ends = child_note_ends(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
-    child_copy_status(next, status);
+    copy_status(state, next, status);
     run_note_status(next, status);
     if (!next->want_down) limit = child_count_restarts(state, next, ends);
     if (limit != RESTARTS_KEPT) {

@@ -28,7 +28,8 @@ static void begin_generation(const struct state *state, struct child_record *nex
     history_unref(next->lineage.history);
     next->generation += 1;
     next->lineage = (struct lineage){.history = history,
-                                     .at_ms = state->at_ms,
+                                     .at_ms = state->stamp_ms,
+                                     .steady_ms = state->steady_ms,
                                      .deployment = deployment,
                                      .ran_well = deployment == 0 && service == NULL};
     if (change != NULL && change->target == next->spec && change->returns_to < next->generation)
@@ -111,7 +112,7 @@ static void set_initial_state(const struct state *state, struct child_record *ne
         shared_string_set(&next->reason, REASON_STOPPED);
     } else if (origin->completed) {
         child_transition(next, ON_IMPORTED);
-        next->rare->ended_at_ms = MAX(state->at_ms, 1);
+        next->rare->ended_at_ms = MAX(state->steady_ms, 1);
         shared_string_set(&next->reason, "it was created as completed, and has not run");
     }
 }

@@ -148,7 +148,7 @@ void schedule_set_idle(const struct state *state, struct child_record *next)
     g_assert(next->node == NULL);
     child_set_idle(next, ON_NOT_DUE);
     shared_string_set(&next->reason, "waiting for its next due time");
-    next->rare->ended_at_ms = MAX(state->at_ms, 1); /* so that it is not placed */
+    next->rare->ended_at_ms = MAX(state->steady_ms, 1); /* so that it is not placed */
 }
 
 void schedule_reset(struct state *state, struct child_record *next)
@@ -236,6 +236,7 @@ static void rewind_to_present(struct state *state, struct child_record *next)
     record->unknown_until_at = MIN(record->unknown_until_at, state->stamp_ms);
     if (record->handled_until_at <= state->stamp_ms) return;
     record->handled_until_at = state->stamp_ms;
+    record->discarded_due_at = MIN(record->discarded_due_at, state->stamp_ms);
     record->last_due_at = 0;
     schedule_reset(state, next);
 }
@@ -247,6 +248,20 @@ const char *schedule_resume(struct state *state, struct child_record *next)
     else if (schedule_is_ahead(next, state->stamp_ms)) rewind_to_present(state, next);
     else return NULL;
     return "resume";
+}
+
+void schedules_follow_clock(struct state *state)
+{
+    g_autoptr(GPtrArray) children = children_collect(walk_scheduled(state));
+    for (guint i = 0; i < children->len; i++) {
+        const struct child_record *child = children->pdata[i];
+        const Brood__ScheduleRecord *record = child->rare->schedule;
+        bool may_repeat = MAX(record->discarded_due_at, record->unknown_until_at) > state->stamp_ms;
+        if (may_repeat || !schedule_is_ahead(child, state->stamp_ms)) continue;
+        struct child_record *next = child_copy(child);
+        rewind_to_present(state, next);
+        child_store(state, next, "schedule");
+    }
 }
 
 /* ----------------------------------------------------------------- recovery */

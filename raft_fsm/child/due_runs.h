@@ -24,6 +24,9 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
 const char *schedule_trigger(struct state *state, struct child_record *next);
 const char *schedule_pause(struct child_record *next);
 const char *schedule_resume(struct state *state, struct child_record *next);
+/* After the clock was set back: continues each schedule from the present, unless a due time could
+ * then run twice. That decision is left to the operator (schedule_resume). */
+void schedules_follow_clock(struct state *state);
 /* Prevents all due times up to now from running, because the lost history may have run them. */
 void schedules_begin_era(struct state *state);
 

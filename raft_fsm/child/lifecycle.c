@@ -157,7 +157,7 @@ void child_give_up(const struct state *state, struct child_record *next, const c
     g_assert(next->node == NULL);
     child_transition(next, ON_GIVEN_UP);
     next->no_node_fits = false;
-    next->rare->ended_at_ms = state->at_ms;
+    next->rare->ended_at_ms = state->steady_ms;
     bool stays = next->spec->restart != BROOD__RESTART_POLICY__TEMPORARY;
     g_autofree char *text =
         stays ? g_strdup_printf("%s; run 'brood restart %s' to try again", reason, next->name)

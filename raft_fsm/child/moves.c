@@ -19,7 +19,7 @@
 int64_t drain_left_ms(const struct state *state, const struct node_record *node)
 {
     if (node->drain_until_ms == 0) return -1;
-    return (int64_t)(node->drain_until_ms - MIN(node->drain_until_ms, state->stamp_ms));
+    return (int64_t)(node->drain_until_ms - MIN(node->drain_until_ms, state->steady_ms));
 }
 
 void child_end_move_wait(struct child_record *next)
@@ -248,7 +248,7 @@ static void drain_child(struct state *state, struct drain *drain, const struct c
 {
     struct clearance clearance = ask_to_move(&drain->budget, child, drain->order);
     bool overrides =
-        clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->stamp_ms);
+        clearance.waits && (drain->force || drain_due_ms(drain->node, child) <= state->steady_ms);
     struct child_record *next = child_copy(child);
     if (overrides &&
         (clearance.unplaced || clearance.dependent != NULL || child_is_left_to_finish(child))) {
@@ -336,9 +336,11 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
 {
     if (command->has_deadline_ms) {
         uint64_t until_ms =
-            MAX(1, state->stamp_ms + (uint64_t)CLAMP(command->deadline_ms, 0, DEADLINE_MAX_MS));
-        if (next->drain_until_ms == 0 || until_ms < next->drain_until_ms)
+            MAX(1, state->steady_ms + (uint64_t)CLAMP(command->deadline_ms, 0, DEADLINE_MAX_MS));
+        if (next->drain_until_ms == 0 || until_ms < next->drain_until_ms) {
             next->drain_until_ms = until_ms;
+            next->drain_deadline_at = state_date_of(state, until_ms);
+        }
     }
     next->draining = true;
     state_store_node(state, next, "state");
@@ -360,7 +362,7 @@ void node_drain(struct state *state, const Brood__NodeChange *command, struct no
 void node_undrain(struct state *state, struct node_record *next)
 {
     next->draining = false;
-    next->drain_until_ms = 0;
+    next->drain_until_ms = next->drain_deadline_at = 0;
     state_store_node(state, next, "state");
     g_autoptr(GPtrArray) children = state_assigned(state, next->name, 0);
     EACH_POINTER (const struct child_record, child, children) {

@@ -41,12 +41,7 @@ static uint64_t ran_ms(const struct child_record *old, const Brood__ChildStatus 
 {
     if (status->last_exit == NULL || (old->has_exit && old->exit_at_ms == status->last_exit->at))
         return 0;
-    uint64_t ended_at_ms = status->last_exit->at;
-    uint64_t started_at_ms = status->has_started_at ? status->started_at : 0;
-    /* started_at may already belong to the next process. */
-    if (started_at_ms > ended_at_ms && old->incarnation > 0) started_at_ms = old->started_at_ms;
-    bool known = started_at_ms != 0 && started_at_ms <= ended_at_ms;
-    return known ? ended_at_ms - started_at_ms : 0;
+    return status->ran_ms;
 }
 
 static uint64_t reset_after_ms(const struct spec *spec)
@@ -149,7 +144,7 @@ char *child_out_of_retries(const struct child_record *child)
 }
 
 /* Adds restarts at `now_ms`, and returns how many there are within max_seconds, up to
- * max_restarts + 1. Times that far in the future are dropped too: the clock was set back. */
+ * max_restarts + 1. */
 static size_t count_in(Brood__RestartWindow **place, const struct supervisor_record *supervisor,
                        uint32_t added, uint64_t now_ms)
 {
@@ -160,7 +155,7 @@ static size_t count_in(Brood__RestartWindow **place, const struct supervisor_rec
     window->at_ms = g_renew(uint64_t, window->at_ms, window->n_at_ms + fresh);
     for (size_t i = 0; i < window->n_at_ms; i++) {
         uint64_t at_ms = window->at_ms[i];
-        if (MAX(at_ms, now_ms) - MIN(at_ms, now_ms) < width_ms) window->at_ms[count++] = at_ms;
+        if (now_ms - at_ms < width_ms) window->at_ms[count++] = at_ms;
     }
     for (size_t i = 0; i < fresh; i++)
         window->at_ms[count++] = now_ms;
@@ -177,7 +172,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
     Brood__RestartWindow **window = all ? &counting->window : &next->rare->window;
     bool too_many =
-        count_in(window, supervisor, added, state->stamp_ms) > supervisor->spec->max_restarts;
+        count_in(window, supervisor, added, state->steady_ms) > supervisor->spec->max_restarts;
     if (too_many) {
         g_autofree char *last = last_end(next);
         g_autofree char *reason =

@@ -34,12 +34,19 @@ static void set_reason(Brood__Run *run, const char *reason)
     string_set(&run->reason, reason);
 }
 
-/* Whether the run's due time will come again, because 'brood resume' has set the schedule back.
+/* Whether the run's due time will come again, because the schedule has been set back.
  * This record is then what keeps it from running twice. */
 static bool ran_early(const struct child_record *child, const Brood__Run *run)
 {
     const Brood__ScheduleRecord *schedule = child->rare->schedule;
     return schedule != NULL && !run_is_omission(run) && run->due_at > schedule->handled_until_at;
+}
+
+static void discard(Brood__ScheduleRecord *schedule, Brood__Run *run)
+{
+    if (schedule != NULL && !run_is_omission(run))
+        schedule->discarded_due_at = MAX(schedule->discarded_due_at, run->due_at);
+    message_free(run);
 }
 
 /* Drops the oldest ended runs beyond keep_runs. The open failure stays, and so does the last run
@@ -56,7 +63,8 @@ static void trim(struct child_record *next)
     }
     EACH_REPEATED (Brood__Run, run, rare, runs) {
         bool is_old = !run_is_open(run) && ended-- > next->spec->keep_runs && !ran_early(next, run);
-        if (is_old && run != executed && run->number != rare->failed_run) message_free(run);
+        if (is_old && run != executed && run->number != rare->failed_run)
+            discard(rare->schedule, run);
         else rare->runs[kept++] = run;
     }
     rare->n_runs = kept;
@@ -66,9 +74,9 @@ void runs_clear(struct child_record *next)
 {
     Brood__ChildRare *rare = next->rare;
     while (rare->n_runs > 0)
-        message_free(rare->runs[--rare->n_runs]);
+        discard(rare->schedule, rare->runs[--rare->n_runs]);
     g_clear_pointer(&rare->runs, g_free);
-    rare->failed_run = rare->succeeded_at_ms = 0;
+    rare->failed_run = rare->succeeded_at_ms = rare->succeeded_steady_ms = 0;
 }
 
 static void end_run(const struct state *state, struct child_record *next, Brood__Run *run,
@@ -76,7 +84,7 @@ static void end_run(const struct state *state, struct child_record *next, Brood_
 {
     /* started_at also comes from the node's clock, and the node's report may have been delayed. */
     bool has_exited = run->state == RUN(RUNNING) && run->exit != NULL;
-    MESSAGE_SET(run, ended_at, has_exited ? run->exit->at : state->at_ms);
+    MESSAGE_SET(run, ended_at, has_exited ? run->exit->at : state->stamp_ms);
     run->state = outcome;
     set_reason(run, reason);
     run->has_failure =
@@ -86,6 +94,7 @@ static void end_run(const struct state *state, struct child_record *next, Brood_
     if (outcome != RUN(SUCCEEDED)) return;
     next->rare->failed_run = 0;
     next->rare->succeeded_at_ms = run->ended_at;
+    next->rare->succeeded_steady_ms = state->steady_ms;
 }
 
 /* For an outcome that no event of the child's own state shows. */
@@ -276,8 +285,8 @@ static void await_retry(const struct state *state, struct child_record *next, co
     shared_string_set(&next->reason, reason);
     child_transition(next, ON_RETRIED);
     next->rare->ended_at_ms = 0;
-    next->rare->restart_at_ms = next->rare->not_before_ms =
-        state->stamp_ms + child_retry_wait_ms(next, run->attempts);
+    next->rare->not_before_ms = state->steady_ms + child_retry_wait_ms(next, run->attempts);
+    next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
 }
 
 static void end_with_child(const struct state *state, struct child_record *next, Brood__Run *run)

@@ -116,9 +116,10 @@ static void step_start(struct state *state, const struct supervisor_record *supe
     next->rare->turn = TURN(STARTS);
     next->rare->not_before_ms = next->rare->restart_at_ms = 0;
     shared_string_set(&next->reason, "");
-    if (record->restart_not_before_ms > state->stamp_ms) {
+    if (record->restart_not_before_ms > state->steady_ms) {
         child_transition(next, ON_DELAYED);
-        next->rare->not_before_ms = next->rare->restart_at_ms = record->restart_not_before_ms;
+        next->rare->not_before_ms = record->restart_not_before_ms;
+        next->rare->restart_at_ms = state_date_of(state, record->restart_not_before_ms);
         shared_string_set(&next->reason, record->restart_reason);
     }
     record->restart_not_before_ms = 0;

@@ -255,7 +255,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (old == NULL) next->create_index = state->revision;
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
-    if (next->state == BROOD__NODE_STATE__NODE_LOST) flapping_note_return(next, state->at_ms);
+    if (next->state == BROOD__NODE_STATE__NODE_LOST) flapping_note_return(next, state->steady_ms);
     bool flapping = node_is_flapping(next);
     if (joins && !flapping) string_set(&next->aside_reason, NULL);
     node_copy_registration(next, command->registration);
@@ -265,6 +265,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (distrusted) reject_claims(state, old, next);
     note_unkillable(state, command, next);
     next->session = state->revision;
+    if (state->caller != NULL) next->certified_at = state->caller->certified_at;
     result->created = old == NULL;
     result->changed = true;
     state_store_node(state, next, old == NULL ? "created" : "registered");
@@ -386,7 +387,7 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
 static void node_lose(struct state *state, const Brood__NodeChange *command,
                       struct node_record *next)
 {
-    bool flaps = !command->widespread && flapping_note_loss(next, state->at_ms);
+    bool flaps = !command->widespread && flapping_note_loss(next, state->steady_ms);
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST,
                    command->reason != NULL ? command->reason : "its lease expired");
     if (flaps) {

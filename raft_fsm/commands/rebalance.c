@@ -15,14 +15,14 @@ void rebalance_on_leave(struct state *state)
 {
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (!node_is_gone(at.node)) return;
-    state->outage_ms = state->at_ms;
+    state->outage_ms = state->steady_ms;
 }
 
 /* The first node to return receives all children; the others get their share when they return. */
 void rebalance_on_join(struct state *state)
 {
     if (state->rebalance == BROOD__REBALANCE_POLICY__ON_JOIN) start(state, "a node has joined");
-    else if (state->outage_ms != 0 && state->at_ms - state->outage_ms < OUTAGE_MS)
+    else if (state->outage_ms != 0 && state->steady_ms - state->outage_ms < OUTAGE_MS)
         start(state, "a node has returned after an outage of all nodes");
 }
 

@@ -68,7 +68,7 @@ static bool merge_inherited(const struct state *state, const Brood__Command *com
     struct spec *accepted = trial_accepted_spec(state, &source, NULL);
     message_autofree Brood__ChildSpec *stored = spec_unpack(accepted);
     spec_unref(accepted);
-    if (!secrets_merge(spec, stored, state->at_ms, fault)) return false;
+    if (!secrets_merge(spec, stored, state->stamp_ms, fault)) return false;
     *merged = message_copy(&command->base);
     message_free((*merged)->put_child->spec);
     (*merged)->put_child->spec = g_steal_pointer(&spec);
@@ -94,8 +94,8 @@ bool command_merge_secrets(const struct state *state, const Brood__Command *comm
         struct spec *stored = stored_spec(state, specs[i]);
         message_autofree Brood__ChildSpec *own = stored != NULL ? spec_unpack(stored) : NULL;
         spec_unref(stored);
-        if (compares ? secrets_merge(specs[i], own, state->at_ms, fault)
-                     : secrets_merge_blindly(specs[i], own, state->at_ms, fault))
+        if (compares ? secrets_merge(specs[i], own, state->stamp_ms, fault)
+                     : secrets_merge_blindly(specs[i], own, state->stamp_ms, fault))
             continue;
         /* Its position in the document is not known any more. */
         if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST)

@@ -240,7 +240,7 @@ static struct spec *with_secrets(const struct state *state, const struct spec *s
     message_autofree Brood__ChildSpec *old = spec_unpack(stored), *next = spec_unpack(stored);
     message_autofree Brood__ChildSpec *given = message_copy(&request->base);
     secrets_swap(next, given);
-    return secrets_merge(next, old, state->at_ms, fault) ? spec_new(next) : NULL;
+    return secrets_merge(next, old, state->stamp_ms, fault) ? spec_new(next) : NULL;
 }
 
 /* Whether the child's history can hold the specs before and after the amendment. */

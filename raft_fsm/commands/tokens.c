@@ -57,7 +57,6 @@ bool check_create_token(const struct state *state, const Brood__CreateToken *com
            too_many(&result->fault);
 }
 
-/* Times come from stamp_ms, because at_ms never goes back after a clock was once ahead. */
 static void set_expiry(const struct state *state, const Brood__TokenRequest *requested,
                        const Brood__Token *maker, Brood__Token *token)
 {
@@ -138,7 +137,9 @@ static void revoke_node(struct state *state, char *id, const char *name)
     token.id = id;
     token.name = (char *)name;
     MESSAGE_SET(&token, kind, BROOD__TOKEN__KIND__NODE);
-    MESSAGE_SET(&token, revoked_at, state->at_ms); /* too late is safer than too early */
+    /* A clock that is behind must not leave the node's certificate valid. */
+    const struct node_record *node = state_node(state, name);
+    MESSAGE_SET(&token, revoked_at, MAX(state->stamp_ms, node != NULL ? node->certified_at : 0));
     MESSAGE_SET(&token, revoked_index, state->revision);
     state_store_token(state, &token, "");
     note(state, &token, "revoked");

@@ -82,7 +82,7 @@ struct deployment *deployment_draft(const struct state *state, Brood__Deployment
     head->id = deployment_id(state->revision);
     head->reason = g_strdup("");
     head->caller = g_strdup(state->caller != NULL ? state->caller->name : NULL);
-    head->created_at = state->at_ms;
+    head->created_at = state->stamp_ms;
     head->create_index = state->revision;
     MESSAGE_SET(head, kind, kind);
     struct deployment *draft = deployment_new(head);

@@ -39,7 +39,7 @@ static void advance(const struct state *state, struct generation *latest,
                     const struct service_settings *settings)
 {
     generation_advance(latest, settings->spec,
-                       (struct lineage){.at_ms = state->at_ms,
+                       (struct lineage){.at_ms = state->stamp_ms,
                                         .deployment = settings->deployment,
                                         .returns_to = (uint32_t)settings->returns_to});
 }

@@ -93,6 +93,7 @@ void deployment_append(GByteArray *bytes, const struct deployment *deployment,
     message.token = deployment->token;
     message.digest = deployment->digest;
     message.progress_index = deployment->progress_index;
+    message.ended_steady_ms = deployment->ended_steady_ms;
     message.blocked_by = deployment->blocked_by;
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     record.kind_case = BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT;
@@ -188,6 +189,7 @@ const char *deployment_restore(struct state *state, const Brood__SnapshotDeploym
     deployment->token = g_strdup(message->token);
     deployment->digest = message->digest;
     deployment->progress_index = message->progress_index;
+    deployment->ended_steady_ms = message->ended_steady_ms;
     deployment->blocked_by = message->blocked_by;
     for (size_t i = 0; i < message->n_changes; i++) {
         if (restore_change(state, deployment, message->changes[i])) continue;

@@ -134,7 +134,6 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     Brood__SnapshotHeader *header = message_new(&brood__snapshot_header__descriptor);
     MESSAGE_SET(header, format, state->format);
     MESSAGE_SET(header, revision, state->revision);
-    MESSAGE_SET(header, at_ms, state->at_ms);
     MESSAGE_SET(header, stamp_ms, state->stamp_ms);
     MESSAGE_SET(header, steady_ms, state->steady_ms);
     if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
@@ -303,6 +302,9 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     MESSAGE_SET(&message, eligible, node->eligible);
     MESSAGE_SET(&message, draining, node->draining);
     if (node->drain_until_ms != 0) MESSAGE_SET(&message, drain_until_ms, node->drain_until_ms);
+    if (node->drain_until_ms != 0)
+        MESSAGE_SET(&message, drain_deadline_at, node->drain_deadline_at);
+    if (node->certified_at != 0) MESSAGE_SET(&message, certified_at, node->certified_at);
     if (node->leaving) MESSAGE_SET(&message, leaving, true);
     MESSAGE_SET(&message, session, node->session);
     MESSAGE_SET(&message, create_index, node->create_index);
@@ -374,6 +376,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->held) MESSAGE_SET(message, held, child->held);
     MESSAGE_SET(message, wanted_index, child->wanted_index);
     MESSAGE_SET(message, restarts, child->restarts);
+    MESSAGE_SET(message, started_steady_ms, child->started_steady_ms);
     message->previous_node = (char *)child->previous_node;
     MESSAGE_SET(message, has_run, child->has_run);
     if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
@@ -393,6 +396,7 @@ static Brood__SnapshotLineage *fill_lineage(const struct lineage *lineage,
 {
     brood__snapshot_lineage__init(message);
     if (lineage->at_ms != 0) MESSAGE_SET(message, at_ms, lineage->at_ms);
+    if (lineage->steady_ms != 0) MESSAGE_SET(message, steady_ms, lineage->steady_ms);
     if (lineage->deployment != 0) MESSAGE_SET(message, deployment, lineage->deployment);
     if (lineage->ran_well) MESSAGE_SET(message, ran_well, true);
     if (lineage->returns_to != 0) MESSAGE_SET(message, returns_to, lineage->returns_to);

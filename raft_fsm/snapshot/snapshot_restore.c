@@ -41,7 +41,6 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     if (header->format > STATE_FORMAT) return too_new;
     state->format = header->format;
     state->revision = header->revision;
-    state->at_ms = header->at_ms;
     state->stamp_ms = header->stamp_ms;
     state->steady_ms = header->steady_ms;
     state->tokens->bootstrapped = header->tokens_bootstrapped;
@@ -111,6 +110,8 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     node->eligible = message->eligible;
     node->draining = message->draining;
     node->drain_until_ms = message->drain_until_ms;
+    node->drain_deadline_at = message->drain_deadline_at;
+    node->certified_at = message->certified_at;
     node->leaving = message->leaving;
     node->claims_ignored = message->claims_ignored;
     string_set(&node->aside_reason, message->aside_reason);
@@ -138,6 +139,7 @@ static void restore_lineage(struct lineage *lineage, const Brood__SnapshotLineag
     if (message == NULL) return;
     *lineage = (struct lineage){.history = history_new(message->history.data, message->history.len),
                                 .at_ms = message->at_ms,
+                                .steady_ms = message->steady_ms,
                                 .deployment = message->deployment,
                                 .returns_to = message->returns_to,
                                 .revision = message->revision & G_MAXINT32,
@@ -192,6 +194,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     restore_lineage(&child->lineage, message->lineage);
     child->wanted_index = message->wanted_index;
     child->restarts = message->restarts;
+    child->started_steady_ms = message->started_steady_ms;
     shared_string_set(&child->previous_node, message->previous_node);
     child_set_handoff_state(child, message->handoff_state, 0);
     if (message->status != NULL) child_copy_status(child, message->status);

@@ -136,6 +136,7 @@ static struct deployment *deployment_copy(const struct deployment *old,
     copy->token = g_strdup(old->token);
     copy->digest = old->digest;
     copy->progress_index = old->progress_index;
+    copy->ended_steady_ms = old->ended_steady_ms;
     copy->blocked_by = old->blocked_by;
     return copy;
 }
@@ -354,8 +355,8 @@ static int compare_numbers(const void *a, const void *b, void *data)
 
 static int compare_ends(const void *a, const void *b, void *data)
 {
-    uint64_t left = ((const struct deployment *)a)->head->ended_at;
-    uint64_t right = ((const struct deployment *)b)->head->ended_at;
+    uint64_t left = ((const struct deployment *)a)->ended_steady_ms;
+    uint64_t right = ((const struct deployment *)b)->ended_steady_ms;
     return left != right ? (left > right) - (left < right) : compare_numbers(a, b, data);
 }
 
@@ -545,7 +546,8 @@ void deployment_enter(struct state *state, struct deployment *deployment,
     head->has_awaits_promotion = head->awaits_promotion = false;
     if (!deployment_is_active(deployment)) {
         g_clear_pointer(&deployment->order, g_strfreev);
-        MESSAGE_SET(head, ended_at, state->at_ms);
+        MESSAGE_SET(head, ended_at, state->stamp_ms);
+        deployment->ended_steady_ms = state->steady_ms;
         head->rolling_back = false;
     }
     add_to_indexes(state, deployment);
@@ -613,7 +615,7 @@ static void expire_removals(struct state *state)
 {
     for (GTreeNode *at; (at = g_tree_node_first(state->deployments->removals)) != NULL;) {
         const struct deployment *removal = g_tree_node_key(at);
-        if (removal->head->ended_at + LIMIT_UNDO_REMOVAL_MS > state->at_ms) return;
+        if (removal->ended_steady_ms + LIMIT_UNDO_REMOVAL_MS > state->steady_ms) return;
         g_autofree char *name = g_strdup(removal->changes[0].name);
         uint64_t number = removal->head->create_index;
         bool exists = state_workload(state, name, &(struct workload){0});
@@ -681,7 +683,7 @@ bool child_has_quit(const struct state *state, const struct child_record *child)
 {
     if (child->state != BROOD__CHILD_STATE__COMPLETED || child->epoch == 0 ||
         child_ran_well(state, child) || child->spec->restart != BROOD__RESTART_POLICY__TRANSIENT ||
-        child->rare->ended_at_ms < child->lineage.at_ms)
+        child->rare->ended_at_ms < child->lineage.steady_ms)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     return spec->n_ports > 0 ||

@@ -92,7 +92,8 @@ struct deployment {
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
     uint64_t digest; /* of its manifest */
     char *token;     /* the id of the token that began or last resumed it; or NULL */
-    uint64_t progress_index; /* the revision from which its deadline counts */
+    uint64_t progress_index;  /* the revision from which its deadline counts */
+    uint64_t ended_steady_ms; /* head->ended_at in steady time */
     /* Not 0: a step waits for a child that may have no step, as head->reason explains. The value is
      * a hash of the facts behind that text. */
     uint64_t blocked_by;

@@ -42,6 +42,5 @@ void flapping_note_return(struct node_record *next, uint64_t at_ms)
 bool flapping_is_over(const struct node_record *node, uint64_t at_ms)
 {
     if (node->state == BROOD__NODE_STATE__NODE_LOST) return false; /* it has not begun */
-    /* An end that is too far ahead comes from a clock that was wrong. */
-    return at_ms >= node->aside_until_ms || node->aside_until_ms - at_ms > 2 * FLAPPING_MAX_MS;
+    return at_ms >= node->aside_until_ms;
 }

@@ -21,7 +21,7 @@ bool flapping_note_loss(struct node_record *next, uint64_t at_ms);
 /* A lost node has registered again: its period begins now, unless its losses are forgotten. */
 void flapping_note_return(struct node_record *next, uint64_t at_ms);
 
-/* Whether a flapping node's period has ended at the wall-clock time `at_ms`. */
+/* Whether a flapping node's period has ended at the steady time `at_ms`. */
 bool flapping_is_over(const struct node_record *node, uint64_t at_ms);
 
 #endif

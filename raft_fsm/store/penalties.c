@@ -25,7 +25,6 @@ static Brood__SnapshotPenalty *item(const GPtrArray *penalties, guint i)
     return g_ptr_array_index(penalties, i);
 }
 
-/* A clock that was set back halves nothing. */
 static uint64_t elapsed_ms(const Brood__SnapshotPenalty *penalty, uint64_t at_ms)
 {
     return at_ms > penalty->at_ms ? at_ms - penalty->at_ms : 0;
@@ -72,7 +71,7 @@ static void penalties_add(GPtrArray *penalties, const char *child, uint64_t at_m
     if (!found) g_ptr_array_insert(penalties, (gint)i, penalty_new(child, 0, at_ms));
     Brood__SnapshotPenalty *penalty = item(penalties, i);
     penalty->points = MIN(points_at(penalty, at_ms) + PENALTY_POINTS, POINTS_MAX);
-    penalty->at_ms = MAX(penalty->at_ms, at_ms);
+    penalty->at_ms = at_ms;
 }
 
 void penalties_note(struct state *state, const struct child_record *child,
@@ -88,7 +87,8 @@ void penalties_note(struct state *state, const struct child_record *child,
                          next->state == BROOD__CHILD_STATE__FAILED) &&
                         status->failure != BROOD__CHILD_STATUS__FAILURE__NONE;
     if (leaves || cannot_start)
-        penalties_add(state_node_slot(state, child->node)->penalties, child->name, state->at_ms);
+        penalties_add(state_node_slot(state, child->node)->penalties, child->name,
+                      state->steady_ms);
 }
 
 void penalties_forget(struct state *state, const char *child)

@@ -162,9 +162,14 @@ uint64_t state_revision(const struct state *state)
     return state->revision;
 }
 
-uint64_t state_at_ms(const struct state *state)
+uint64_t state_steady_ms(const struct state *state)
 {
-    return state->at_ms;
+    return state->steady_ms;
+}
+
+uint64_t state_date_of(const struct state *state, uint64_t steady_ms)
+{
+    return MAX(state->stamp_ms + steady_ms, state->steady_ms) - state->steady_ms;
 }
 
 const struct events *state_events(const struct state *state)

@@ -70,6 +70,7 @@ size_t handoff_state_size(const struct handoff_state *handoff);
 struct lineage {
     struct history *history; /* its earlier generations (history.h), or NULL */
     uint64_t at_ms;          /* when this generation was made */
+    uint64_t steady_ms;      /* the same in steady time; only for a child's newest generation */
     uint64_t deployment;     /* by which; 0: by none */
     uint32_t returns_to;     /* the earlier generation, if a rollback made it; else 0 */
     uint32_t revision : 31;  /* see child_revision and child_pending_revision */
@@ -130,7 +131,8 @@ struct child_record {
         char *label;
         uint32_t number;
     } *ports;
-    uint64_t started_at_ms;
+    uint64_t started_at_ms;     /* by the node's clock, like exit_at_ms */
+    uint64_t started_steady_ms; /* when that start was reported */
     const char *reported_reason;
     Brood__ChildState reported_state;
     Brood__ChildStatus__Failure failure;
@@ -208,11 +210,13 @@ struct node_record {
     bool leaving;        /* its agent has announced a clean leave, and is stopping its children */
     bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
     char *aside_reason;  /* NULL, or why it is given no children for a while */
-    /* See flapping.h. Times are milliseconds since 1970. */
-    uint32_t losses;         /* in quick succession */
-    uint64_t lost_at_ms;     /* the last of them */
-    uint64_t aside_until_ms; /* 0: it is not set aside for them */
-    uint64_t drain_until_ms; /* the deadline of its drain; 0: none */
+    /* See flapping.h. These are steady times. */
+    uint32_t losses;            /* in quick succession */
+    uint64_t lost_at_ms;        /* the last of them */
+    uint64_t aside_until_ms;    /* 0: it is not set aside for them */
+    uint64_t drain_until_ms;    /* the deadline of its drain; 0: none */
+    uint64_t drain_deadline_at; /* the same as a date */
+    uint64_t certified_at;      /* the date of the certificate with which it registered; 0: none */
     uint64_t session;
     uint64_t registered_ms, departed_ms; /* steady time; the second is 0 unless it is gone */
     uint64_t create_index, modify_index;
@@ -245,7 +249,7 @@ struct supervisor_record {
     enum sibling_step step;
     char *restart_reason; /* which child ended and how; "" when idle */
     uint64_t restart_begun_ms;
-    uint64_t restart_not_before_ms; /* no start before this wall-clock time; 0: at once */
+    uint64_t restart_not_before_ms; /* no start before this steady time; 0: at once */
 };
 struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor);
 void supervisor_unref(struct supervisor_record *supervisor);
@@ -265,7 +269,12 @@ struct state *state_new(void);
 void state_free(struct state *state);
 
 uint64_t state_revision(const struct state *state);
-uint64_t state_at_ms(const struct state *state);
+/* The steady time of the last command. Every duration is measured in steady time, which starts at
+ * the date of the first command, and then follows elapsed time instead of any machine's time of day
+ * (docs/decisions/0068-two-clocks.md). Never compare it with a date. */
+uint64_t state_steady_ms(const struct state *state);
+/* The date of a steady time, in milliseconds since 1970, by the clock of the last command. */
+uint64_t state_date_of(const struct state *state, uint64_t steady_ms);
 const struct events *state_events(const struct state *state);
 
 /* Look-ups return borrowed pointers, valid until the state changes; NULL when there is none. */

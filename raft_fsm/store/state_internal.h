@@ -112,9 +112,9 @@ struct idempotency {
 };
 
 struct state {
-    uint64_t revision, at_ms;
-    uint64_t stamp_ms;  /* of the last command, as it came */
-    uint64_t steady_ms; /* grows with the stamps, by no more than LIMIT_STEADY_STEP_MS at once */
+    uint64_t revision;
+    uint64_t stamp_ms;  /* the date of the last command; it can jump in both directions */
+    uint64_t steady_ms; /* see state_steady_ms */
     uint64_t children_index, cluster_index, specs_index;
     struct name_set *children;  /* a child_map; shared with snapshots */
     GHashTable *names;          /* set of child_slot.name; its iteration order is never used */
@@ -149,7 +149,7 @@ struct state {
     Brood__LeaseTerms *terms;
     Brood__RebalancePolicy rebalance;
     uint64_t rebalance_index; /* see state_rebalance_index */
-    uint64_t outage_ms;       /* when no node was left, by at_ms; 0: never */
+    uint64_t outage_ms;       /* when no node was left, in steady time; 0: never */
     GPtrArray *servers;       /* Brood__ServerRecord *, by id */
     GArray *removed_servers;  /* uint64_t, sorted */
     struct proposer proposers[PROPOSERS_MAX];

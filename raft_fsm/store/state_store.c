@@ -12,7 +12,7 @@
 void state_emit(struct state *state, struct event *draft)
 {
     draft->index = state->revision;
-    draft->at_ms = state->at_ms;
+    draft->at_ms = state->stamp_ms;
     if (state->caller != NULL) {
         draft->by = state->caller->name;
         draft->from = state->caller->from;

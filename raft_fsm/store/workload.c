@@ -111,7 +111,7 @@ bool workload_check_keeps_data(const struct state *state, const char *name, bool
 static bool has_run_long(const struct state *state, const struct child_record *child)
 {
     return child_is_up(child) && !child->spec->scheduled &&
-           MAX(child->started_at_ms, child->lineage.at_ms) + LONG_RUN_MS < state->at_ms;
+           MAX(child->started_steady_ms, child->lineage.steady_ms) + LONG_RUN_MS < state->steady_ms;
 }
 
 /* Whether the spec of a scheduled job has run well, judging by its runs; `presumed` if they are
@@ -119,7 +119,8 @@ static bool has_run_long(const struct state *state, const struct child_record *c
 static bool judge_by_runs(const struct child_record *job, bool presumed)
 {
     /* Unless the kept runs say otherwise, a success after the change was one of this spec. */
-    bool has_succeeded = job->rare->succeeded_at_ms > job->lineage.at_ms, has_failed = false;
+    bool has_succeeded = job->rare->succeeded_steady_ms > job->lineage.steady_ms,
+         has_failed = false;
     EACH_REPEATED (const Brood__Run, run, job->rare, runs) {
         bool is_own = run->revision == job->generation;
         if (run->state == RUN(SUCCEEDED) && is_own) return true;

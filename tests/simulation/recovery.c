@@ -30,8 +30,10 @@ struct recovery *recovery_copy(unsigned number, moment lasts, moment outage)
     raft_disk_copy(&recovery->disk, &server->disk);
     recovery->copied_at = world_now();
     recovery->duration = outage + RECOVERY_DURATION;
-    recovery->era = era_command_new(
-        state, state_at_ms(state) + (lasts + recovery->duration) / MILLISECOND, NULL);
+    recovery->era = era_command_new(state,
+                                    state_date_of(state, state_steady_ms(state)) +
+                                        (lasts + recovery->duration) / MILLISECOND,
+                                    NULL);
     return recovery;
 }
 

@@ -137,7 +137,7 @@ static void assist_node(const struct node_record *node, void *state)
     undrain_node(node); /* a drain may have been under way when the faults ended */
     /* Its penalties would take many minutes to decay. */
     if (node->aside_reason != NULL &&
-        state_node_penalty(state, node->name, NULL, state_at_ms(state)) >= GOOD_NODE_POINTS) {
+        state_node_penalty(state, node->name, NULL, state_steady_ms(state)) >= GOOD_NODE_POINTS) {
         Brood__Command *command = workload_node(node->name, BROOD__NODE_CHANGE__KIND__PATCH);
         command->node_change->patch = message_new(&brood__node_patch__descriptor);
         MESSAGE_SET(command->node_change->patch, eligible, true);

@@ -143,9 +143,10 @@ static void check_counts(const struct state *state, size_t i, bool is_resume)
     const Brood__ScheduleRecord *record = child->rare->schedule;
     uint64_t counted = record->started + record->skipped + record->missed;
     uint64_t periods = record->handled_until_at / jobs[i].period_ms;
-    bool is_set_back = is_resume && record->handled_until_at < scheduled.counts[i].handled_until_at;
+    bool is_set_back = record->handled_until_at < scheduled.counts[i].handled_until_at;
     scheduled.counts[i].handled_until_at = record->handled_until_at;
-    if (is_set_back) g_hash_table_foreach_remove(scheduled.executions, is_forgotten, (void *)child);
+    if (is_set_back && is_resume)
+        g_hash_table_foreach_remove(scheduled.executions, is_forgotten, (void *)child);
     if (is_set_back || scheduled.counts[i].create_index != child->create_index) {
         scheduled.counts[i].create_index = child->create_index;
         scheduled.counts[i].periods_before = periods - counted;

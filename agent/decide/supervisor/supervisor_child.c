@@ -469,8 +469,8 @@ static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 {
     show_state(child->status, BROOD__CHILD_STATE__BACKOFF);
     show_failure(child, child->failure);
-    MESSAGE_SET(child->status, restart_at,
-                wall_ms + (child->retry_ms > now_ms ? child->retry_ms - now_ms : 0));
+    MESSAGE_SET(child->status, restart_in_ms, child->retry_ms - MIN(child->retry_ms, now_ms));
+    MESSAGE_SET(child->status, restart_at, wall_ms + child->status->restart_in_ms);
     set_reason(child, child->why != NULL ? child->why : "waiting to restart");
 }
 

@@ -1,6 +1,7 @@
 /* supervisor_decisions.c — decides which event of the life table applies: may a child start now,
  * and does its end lead to a restart, a back-off or a final state? */
 #include "agent/decide/supervisor/supervisor_internal.h"
+#include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 
 #define INCARNATION_MAX 65535u /* a fencing token holds the incarnation in 16 bits */
@@ -35,14 +36,18 @@ static enum life_event restart_or_wait(const struct supervisor *supervisor,
     return may_start(supervisor, child) ? LIFE_END_RESTART : LIFE_END_WAIT;
 }
 
+static uint64_t run_time_ms(const struct supervisor *supervisor, const struct child *child)
+{
+    uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : supervisor->now_ms;
+    return child->executed && ended_ms > child->started_ms ? ended_ms - child->started_ms : 0;
+}
+
 /* Decides between restarting and giving up. `exit` has already been recorded. */
 static enum life_event decide_by_policy(struct supervisor *supervisor, struct child *child,
                                         const struct child_exit *exit)
 {
     const Brood__ChildSpec *spec = child->assignment->spec;
-    uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : supervisor->now_ms;
-    uint64_t ran_ms =
-        child->executed && ended_ms > child->started_ms ? ended_ms - child->started_ms : 0;
+    uint64_t ran_ms = run_time_ms(supervisor, child);
     if (restart_end_is_good(spec, exit, ran_ms)) child_note_good_end(child);
     /* The control plane restarts it, after stopping its siblings. */
     if (child->assignment->ordered && restart_is_wanted(spec, exit)) return LIFE_END_EXHAUSTED;
@@ -120,6 +125,7 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
     if (child->cleaning && !exit->known) return supervisor_decide_missing(supervisor, child);
     struct child_exit of_program = child_exit_of_program(child, exit);
     child_note_exit(child, &of_program, supervisor->wall_ms);
+    MESSAGE_SET(child->status, ran_ms, run_time_ms(supervisor, child));
     if (!child_wants_up(child)) return LIFE_END_STOPPED;
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)

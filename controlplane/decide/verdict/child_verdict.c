@@ -100,7 +100,7 @@ static void judge_running(struct judgement *judgement, const struct child_record
         find(judgement, child, OUTCOME(PENDING));
     } else if (!child->spec->has_readiness && !child->is_worker && !goal_is_of_deployment(goal)) {
         judgement->processes += child_fencing_token(child);
-        judgement->started_at_ms = MAX(judgement->started_at_ms, child->started_at_ms);
+        judgement->started_steady_ms = MAX(judgement->started_steady_ms, child->started_steady_ms);
     }
 }
 

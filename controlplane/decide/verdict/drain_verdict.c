@@ -91,7 +91,7 @@ static void judge_remaining(struct judgement *judgement, const struct node_recor
     if (moves || !waits)
         judgement_find(judgement, OUTCOME(PENDING), 0, "children still on %s: %u", node->name,
                        children->len);
-    judgement->verdict->bounded = node->drain_until_ms > judgement->wall_ms;
+    judgement->verdict->bounded = node->drain_until_ms > judgement->steady_ms;
 }
 
 /* ------------------------------------------------------------------ the node is empty */

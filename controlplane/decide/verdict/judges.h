@@ -11,10 +11,10 @@ struct judgement {
     const struct state *state;
     const struct expectation *expected;
     Brood__Verdict *verdict;
-    uint64_t wall_ms;       /* now, since 1970 */
-    uint64_t hold_ms;       /* how long the outcome must last before it is final */
-    uint64_t processes;     /* the sum of the fencing tokens of those that must prove stable */
-    uint64_t started_at_ms; /* of the youngest of them */
+    uint64_t steady_ms;         /* now */
+    uint64_t hold_ms;           /* how long the outcome must last before it is final */
+    uint64_t processes;         /* the sum of the fencing tokens of those that must prove stable */
+    uint64_t started_steady_ms; /* of the youngest of them */
 };
 
 /* Records a finding, unless an equally bad or worse one is known. From best to worst, these are:

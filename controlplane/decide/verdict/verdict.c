@@ -61,16 +61,16 @@ static void judge(struct judgement *judgement)
     }
 }
 
-/* Turns an outcome that has not lasted long enough into `pending`. A node's clock is trusted only
- * for the time before the wait, which cannot be measured in any other way. */
+/* Turns an outcome that has not lasted long enough into `pending`. The time for which the processes
+ * ran before the wait counts too. */
 static void confirm(struct judgement *judgement, struct observation *seen, uint64_t now_ms)
 {
     Brood__Verdict *verdict = judgement->verdict;
     bool is_reached = outcome_is_reached(verdict->outcome);
     uint64_t processes = is_reached ? judgement->processes : 0;
     uint64_t hold_ms = processes != 0 ? judgement->expected->stable_ms : judgement->hold_ms;
-    if (processes != 0 && !seen->has_begun && judgement->wall_ms > judgement->started_at_ms)
-        hold_ms -= MIN(hold_ms, judgement->wall_ms - judgement->started_at_ms);
+    if (processes != 0 && !seen->has_begun && judgement->steady_ms > judgement->started_steady_ms)
+        hold_ms -= MIN(hold_ms, judgement->steady_ms - judgement->started_steady_ms);
     if (!seen->has_begun || seen->outcome != verdict->outcome || seen->processes != processes)
         *seen = (struct observation){true, verdict->outcome, processes, now_ms + hold_ms};
     if (verdict->outcome == OUTCOME(PENDING)) {
@@ -87,14 +87,14 @@ static void confirm(struct judgement *judgement, struct observation *seen, uint6
 }
 
 Brood__Verdict *verdict_judge(const struct state *state, const struct expectation *expected,
-                              struct observation *seen, uint64_t now_ms, uint64_t wall_ms)
+                              struct observation *seen, uint64_t now_ms, uint64_t steady_ms)
 {
     Brood__Verdict *verdict = message_new(&brood__verdict__descriptor);
     verdict->outcome = OUTCOME(SUCCEEDED);
     verdict->on_timeout = OUTCOME(TIMED_OUT);
     verdict->detail = g_strdup("");
     struct judgement judgement = {
-        .state = state, .expected = expected, .verdict = verdict, .wall_ms = wall_ms};
+        .state = state, .expected = expected, .verdict = verdict, .steady_ms = steady_ms};
     judge(&judgement);
     confirm(&judgement, seen, now_ms);
     return verdict;

@@ -33,10 +33,10 @@ struct observation {
     uint64_t due_ms;    /* when the outcome becomes final if nothing changes; UINT64_MAX: never */
 };
 
-/* Returns the verdict, for message_free, and updates `seen`. `now_ms` is monotonic, and `wall_ms`
- * counts from 1970. Cost: O(children concerned); for a drained node, O(all children). */
+/* Returns the verdict, for message_free, and updates `seen`. `now_ms` is monotonic, and `steady_ms`
+ * is the steady time. Cost: O(children concerned); for a drained node, O(all children). */
 Brood__Verdict *verdict_judge(const struct state *state, const struct expectation *expected,
-                              struct observation *seen, uint64_t now_ms, uint64_t wall_ms);
+                              struct observation *seen, uint64_t now_ms, uint64_t steady_ms);
 
 /* The outcome of a deployment for whoever began it. Cost: O(its entries). */
 Brood__Verdict__Outcome deployment_outcome(const struct state *state,

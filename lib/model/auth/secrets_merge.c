@@ -19,8 +19,9 @@ static bool merge_entry(Brood__SecretEntry *entry, const Brood__Secret *stored, 
         message_free(entry->value);
         entry->value = message_copy(&stored->base);
     } else {
-        /* Always later than before: the date is all that a diff can show. */
-        MESSAGE_SET(entry->value, set_at, MAX(at_ms, stored != NULL ? stored->set_at + 1 : 0));
+        /* The date is all that a diff can show, so it must change even within a millisecond. */
+        bool is_tied = stored != NULL && stored->set_at >= at_ms && stored->set_at < at_ms + 1000;
+        MESSAGE_SET(entry->value, set_at, is_tied ? stored->set_at + 1 : at_ms);
     }
     return entry->value->has_value;
 }

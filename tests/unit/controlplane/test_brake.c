@@ -203,7 +203,8 @@ START_TEST(a_node_with_penalties_gets_children_again_when_its_agent_recovers)
 {
     struct leases *leases = add_nodes(2);
     apply_code(state, report_spent(state, "c2"));
-    ck_assert_uint_ge(state_node_penalty(state, "n2", NULL, state_at_ms(state)), GOOD_NODE_POINTS);
+    ck_assert_uint_ge(state_node_penalty(state, "n2", NULL, state_steady_ms(state)),
+                      GOOD_NODE_POINTS);
     renew_n2(leases, (struct lease_renewal){.stall.stalled_ms = AGENT_HANGS_MS}, 1000);
     ck_assert_ptr_nonnull(state_node_refuses(state_node(state, "n2"), NULL, NULL));
     renew_n2(leases, (struct lease_renewal){0}, 1100);

@@ -421,7 +421,7 @@ START_TEST(a_recovery_learns_of_a_rebind_that_the_copy_has_missed)
 {
     start_on_n1(STATE_DIRECTORY);
     uint64_t later_epoch = state_revision(state) + 10;
-    must(era_command_new(state, state_at_ms(state) + 60000, NULL));
+    must(era_command_new(state, state_steady_ms(state) + 60000, NULL));
     register_with_db("n2", later_epoch);
     must(register_node("n1", "n1", "boot"));
     must(settle_era_command(state));
@@ -437,7 +437,7 @@ START_TEST(a_recovery_learns_where_a_child_ran_that_the_copy_lacks)
     enum { CREATED_EARLY, CREATED_LATE, WITHOUT_DATA };
     add_node("n1", "a"), add_node("n2", "b");
     uint64_t later_epoch = state_revision(state) + 10;
-    must(era_command_new(state, state_at_ms(state) + 60000, NULL));
+    must(era_command_new(state, state_steady_ms(state) + 60000, NULL));
     if (_i == CREATED_EARLY) put(STATE_DIRECTORY);
     register_with_db("n2", later_epoch);
     register_with_db("n1", later_epoch - 1);

@@ -14,7 +14,7 @@
 static const char *where(const char *name)
 {
     for (int i = 0; i < 3; i++)
-        round_at(state_at_ms(state));
+        round_at(state_steady_ms(state));
     const struct child_record *child = state_child(state, name);
     return child->node != NULL ? child->node : child->reason;
 }

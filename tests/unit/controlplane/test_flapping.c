@@ -103,15 +103,6 @@ START_TEST(a_reboot_neither_counts_nor_ends_the_period)
 }
 END_TEST
 
-START_TEST(a_clock_that_was_far_ahead_does_not_prolong_the_period)
-{
-    now_ms += 100 * FLAPPING_MAX_MS;
-    flap(3);
-    now_ms -= 100 * FLAPPING_MAX_MS;
-    ck_assert(!is_aside_after(0));
-}
-END_TEST
-
 START_TEST(an_operator_ends_the_period_and_resets_the_count)
 {
     flap(3);
@@ -178,7 +169,6 @@ TCase *flapping_tests(void)
     tcase_add_test(tests, the_period_is_counted_from_the_return_and_survives_a_snapshot);
     tcase_add_test(tests, old_losses_are_forgotten);
     tcase_add_test(tests, a_reboot_neither_counts_nor_ends_the_period);
-    tcase_add_test(tests, a_clock_that_was_far_ahead_does_not_prolong_the_period);
     tcase_add_test(tests, an_operator_ends_the_period_and_resets_the_count);
     tcase_add_test(tests, a_flapping_node_gets_only_children_that_fit_nowhere_else);
     tcase_add_test(tests, a_rebalance_onto_a_flapping_node_waits_for_its_period);

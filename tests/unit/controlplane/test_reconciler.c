@@ -1,5 +1,6 @@
 /* The work list, waits and lost nodes. */
 #include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -62,8 +63,7 @@ START_TEST(a_child_over_its_restart_limit_moves_after_a_delay)
 }
 END_TEST
 
-/* Written by a leader whose clock was ahead, or before ours was set back. */
-START_TEST(an_implausibly_distant_backoff_deadline_is_ignored)
+START_TEST(a_clock_that_is_ahead_does_not_change_a_backoff)
 {
     add_node("n1", "a"), add_node("n2", "a");
     run_child(state, "web", "n1");
@@ -71,28 +71,26 @@ START_TEST(an_implausibly_distant_backoff_deadline_is_ignored)
     command->report->report->children[0]->has_limit_reached = true;
     command->report->report->children[0]->limit_reached = true;
     command->at_ms = 86400000;
+    MESSAGE_SET(command, steady_ms, 10000);
     apply_code(state, command);
-    ck_assert_uint_eq(round_at(10000), 1);
+    ck_assert_uint_eq(round_at(10000), 0);
+    ck_assert_uint_eq(round_at(10000 + LIMIT_RESTART_WAIT_MS), 1);
     ck_assert_str_eq(state_child(state, "web")->node, "n2");
 }
 END_TEST
 
-START_TEST(an_elapsed_backoff_is_not_repeated_when_the_clock_goes_back)
+START_TEST(a_move_keeps_the_rest_of_a_backoff_whatever_the_nodes_clock_shows)
 {
     add_node("n1", "a"), add_node("n2", "a");
     run_child(state, "web", "n1");
-    Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__BACKOFF, true);
-    command->report->report->children[0]->has_limit_reached = true;
-    command->report->report->children[0]->limit_reached = true;
-    command->at_ms = 100000;
+    Brood__Command *command = report(state, "web", BROOD__CHILD_STATE__BACKOFF, false);
+    MESSAGE_SET(command->report->report->children[0], restart_at, 1);
+    MESSAGE_SET(command->report->report->children[0], restart_in_ms, 7000);
     apply_code(state, command);
-    ck_assert_uint_eq(round_at(100000), 0);
-    ck_assert_uint_eq(round_at(reconciler_deadline_ms(reconciler)), 1);
-    ck_assert_str_eq(state_child(state, "web")->node, "n2");
-    /* Its node is lost, and the next leader's clock is behind. */
-    apply_code(state, node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
-    ck_assert_uint_eq(round_at(99000), 1);
-    ck_assert_str_eq(state_child(state, "web")->node, "n1");
+    apply_code(state, child_request("web", BROOD__CHILD_REQUEST__KIND__MOVE, NULL));
+    apply_code(state, report(state, "web", BROOD__CHILD_STATE__STOPPED, true));
+    ck_assert_uint_eq(state_child(state, "web")->rare->not_before_ms,
+                      state_steady_ms(state) + 7000);
 }
 END_TEST
 
@@ -147,7 +145,7 @@ static void ck_same_work(const struct reconciler *kept)
     struct reconciler *rebuilt = reconciler_new();
     g_autoptr(GPtrArray) none = g_ptr_array_new();
     reconciler_rebuild(rebuilt, state);
-    reconciler_step(rebuilt, state, state_at_ms(state), NULL, NULL, none);
+    reconciler_step(rebuilt, state, state_steady_ms(state), NULL, NULL, none);
     reconciler_flush_reasons(rebuilt, none);
     g_autoptr(GPtrArray) a = reconciler_work(kept);
     g_autoptr(GPtrArray) b = reconciler_work(rebuilt);
@@ -196,8 +194,8 @@ TCase *reconciler_tests(void)
     tcase_add_test(tests, an_unplaceable_child_is_placed_when_a_node_joins);
     tcase_add_test(tests, pending_reasons_are_proposed_one_batch_per_round);
     tcase_add_test(tests, a_child_over_its_restart_limit_moves_after_a_delay);
-    tcase_add_test(tests, an_implausibly_distant_backoff_deadline_is_ignored);
-    tcase_add_test(tests, an_elapsed_backoff_is_not_repeated_when_the_clock_goes_back);
+    tcase_add_test(tests, a_clock_that_is_ahead_does_not_change_a_backoff);
+    tcase_add_test(tests, a_move_keeps_the_rest_of_a_backoff_whatever_the_nodes_clock_shows);
     tcase_add_test(tests, an_ended_child_is_forgotten_after_its_time);
     tcase_add_test(tests, a_node_without_renewals_is_silent_then_lost_then_its_children_move);
     tcase_add_loop_test(tests, the_incremental_work_list_equals_a_rebuilt_one, 0, 20);

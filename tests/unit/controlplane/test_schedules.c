@@ -162,16 +162,13 @@ START_TEST(a_clock_that_is_set_back_repeats_no_due_time)
 }
 END_TEST
 
-START_TEST(resume_returns_a_schedule_from_the_future_and_repeats_no_run)
+START_TEST(a_schedule_follows_a_corrected_clock_and_repeats_no_run)
 {
     apply_job("/bin/a", EVERY_MINUTE);
     lead_at(MIDNIGHT + HOUR); /* by a wrong clock */
     end_run(BROOD__CHILD_STATE__COMPLETED);
-    ck_assert_uint_eq(lead_at(MIDNIGHT + MINUTE), 0);
-    ck_assert_int_eq(request(REQUEST(PAUSE)), FAULT_NONE);
-    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE); /* this only ends the pause */
-    ck_assert(schedule_is_ahead(job(), now_ms));
-    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE);
+    now_ms = MIDNIGHT + MINUTE;
+    submit(put_settings("{}"));
     ck_assert(!schedule_is_ahead(job(), now_ms));
     for (uint64_t minutes = 2; minutes < 60; minutes++) { /* more runs than keep_runs */
         lead_at(MIDNIGHT + minutes * MINUTE);
@@ -184,6 +181,23 @@ START_TEST(resume_returns_a_schedule_from_the_future_and_repeats_no_run)
     lead_at(MIDNIGHT + HOUR + MINUTE);
     ck_runs_for(now_ms);
     ck_assert_ptr_null(child_run(job(), 2)); /* the early run is no longer kept */
+}
+END_TEST
+
+START_TEST(only_resume_sets_a_schedule_back_past_a_discarded_run)
+{
+    apply_job("/bin/a", EVERY_MINUTE);
+    for (uint64_t minutes = 0; minutes < 12; minutes++) { /* more runs than keep_runs */
+        lead_at(MIDNIGHT + HOUR + minutes * MINUTE);
+        end_run(BROOD__CHILD_STATE__COMPLETED);
+    }
+    now_ms = MIDNIGHT + MINUTE;
+    ck_assert_int_eq(request(REQUEST(PAUSE)), FAULT_NONE);
+    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE); /* this only ends the pause */
+    ck_assert(schedule_is_ahead(job(), now_ms));
+    ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE);
+    lead_at(MIDNIGHT + 2 * MINUTE);
+    ck_runs_for(now_ms);
 }
 END_TEST
 
@@ -467,7 +481,8 @@ TCase *schedule_tests(void)
     tcase_add_test(tests, the_proposal_of_a_former_leader_starts_nothing);
     tcase_add_test(tests, a_proposal_for_a_former_schedule_starts_nothing);
     tcase_add_test(tests, a_clock_that_is_set_back_repeats_no_due_time);
-    tcase_add_test(tests, resume_returns_a_schedule_from_the_future_and_repeats_no_run);
+    tcase_add_test(tests, a_schedule_follows_a_corrected_clock_and_repeats_no_run);
+    tcase_add_test(tests, only_resume_sets_a_schedule_back_past_a_discarded_run);
     tcase_add_test(tests, resume_ignores_a_small_difference_between_clocks);
     tcase_add_loop_test(tests, due_times_without_a_leader_follow_the_policy, 0,
                         G_N_ELEMENTS(outages));

@@ -81,7 +81,7 @@ END_TEST
 
 static void recover(void)
 {
-    ck_assert_int_eq(apply_code(state, era_command_new(state, state_at_ms(state), NULL)),
+    ck_assert_int_eq(apply_code(state, era_command_new(state, state_steady_ms(state), NULL)),
                      FAULT_NONE);
 }
 

@@ -14,8 +14,9 @@ void era_tear_down(void)
 
 void begin_era(void)
 {
-    ck_assert_int_eq(apply_code(state, era_command_new(state, state_at_ms(state) + HOUR_MS, NULL)),
-                     FAULT_NONE);
+    ck_assert_int_eq(
+        apply_code(state, era_command_new(state, state_steady_ms(state) + HOUR_MS, NULL)),
+        FAULT_NONE);
 }
 
 void confirm_nodes(void)

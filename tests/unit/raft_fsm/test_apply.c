@@ -1,4 +1,5 @@
 /* What holds for every command: idempotency keys, and duplicate log entries. */
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "tests/unit/raft_fsm/build.h"
 #include <string.h>
@@ -30,8 +31,9 @@ START_TEST(a_clock_jump_expires_no_idempotency_key)
     struct apply_result first = apply(state, put_with_key("web", "k1", 5 * hour_ms));
     ck_assert(first.created);
     apply_code(state, put_with_key("a", "k2", 5 * hour_ms + 1000));
-    apply_code(state, put_with_key("b", "k3", 500 * hour_ms));      /* a wrong clock … */
-    apply_code(state, put_with_key("c", "k4", 5 * hour_ms + 2000)); /* … that is put right */
+    Brood__Command *ahead = put_with_key("b", "k3", 500 * hour_ms);
+    MESSAGE_SET(ahead, steady_ms, 5 * hour_ms + 1500);
+    apply_code(state, ahead);
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
@@ -41,9 +43,6 @@ START_TEST(a_clock_jump_expires_no_idempotency_key)
     ck_assert_ptr_null(state_child(state, "web")); /* it was not made again */
     apply_result_clear(&first);
     apply_result_clear(&again);
-    /* An hour that passes in steps is an hour. */
-    for (uint64_t minute = 1; minute <= 61; minute++)
-        apply_code(state, put_with_key("a", "k5", 5 * hour_ms + minute * 60000));
     apply_code(state, put_with_key("z", "k6", 5 * hour_ms + 62 * 60000));
     again = apply(state, put_with_key("web", "k1", 5 * hour_ms + 62 * 60000));
     ck_assert_ptr_nonnull(state_child(state, "web"));

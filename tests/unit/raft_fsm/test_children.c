@@ -249,7 +249,7 @@ START_TEST(the_delay_grows_each_time_the_restart_limit_is_reached)
         ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
         ck_state("web", BACKOFF);
         ck_assert_str_eq(state_child(state, "web")->rare->avoid_node, "n1");
-        waits[i] = state_child(state, "web")->rare->not_before_ms - state_at_ms(state);
+        waits[i] = state_child(state, "web")->rare->not_before_ms - state_steady_ms(state);
         ck_assert_int_eq(apply_code(state, assign(state, "web", "n1")), FAULT_NONE);
     }
     ck_assert_uint_gt(waits[1], waits[0]);

@@ -108,7 +108,7 @@ static void spend(const char *name, const char *node, uint64_t at_ms)
 START_TEST(a_failure_gives_its_node_a_penalty_that_decays)
 {
     spend("web", "n1", 10000);
-    uint64_t then = state_at_ms(state);
+    uint64_t then = state_steady_ms(state);
     ck_assert_uint_eq(state_node_penalty(state, "n1", "web", then), PENALTY_POINTS);
     ck_assert_uint_eq(state_node_penalty(state, "n1", "other", then), 0);
     spend("other", "n1", 10000);
@@ -130,10 +130,11 @@ START_TEST(a_failed_start_gives_its_node_a_penalty)
     status->has_failure = true;
     status->failure = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     apply_code(state, command);
-    ck_assert_uint_eq(state_node_penalty(state, "n1", "web", state_at_ms(state)), PENALTY_POINTS);
+    ck_assert_uint_eq(state_node_penalty(state, "n1", "web", state_steady_ms(state)),
+                      PENALTY_POINTS);
     run_child(state, "ends", "n2");
     apply_code(state, report(state, "ends", BROOD__CHILD_STATE__COMPLETED, true));
-    ck_assert_uint_eq(state_node_penalty(state, "n2", NULL, state_at_ms(state)), 0);
+    ck_assert_uint_eq(state_node_penalty(state, "n2", NULL, state_steady_ms(state)), 0);
 }
 END_TEST
 
@@ -159,7 +160,7 @@ START_TEST(a_node_that_is_set_aside_takes_nothing_until_it_is_taken_back_or_look
     command->node_change->patch->eligible = true;
     apply_code(state, command);
     ck_assert_ptr_null(state_node_refuses(state_node(state, "n1"), NULL, NULL));
-    ck_assert_uint_eq(state_node_penalty(state, "n1", NULL, state_at_ms(state)), 0);
+    ck_assert_uint_eq(state_node_penalty(state, "n1", NULL, state_steady_ms(state)), 0);
 }
 END_TEST
 

@@ -138,7 +138,7 @@ START_TEST(a_retry_waits_for_the_minimum_delay)
     DO(command);
     begin_attempt();
     END(FAILED);
-    ck_assert_uint_eq(job()->rare->not_before_ms - state_at_ms(state), 120000);
+    ck_assert_uint_eq(job()->rare->not_before_ms - state_steady_ms(state), 120000);
 }
 END_TEST
 

@@ -304,7 +304,7 @@ END_TEST
 
 static uint32_t penalty(void)
 {
-    return state_node_penalty(state, "n1", "web", state_at_ms(state));
+    return state_node_penalty(state, "n1", "web", state_steady_ms(state));
 }
 
 START_TEST(a_new_command_resets_failure_history_but_a_description_does_not)

@@ -221,7 +221,7 @@ START_TEST(an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list)
 {
     g_autofree char *brief =
         made(create_token("{'name':'a','ttl_ms':60000,'rules':[{'right':'admin','scope':'all'}]}"));
-    DO(era_command_new(state, state_at_ms(state), NULL));
+    DO(era_command_new(state, state_steady_ms(state), NULL));
     g_free(made(create_token("{'name':'later','rules':[{'right':'read','scope':'all'}]}")));
     FORBIDDEN(by_token(brief, put_settings("{'confirm_tokens':true}")));
     DO(by_token(brief, put_settings("{'rebalance':'on_join'}")));
@@ -257,7 +257,7 @@ START_TEST(a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin)
     g_autofree char *admin =
         made(create_token("{'name':'a','rules':[{'right':'admin','scope':'all'}]}"));
     ck_assert_int_eq(apply_code(state, revoke_token("node-n1")), FAULT_NONE);
-    uint64_t revoked_ms = state_at_ms(state);
+    uint64_t revoked_ms = state_steady_ms(state);
     g_free(made(create_token("{'name':'n1','kind':'node'}")));
     ck_assert_int_eq(apply_code(state, by_token(admin, revoke_token(admin))), FAULT_NONE);
     g_autoptr(GByteArray) bytes = bytes_of(state);
@@ -273,6 +273,19 @@ START_TEST(a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin)
 }
 END_TEST
 
+START_TEST(a_revocation_follows_the_clock_but_covers_the_nodes_certificate)
+{
+    Brood__Command *command = register_node("n1", "a", "b");
+    command->at_ms = 86400000;
+    command->caller = message_of(&brood__caller__descriptor, "{'name':'n1'}");
+    MESSAGE_SET(command->caller, certified_at, 5000);
+    DO(command);
+    DO(revoke_token("node-n1")); /* at 1000 */
+    ck_assert(!state_check_certificate(state, "n1", 5000, NULL));
+    ck_assert(state_check_certificate(state, "n1", 5001, NULL));
+}
+END_TEST
+
 START_TEST(a_full_token_table_evicts_only_expired_tokens_and_still_revokes)
 {
     for (int i = 1; i < LIMIT_TOKENS; i++) {
@@ -285,7 +298,7 @@ START_TEST(a_full_token_table_evicts_only_expired_tokens_and_still_revokes)
     ck_assert_int_eq(apply_code(state, create_token("{'name':'more','kind':'join'}")), FAULT_LIMIT);
     ck_assert_int_eq(apply_code(state, revoke_token("node-stolen")), FAULT_NONE);
     Brood__Command *later = create_token("{'name':'more','kind':'join'}");
-    MESSAGE_SET(later, at_ms, state_at_ms(state) + TOKEN_JOIN_DEFAULT_MS + 1);
+    MESSAGE_SET(later, at_ms, state_steady_ms(state) + TOKEN_JOIN_DEFAULT_MS + 1);
     g_free(made(later));
     ck_assert_ptr_nonnull(state_token(state, ci));
 }
@@ -332,6 +345,7 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list);
     tcase_add_test(tests, a_join_token_can_be_used_only_once);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
+    tcase_add_test(tests, a_revocation_follows_the_clock_but_covers_the_nodes_certificate);
     tcase_add_test(tests, a_full_token_table_evicts_only_expired_tokens_and_still_revokes);
     tcase_add_loop_test(tests, a_bad_request_for_a_token_names_its_field, 0,
                         G_N_ELEMENTS(bad_requests));

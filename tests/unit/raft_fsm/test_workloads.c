@@ -48,7 +48,7 @@ static bool stores_secrets(void)
 static void advance_clock(uint64_t ms)
 {
     Brood__Command *command = deployment_timeout(current, 0, 0);
-    command->at_ms = state_at_ms(state) + ms;
+    command->at_ms = state_steady_ms(state) + ms;
     DO(command);
 }
 

@@ -1,0 +1,63 @@
+"""A wrong time of day is reported, and does no lasting harm."""
+
+import datetime
+import pathlib
+import time
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+
+DAY_S = 86400
+
+
+def set_clock(cluster, seconds):
+    step = pathlib.Path(cluster.directory, "step.new")
+    step.write_text(str(seconds))
+    step.rename(step.with_suffix(""))
+
+
+def restart_with_own_clock(cluster, unit):
+    """From now on, set_clock sets the time of day of this server or agent."""
+    program = cluster.programs[unit]
+    program.stop()
+    program.wrapper = [
+        "env",
+        f"LD_PRELOAD={cluster.build}/tests/system/partitions/clock.so",
+        f"BROOD_CLOCK_STEP={cluster.directory}/step",
+    ]
+    program.start()
+    cluster.wait_ready()
+
+
+def days_ahead(date):
+    return round((datetime.datetime.fromisoformat(date).timestamp() - time.time()) / DAY_S)
+
+
+def run_job(cluster, name, retain_ms, wait=None):
+    spec = {"name": name, "command": ["/bin/true"], "restart": "temporary", "retain_ms": retain_ms}
+    cluster.put(spec, wait=wait)
+
+
+def wait_removed(cluster, name):
+    wait_until(f"{name} is removed", lambda: cluster.get(f"/v1/children/{name}").status == 404)
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
+    def is_due_in(days):
+        date = cluster.child("hourly")["schedule"]["next_due_at"]
+        return date and days_ahead(date) == days
+
+    run_job(cluster, "kept", DAY_S * 1000, wait="completed")
+    hourly = {"name": "hourly", "command": ["/bin/true"], "schedule": {"every_ms": 3600000}}
+    cluster.put(hourly, wait=None)
+    set_clock(cluster, 50 * DAY_S)
+    restart_with_own_clock(cluster, "server-1")
+    for days in (100, 0):
+        set_clock(cluster, days * DAY_S)
+        wait_until("the schedule follows the clock", lambda: is_due_in(days))
+        run_job(cluster, "brief", 300)
+        wait_removed(cluster, "brief")
+        expect_equal(days_ahead(cluster.events()[-1]["at"]), days, "the date of the last event")
+        expect(cluster.child("kept"), "a job was removed before its time")
