@@ -1,6 +1,7 @@
 #include "cli/api.h"
 #include "cli/command.h"
 #include "cli/token_lookup.h"
+#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/client/endpoints.h"
@@ -228,6 +229,15 @@ static char *describe_transport_error(const struct attempt *attempt,
                            received->outcome == CLIENT_CANCELLED ? "timed out" : received->error);
 }
 
+static int64_t server_skew_ms; /* at the last response */
+
+int64_t api_server_time_ms(void)
+{
+    /* The Date header has only whole seconds, so a local clock that roughly agrees is more exact.
+     */
+    return (int64_t)clock_wall_ms() + (ABS(server_skew_ms) > 3000 ? server_skew_ms : 0);
+}
+
 /* Copies the response, and derives the exit code and the error message. */
 static void on_done(struct call_response *received, void *data)
 {
@@ -237,6 +247,7 @@ static void on_done(struct call_response *received, void *data)
     attempt->outcome = received->outcome;
     attempt->begun = attempt->begun || received->begun;
     response->status = received->status;
+    if (received->begun) server_skew_ms = received->clock_skew_ms;
     response->index = received->original_index != 0 ? received->original_index : received->index;
     response->body = g_strndup(received->body, received->size);
     response->size = received->size;

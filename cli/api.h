@@ -117,5 +117,7 @@ struct api_filter {
 char *api_list_path(const char *path, const struct api_filter *filters);
 /* The monotonic clock, in milliseconds. */
 int64_t monotonic_ms(void);
+/* The time of day on the server that responded last, in milliseconds since 1970. */
+int64_t api_server_time_ms(void);
 
 #endif

@@ -15,6 +15,7 @@
 struct peer_report {
     uint64_t server;
     uint64_t received_ms;
+    int64_t clock_skew_ms;      /* how far its time of day was ahead of this server's */
     uint64_t round_trips_ms[3]; /* of the last polls, the newest first; 0: not known */
     GPtrArray *problems;        /* Brood__ClusterProblem: those of the server itself */
 };

@@ -125,6 +125,7 @@ void proposals_renew(struct proposals *proposals, struct operation *operation, c
     operation->kind = OPERATION_RENEWAL;
     operation->entry = NULL;
     operation->renewal = lease_renewal_of(node, request);
+    if (request->has_clock_ms) operation->renewal.clock_skew_ms = clock_skew_ms(request->clock_ms);
     enqueue(proposals, operation);
 }
 

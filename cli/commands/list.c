@@ -1,10 +1,10 @@
 /* ps: the children, problems first; show: one of them, or a service. */
+#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
-#include "lib/base/clock.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -46,7 +46,7 @@ static char *list_path(void)
 
 static void cell_since(struct table *table, const cJSON *child)
 {
-    g_autofree char *text = running_text(child, (int64_t)clock_wall_ms());
+    g_autofree char *text = running_text(child, api_server_time_ms());
     table_add(table, text);
 }
 

@@ -1,6 +1,6 @@
 #include "cli/output/columns.h"
+#include "cli/api.h"
 #include "cli/output/show.h"
-#include "lib/base/clock.h"
 #include <string.h>
 
 struct table *columns_table(const struct column *columns, const cJSON *items)
@@ -58,7 +58,7 @@ void cell_words(struct table *table, const cJSON *value)
 
 void cell_age(struct table *table, const cJSON *value)
 {
-    g_autofree char *text = age_text(cJSON_GetStringValue(value), (int64_t)clock_wall_ms());
+    g_autofree char *text = age_text(cJSON_GetStringValue(value), api_server_time_ms());
     table_add(table, text);
 }
 

@@ -1,10 +1,10 @@
 #include "cli/output/show.h"
+#include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/human.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
-#include "lib/base/clock.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -236,7 +236,7 @@ static void run_field(const char *label, const cJSON *run)
 static void show_last_exit(const cJSON *last)
 {
     if (!cJSON_IsObject(last)) return;
-    g_autofree char *age = age_text(json_string(last, "at"), (int64_t)clock_wall_ms());
+    g_autofree char *age = age_text(json_string(last, "at"), api_server_time_ms());
     const char *signal = json_string(last, "signal");
     g_autofree char *how =
         signal != NULL ? g_strdup_printf("killed by signal %s", signal)
@@ -339,7 +339,7 @@ void show_child(const cJSON *child)
 {
     const cJSON *spec = json_member(child, "spec");
     g_autofree char *message = state_summary(child);
-    g_autofree char *age = age_text(json_string(child, "started_at"), (int64_t)clock_wall_ms());
+    g_autofree char *age = age_text(json_string(child, "started_at"), api_server_time_ms());
     field("name", "%s", json_string_or(spec, "name", ""));
     field("state", "%s", message);
     if (replica_service(child) != NULL) field("replica of", "%s", replica_service(child));

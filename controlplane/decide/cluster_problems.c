@@ -14,8 +14,18 @@
 #define AGENT_WAIT_MAX_MS 3000 /* for a start or a disk write */
 #define SLOW_FLUSH_MS 250      /* an election then takes more than a second */
 #define DISTANT_SERVER_MS 600  /* an election then takes several terms */
+#define CLOCK_SKEW_MAX_S 30    /* more than a message is delayed */
 #define DAY_S INT64_C(86400)
 #define CERTIFICATE_RENEWAL_S (30 * DAY_S) /* before its expiry */
+
+/* For g_free; NULL if the clocks agree. */
+static char *describe_skew(int64_t skew_ms)
+{
+    int64_t seconds = ABS(skew_ms / 1000);
+    if (seconds < CLOCK_SKEW_MAX_S) return NULL;
+    return g_strdup_printf("its clock is %" PRId64 " s %s the leader's", seconds,
+                           skew_ms > 0 ? "ahead of" : "behind");
+}
 
 /* For g_free; NULL unless the certificate needs renewal. */
 static char *describe_expiry(int64_t expires_s, uint64_t wall_ms)
@@ -95,6 +105,8 @@ void follower_problems_find(struct problem_list *list, const struct follower_fac
     static const char *const superseded[] = {"no_leader", "leader_silent", "catching_up", NULL};
     EACH_POINTER (const Brood__ClusterProblem, problem, facts->problems)
         if (!g_strv_contains(superseded, problem->code)) problem_list_add(list, problem);
+    g_autofree char *skew = describe_skew(facts->clock_skew_ms);
+    if (skew != NULL) problem_raise_server(list, PROBLEM_SERVER_CLOCK_SKEW, facts->id, "%s", skew);
     if (facts->round_trip_ms > DISTANT_SERVER_MS)
         problem_raise_server(list, PROBLEM_SERVER_DISTANT, facts->id,
                              "a round trip takes %" PRIu64 " ms, so elections will be slow",
@@ -147,6 +159,8 @@ static void judge_lease(struct problem_list *list, const struct state *state,
         g_autofree char *what = agent_stall_describe(stall);
         problem_raise(list, PROBLEM_AGENT_WAITS, node->name, "%s", what);
     }
+    g_autofree char *skew = describe_skew(status.clock_skew_ms);
+    if (skew != NULL) problem_raise(list, PROBLEM_NODE_CLOCK_SKEW, node->name, "%s", skew);
     if (status.slow)
         problem_raise(list, PROBLEM_SLOW_RENEWALS, node->name,
                       "lease renewals take %.1f s, so a shorter interruption than usual would stop "
@@ -266,8 +280,6 @@ static void judge_schedules(struct problem_list *list, const struct state *state
         problem_raise(list, PROBLEM_SCHEDULE_ERROR, NULL,
                       "the leader cannot compute the due times of %zu %s", errors,
                       errors == 1 ? "schedule" : "schedules");
-    /* No schedule is ahead unless some command was, so the scan is rarely needed. */
-    if (state_at_ms(state) <= wall_ms + SCHEDULE_AHEAD_MS) return;
     EACH_CHILD (child, walk_scheduled(state))
         if (schedule_is_ahead(child, wall_ms))
             problem_raise_child(list, PROBLEM_SCHEDULES_AHEAD, child,

@@ -26,6 +26,7 @@ struct follower_facts {
     const char *role, *refusal; /* as in struct server_peer */
     const GPtrArray *problems;  /* those that it has reported; NULL: there is no recent report */
     uint64_t round_trip_ms;
+    int64_t clock_skew_ms; /* how far its time of day is ahead of the leader's */
 };
 void follower_problems_find(struct problem_list *list, const struct follower_facts *facts);
 

@@ -26,6 +26,7 @@ struct lease {
     struct agent_stall stall;
     struct receipts receipts; /* kept across sessions, since a registration repairs no network */
     uint64_t fence_recent_until_ms;
+    int64_t clock_skew_ms;
 };
 
 struct leases {
@@ -418,6 +419,7 @@ bool leases_status(const struct leases *leases, const char *node, uint64_t sessi
     status->round_trip_ms = lease->receipts.round_trip_ms;
     status->slow = receipts_are_slow(&lease->receipts);
     status->fenced = now_ms < lease->fence_recent_until_ms;
+    status->clock_skew_ms = lease->clock_skew_ms;
     return true;
 }
 
@@ -514,6 +516,7 @@ bool leases_admit(struct leases *leases, const struct lease_renewal *renewal,
     if (lease == NULL) return true;
     if (renewal->has_fenced && renewal->since_fence_ms < RECENT_FENCE_MS)
         lease->fence_recent_until_ms = now_ms + RECENT_FENCE_MS - renewal->since_fence_ms;
+    lease->clock_skew_ms = renewal->clock_skew_ms;
     struct receipt receipt = {.stamp_ms = UINT64_MAX, .assignments_index = UINT64_MAX};
     if (!renewal->has_receipts) return admit(leases, lease, receipt, now_ms);
 

@@ -55,6 +55,7 @@ struct lease_renewal {
     struct agent_stall stall;
     bool has_receipts, has_fenced; /* whether the request has the next two fields */
     uint64_t assignments_index, since_fence_ms;
+    int64_t clock_skew_ms; /* how far the node's time of day is ahead; set by the caller */
 };
 struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseRequest *request);
 
@@ -129,6 +130,7 @@ struct lease_status {
     uint64_t round_trip_ms; /* of the last renewal; 0: not known */
     bool slow;              /* as receipts_are_slow */
     bool fenced;            /* it has fenced a child within RECENT_FENCE_MS */
+    int64_t clock_skew_ms;  /* at the last renewal */
 };
 /* False if the session is unknown. Changes nothing. */
 bool leases_status(const struct leases *leases, const char *node, uint64_t session, uint64_t now_ms,

@@ -33,6 +33,8 @@ ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
 ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood dismiss {}")
 ROW(SCHEDULE_ERROR, ERROR, CLUSTER, "Due times cannot be computed",
     "install tzdata on every server; run 'brood show JOB' to see the error")
+ROW(SERVER_CLOCK_SKEW, ERROR, SERVER, "The clocks of the servers differ",
+    "check the time synchronization on this server and on the leader")
 ROW(SCHEDULES_AHEAD, ERROR, CHILD, "A schedule is ahead of the leader's clock",
     "correct the servers' clocks; then run 'brood resume {}'")
 ROW(DEPLOYMENT_PAUSED, ERROR, DEPLOYMENT, "A deployment cannot continue", "brood deployments")
@@ -122,6 +124,8 @@ ROW(LONG_LEASE, WARNING, NODE, "A failover is waiting for an earlier lease to ex
     "if the machine is off, run 'brood nodes confirm-dead {}'")
 ROW(RECENT_FENCES, WARNING, NODE, "A node has recently fenced children",
     "check the network and the agent's log")
+ROW(NODE_CLOCK_SKEW, WARNING, NODE, "A node's clock differs from the leader's",
+    "check the time synchronization on this node and on the leader")
 ROW(SLOW_RENEWALS, WARNING, NODE, "A node renews its lease slowly",
     "check the network and the load, or lengthen the lease with 'brood cluster set --lease'")
 /* Only a warning, because everything works if the node is on the same machine as the servers. */

@@ -62,6 +62,7 @@ static void add_followers(struct problem_list *list, struct http_thread *thread)
             .role = peer->role,
             .refusal = peer->refusal,
             .problems = report != NULL ? report->problems : NULL,
+            .clock_skew_ms = report != NULL ? report->clock_skew_ms : 0,
             .round_trip_ms = report != NULL ? peer_report_round_trip_ms(report) : 0};
         follower_problems_find(list, &facts);
         g_clear_pointer(&report, peer_report_unref);

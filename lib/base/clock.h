@@ -26,4 +26,11 @@ static inline uint64_t clock_wall_ms(void)
     return clock_read_ms(CLOCK_REALTIME);
 }
 
+/* How far another machine's time of day, which has just been received, is ahead of the local one.
+ */
+static inline int64_t clock_skew_ms(uint64_t remote_ms)
+{
+    return (int64_t)(remote_ms - clock_wall_ms());
+}
+
 #endif

@@ -1,7 +1,9 @@
 #include "lib/client/call.h"
+#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
+#include <curl/curl.h>
 #include <string.h>
 
 #define STREAMED_PROBLEM_BYTES_MAX (1024 * 1024)
@@ -52,6 +54,9 @@ static void on_header(struct client_call *handle, const char *line, void *data)
         response->begun = client_call_status(handle) < 400;
     } else if ((value = header_value(line, "X-Brood-Original-Index:")) != NULL) {
         response->original_index = g_ascii_strtoull(value, NULL, 10);
+    } else if ((value = header_value(line, "Date:")) != NULL) {
+        int64_t date_s = curl_getdate(value, NULL);
+        if (date_s > 0) response->clock_skew_ms = clock_skew_ms((uint64_t)date_s * 1000);
     } else if ((value = header_value(line, "X-Brood-Leader:")) != NULL) {
         response->leaderless = *value == '\0';
     } else if ((value = header_value(line, "X-Brood-Last-Contact-Ms:")) != NULL) {

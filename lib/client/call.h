@@ -37,6 +37,7 @@ struct call_response {
     /* From the headers, even if the connection broke after them. */
     uint64_t index;           /* X-Brood-Index; 0: absent */
     uint64_t original_index;  /* X-Brood-Original-Index, of a resent write; 0: absent */
+    int64_t clock_skew_ms;    /* Date minus the local time of day; 0: absent */
     uint64_t last_contact_ms; /* X-Brood-Last-Contact-Ms: time since the server's last contact with
                                  its leader */
     bool leaderless;          /* X-Brood-Leader is empty */

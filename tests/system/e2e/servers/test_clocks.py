@@ -11,10 +11,10 @@ from tests.lib.harness import expect, expect_equal, wait_until
 DAY_S = 86400
 
 
-def set_clock(cluster, seconds):
+def set_clock(cluster, unit, seconds):
     step = pathlib.Path(cluster.directory, "step.new")
     step.write_text(str(seconds))
-    step.rename(step.with_suffix(""))
+    step.rename(step.with_suffix(f".{unit}"))
 
 
 def restart_with_own_clock(cluster, unit):
@@ -24,7 +24,7 @@ def restart_with_own_clock(cluster, unit):
     program.wrapper = [
         "env",
         f"LD_PRELOAD={cluster.build}/tests/system/partitions/clock.so",
-        f"BROOD_CLOCK_STEP={cluster.directory}/step",
+        f"BROOD_CLOCK_STEP={cluster.directory}/step.{unit}",
     ]
     program.start()
     cluster.wait_ready()
@@ -52,12 +52,31 @@ def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
     run_job(cluster, "kept", DAY_S * 1000, wait="completed")
     hourly = {"name": "hourly", "command": ["/bin/true"], "schedule": {"every_ms": 3600000}}
     cluster.put(hourly, wait=None)
-    set_clock(cluster, 50 * DAY_S)
+    set_clock(cluster, "server-1", 50 * DAY_S)
     restart_with_own_clock(cluster, "server-1")
     for days in (100, 0):
-        set_clock(cluster, days * DAY_S)
+        set_clock(cluster, "server-1", days * DAY_S)
         wait_until("the schedule follows the clock", lambda: is_due_in(days))
         run_job(cluster, "brief", 300)
         wait_removed(cluster, "brief")
         expect_equal(days_ahead(cluster.events()[-1]["at"]), days, "the date of the last event")
         expect(cluster.child("kept"), "a job was removed before its time")
+
+
+@pytest.mark.cluster(agents=1)
+def test_clock_skew_is_reported_until_it_is_corrected(cluster):
+    def skews():
+        return {code for code in cluster.problems() if code.endswith("clock_skew")}
+
+    # The three clocks differ, so the result does not depend on which server leads.
+    for unit, days in (("server-3", 2), ("agent-n1", -2)):
+        set_clock(cluster, unit, days * DAY_S)
+        restart_with_own_clock(cluster, unit)
+    wait_until("both are reported", lambda: skews() == {"server_clock_skew", "node_clock_skew"})
+    expect(
+        "behind" in wait_until("details", lambda: cluster.problems().get("node_clock_skew")),
+        "wrong direction",
+    )
+    for unit in ("server-3", "agent-n1"):
+        set_clock(cluster, unit, 0)
+    wait_until("neither is reported", lambda: not skews())
