@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, wait_until
 
 DAY_S = 86400
@@ -43,7 +44,7 @@ def wait_removed(cluster, name):
     wait_until(f"{name} is removed", lambda: cluster.get(f"/v1/children/{name}").status == 404)
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
     def is_due_in(days):
         date = cluster.child("hourly")["schedule"]["next_due_at"]
@@ -63,7 +64,7 @@ def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
         expect(cluster.child("kept"), "a job was removed before its time")
 
 
-@pytest.mark.cluster(agents=1)
+@pytest.mark.cluster(kind=Cluster, agents=1)
 def test_clock_skew_is_reported_until_it_is_corrected(cluster):
     def skews():
         return {code for code in cluster.problems() if code.endswith("clock_skew")}
