@@ -255,6 +255,32 @@ static void on_prune(void *data)
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS);
 }
 
+static void measure(uv_work_t *work)
+{
+    struct agent *agent = work->data;
+    agent->measurement.result = machine_resources(resources_measure(agent->options->data_dir));
+}
+
+static void on_measured(uv_work_t *work, int status)
+{
+    struct agent *agent = work->data;
+    if (status != 0 || agent->link == NULL) return; /* the agent is exiting */
+    session_set_resources(agent->session, &agent->measurement.result);
+    /* An avoided node may never have another download that would make room. */
+    Brood__Machine__Condition condition =
+        machine_condition(&agent->measurement.result, MACHINE(NONE));
+    if (condition == MACHINE(LOW_SPACE) || condition == MACHINE(LOW_INODES))
+        artifact_needs_evict(agent->artifacts);
+    deadline_set(&agent->measurement.next, clock_boot_ms() + RESOURCES_INTERVAL_MS);
+}
+
+static void begin_measurement(void *data)
+{
+    struct agent *agent = data;
+    agent->measurement.work.data = agent;
+    uv_queue_work(&agent->loop, &agent->measurement.work, measure, on_measured);
+}
+
 static void report_child(const char *name, void *data)
 {
     agent_report(data, name);
@@ -317,6 +343,7 @@ static void open_timers(struct agent *agent)
     deadline_open(&agent->exit_soon, &agent->loop, on_exit_soon, agent);
     deadline_open(&agent->idle_sweep, &agent->loop, agent_sweep_idle, agent);
     deadline_open(&agent->save_again, &agent->loop, agent_save_again, agent);
+    deadline_open(&agent->measurement.next, &agent->loop, begin_measurement, agent);
     stop_signal_open(&agent->loop, on_stop_signal, agent);
 }
 
@@ -496,6 +523,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS / 60);
     open_checks(agent);
     open_status(agent);
+    begin_measurement(agent);
     return open_link(agent, error);
 }
 
@@ -522,6 +550,7 @@ void agent_close(struct agent *agent)
     deadline_close(&agent->exit_soon);
     deadline_close(&agent->idle_sweep);
     deadline_close(&agent->save_again);
+    deadline_close(&agent->measurement.next);
     stop_signal_close();
     uv_run(&agent->loop, UV_RUN_DEFAULT); /* followers of logs end before the logs do */
     logs_close(agent->logs);

@@ -23,6 +23,7 @@
 #include "agent/warden_link.h"
 #include "lib/base/deadline.h"
 #include "lib/model/limits.h"
+#include "lib/model/machine.h"
 
 /* Added to the children's time limits in a leave, for the final kills. */
 #define LEAVE_SLACK_MS 1000
@@ -36,6 +37,7 @@ struct agent {
     GPtrArray *failed_starts; /* struct failed_start: to be fed once the effects are carried out */
     GHashTable *not_started;  /* names of failed_starts, borrowed from there */
     GHashTable *unsaved;      /* names whose records are unwritten (full disk, burst of starts) */
+    bool records_stale;       /* some of them hide an exit or a removal */
     struct reports *reports;
     struct launch *launch;
     struct cleanups *cleanups;
@@ -73,6 +75,11 @@ struct agent {
         GError *error;    /* of that job */
         uint64_t next_ms; /* the earliest next try; UINT64_MAX while it runs, and once it is done */
     } cluster_save;       /* stores the id of the node's cluster */
+    struct {
+        struct deadline next;
+        uv_work_t work;
+        Brood__MachineResources result; /* of that job */
+    } measurement;
     uint64_t wrong_cluster_log_ms; /* earliest next "wrong cluster" warning */
     char *pid_file;
     bool weak;                       /* the warden has no cgroups */

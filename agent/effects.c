@@ -462,8 +462,10 @@ static void carry_out_runner_request(struct agent *agent, const struct superviso
                   error->message);
 }
 
-static void note_unsaved(struct agent *agent, const char *name, const char *why)
+static void note_unsaved(struct agent *agent, const char *name, const char *why, bool is_stale)
 {
+    agent->records_stale |= is_stale;
+    if (is_stale) session_set_records_stale(agent->session, true);
     if (!g_hash_table_contains(agent->unsaved, name)) {
         g_warning("cannot update the child's record name=%s error=%s", name, why);
         g_hash_table_add(agent->unsaved, g_strdup(name));
@@ -484,7 +486,11 @@ static bool save_or_note(struct agent *agent, const char *name)
     }
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
     bool noted = status != NULL && status->ended && store_note_end(agent->store, status, &unnoted);
-    note_unsaved(agent, name, unnoted != NULL ? unnoted->message : unsaved->message);
+    /* A child may never exhaust its restart limit, and so never reach the end of its epoch. */
+    bool cannot_restart = status != NULL && status->state == BROOD__CHILD_STATE__BACKOFF &&
+                          !noted && !error_is(unsaved, ERROR_NO_SPACE);
+    note_unsaved(agent, name, unnoted != NULL ? unnoted->message : unsaved->message,
+                 unnoted != NULL || cannot_restart);
     return noted;
 }
 
@@ -516,7 +522,7 @@ static void forget_record(struct agent *agent, const char *name)
 {
     g_autoptr(GError) error = NULL;
     if (store_forget(agent->store, name, &error)) g_hash_table_remove(agent->unsaved, name);
-    else note_unsaved(agent, name, error->message);
+    else note_unsaved(agent, name, error->message, true);
 }
 
 static void carry_out_forget(struct agent *agent, const char *name)
@@ -715,12 +721,13 @@ void agent_save_again(void *data)
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     EACH_HASH_KEY (const char, name, agent->unsaved)
         g_ptr_array_add(names, g_strdup(name));
-    for (guint i = 0; i < names->len; i++) {
-        const char *saved = g_ptr_array_index(names, i);
+    agent->records_stale = false;
+    EACH_POINTER (const char, saved, names) {
         const Brood__ChildStatus *status = supervisor_status(agent->supervisor, saved);
         if (status == NULL) forget_record(agent, saved);
         else if (save_or_note(agent, saved)) put_report(agent, status);
     }
+    session_set_records_stale(agent->session, agent->records_stale);
     session_report(agent->session, 0);
 }
 

@@ -3,6 +3,7 @@
 #include "agent/agent_internal.h"
 #include "lib/base/clock.h"
 #include "lib/base/files/interpreter.h"
+#include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -33,6 +34,9 @@ static void on_hello(const struct warden_hello *message, void *data)
         *lease = message->lease;
     else if (!warden_link_lease(agent->link, lease, &error))
         g_warning("cannot send the lease to the warden: %s", error->message);
+    /* Stale records may name children that run elsewhere by now: register before starting any. */
+    message_autofree Brood__LeaseNote *note = lease_note_unpack(lease);
+    if (note != NULL && note->records_stale) *lease = (struct warden_lease){0};
     uint64_t end_ms = lease->end_ms;
     g_message("connected to the warden children=%u containment=%s agent_starts=%u "
               "lease_left_ms=%" PRId64,

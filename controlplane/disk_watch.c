@@ -1,30 +1,55 @@
 #include "controlplane/disk_watch.h"
 #include "controlplane/consensus/raft_directory.h"
+#include "lib/base/clock.h"
 
+#include <fcntl.h>
 #include <glib.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
-#define POLL_MS 200
+#define POLL_MS 250
+#define PROBE_MS 60000
+#define SLOW_PROBE_MS 1000
 #define MIB (1024.0 * 1024.0)
 
 struct disk_watch {
     char *data_dir;
     int64_t reserve;
-    void (*seen)(void *data, const struct disk_state *state);
+    bool (*seen)(void *data, const struct disk_state *state);
     void *data;
     uv_loop_t *loop;
     uv_timer_t timer;
     uv_work_t work;
     bool measuring, closing;
+    /* These belong to the thread of the pool while it is measuring. */
     struct disk_state state;
-    /* Written by the thread of the pool. */
-    bool known;
+    unsigned polls;
+    bool known, is_slow;
     uint64_t free_bytes, total_bytes, snapshot_bytes;
 };
+
+/* An idle server writes no log, and would not notice that its disk has become slow or fast. */
+static int time_flush(const char *data_dir)
+{
+    g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
+    uint64_t began_ms = clock_boot_ms();
+    int file = open(path, O_WRONLY | O_CLOEXEC);
+    bool flushed = file >= 0 && futimens(file, NULL) == 0 && fsync(file) == 0;
+    if (file >= 0) close(file);
+    return flushed ? (int)(clock_boot_ms() - began_ms) : -1;
+}
 
 static void measure(uv_work_t *work)
 {
     struct disk_watch *watch = work->data;
+    if (watch->polls++ % (RESOURCES_INTERVAL_MS / POLL_MS) == 0) {
+        Brood__MachineResources resources = machine_resources(resources_measure(watch->data_dir));
+        resources.total_bytes = 0;
+        watch->state.condition = machine_condition(&resources, watch->state.condition);
+    }
+    bool probes = watch->polls % ((watch->is_slow ? SLOW_PROBE_MS : PROBE_MS) / POLL_MS) == 0;
+    watch->state.probe_ms = probes ? time_flush(watch->data_dir) : -1;
     struct statvfs disk;
     watch->known = statvfs(watch->data_dir, &disk) == 0;
     if (!watch->known) return;
@@ -56,7 +81,7 @@ static void update_level(struct disk_watch *watch)
         disk_reserve_bytes(watch->reserve, watch->total_bytes, watch->snapshot_bytes);
     watch->state.level = disk_level_next(before, watch->state.reserve_bytes, watch->free_bytes);
     log_level(&watch->state, before);
-    watch->seen(watch->data, &watch->state);
+    watch->is_slow = watch->seen(watch->data, &watch->state);
 }
 
 static void on_measured(uv_work_t *work, int status)
@@ -74,7 +99,7 @@ static void on_tick(uv_timer_t *timer)
 }
 
 struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_t reserve,
-                                   void (*seen)(void *data, const struct disk_state *state),
+                                   bool (*seen)(void *data, const struct disk_state *state),
                                    void *data)
 {
     struct disk_watch *watch = g_new0(struct disk_watch, 1);

@@ -4,18 +4,22 @@
 #define BROOD_CONTROLPLANE_DISK_WATCH_H
 
 #include "controlplane/decide/disk_reserve.h"
+#include "lib/model/machine.h"
 #include <uv.h>
 
 struct disk_state {
     enum disk_level level;
     uint64_t free_bytes, reserve_bytes;
+    Brood__Machine__Condition condition; /* never LOW_SPACE, which `level` covers */
+    int probe_ms; /* how long a flush took in this measurement; -1: none was tried */
 };
 
 struct disk_watch;
 /* `reserve`: see disk_reserve_bytes. Measures once before it returns, and then calls
- * `seen(data, state)` after each measurement, from the loop. */
+ * `seen(data, state)` after each measurement, from the loop. `seen` returns whether flushes seem
+ * slow; one is then timed every second instead of every minute. */
 struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_t reserve,
-                                   void (*seen)(void *data, const struct disk_state *state),
+                                   bool (*seen)(void *data, const struct disk_state *state),
                                    void *data);
 /* Once the loop has closed its handles, call disk_watch_free. Accepts NULL. */
 void disk_watch_close(struct disk_watch *watch);

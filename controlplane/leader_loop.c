@@ -206,7 +206,7 @@ static void list_revoked(const struct state *state, Brood__LeaseGrant *grant)
 void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
 {
     g_assert(operation->kind == OPERATION_RENEWAL);
-    const struct lease_renewal *renewal = &operation->renewal;
+    struct lease_renewal *renewal = &operation->renewal;
     struct apply_result *result = &operation->result;
     const struct state *state = shared_state_peek(loop->state);
     const struct node_record *node = state_node(state, renewal->node);
@@ -221,6 +221,8 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
                   "the node's session has ended; register again");
         return;
     }
+    renewal->report_sequence = state_node_report_sequence(state, node->name);
+    renewal->may_fail_over = bad_node_may_fail_over(state, node);
     lock_leases(loop);
     uint64_t now_ms = clock_boot_ms();
     bool admitted =
@@ -489,7 +491,7 @@ static void find_bad_nodes(struct leader_loop *loop, const struct state *state, 
     uint64_t now_ms = clock_boot_ms();
     if (now_ms < loop->evaluated_ms + MIN(state_node_count(state), EVALUATE_MAX_MS)) return;
     loop->evaluated_ms = now_ms;
-    bad_nodes_evaluate(state, shared_state_steady_ms(loop->state), commands);
+    bad_nodes_evaluate(state, loop->leases, shared_state_steady_ms(loop->state), commands);
 }
 
 /* Time enters the state only with commands. So an idle leader proposes one that has no other

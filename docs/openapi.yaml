@@ -4259,7 +4259,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The revision of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "supervisor", "deployment", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, released, removed, killed (a stop timed out), hook_failed, rebind, rebound (after a recovery), data_left_behind, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, handoff_delivered, handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the supervisor has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -4565,7 +4565,7 @@ components:
         notifier_error: {"type": "string", "maxLength": 1024, "description": "Why `brood notify`, which keeps its state under this name, cannot deliver messages. It is reported as a problem."}
     Node:
       type: "object"
-      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "set_aside", "condition", "resources", "drain_deadline_at"]
+      required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "condition", "resources", "drain_deadline_at"]
       properties:
         name: {"type": "string"}
         id: {"type": "string"}
@@ -4587,7 +4587,6 @@ components:
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it."}
         memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes."}
         penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes."}
-        set_aside: {"type": "boolean", "description": "The node receives no new children; see reason. There are two causes. If several children failed only on this node and run elsewhere, the node is set aside until the penalty decays or someone sets `eligible`. If the node was lost repeatedly, it is set aside until its period ends or someone sets `eligible`; meanwhile it stays `eligible` for children that fit nowhere else."}
         condition: {"type": "string", "enum": ["none", "read_only", "exits_blocked", "low_space", "low_inodes", "low_pids", "unreliable", "children_fail"], "description": "Why the node is avoided; see reason. With `read_only` or `exits_blocked` it receives no children, and with any other condition only those that fit nowhere else."}
         resources: {"$ref": "#/components/schemas/StoredMachineResources"}
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node's drain, if it has one."}

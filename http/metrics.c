@@ -131,7 +131,7 @@ static void append_counts(GString *out, struct request *request)
 {
     static const char *const node_states[] = {"ready",   "silent",  "lost", "draining",
                                               "drained", "leaving", "left"};
-    size_t nodes[G_N_ELEMENTS(node_states)] = {0}, aside = 0;
+    size_t nodes[G_N_ELEMENTS(node_states)] = {0};
     size_t children[CHILD_STATES];
 
     const struct state *locked = request_read_lock(request);
@@ -140,7 +140,6 @@ static void append_counts(GString *out, struct request *request)
         const char *name = state_node_state_name(locked, node);
         for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++)
             nodes[i] += strcmp(name, node_states[i]) == 0;
-        aside += node->aside_reason != NULL;
     }
     struct tls_identity agent =
         agent_certificates_first(request->thread->server->agent_certificates, locked);
@@ -158,10 +157,6 @@ static void append_counts(GString *out, struct request *request)
     append_head(out, "brood_nodes", "gauge", "Nodes by state.");
     for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++)
         g_string_append_printf(out, "brood_nodes{state=\"%s\"} %zu\n", node_states[i], nodes[i]);
-    append_value(out, "brood_nodes_set_aside", "gauge",
-                 "Nodes set aside because they were lost repeatedly, their agent hangs, or "
-                 "children fail only there.",
-                 aside);
 }
 
 /* Without labels, because a token that may read the metrics need not be allowed to list tokens. */

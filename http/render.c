@@ -295,7 +295,7 @@ const char *render_name(const struct child_record *child, const struct node_reco
 /* ------------------------------------------------------------------ the others */
 
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
-                  int64_t lease_remaining_ms)
+                  const Brood__MachineResources *resources, int64_t lease_remaining_ms)
 {
     struct node_memory memory = state_node_memory(state, node);
     Brood__Node message = BROOD__NODE__INIT;
@@ -303,13 +303,14 @@ char *render_node(const struct state *state, const struct node_record *node, con
     message.name = node->name;
     message_borrow_fields(&message.base, &node->registration->base);
     message.state = (char *)state_node_state_name(state, node);
-    bool aside = node->aside_reason != NULL;
-    message.reason = aside && node->reason[0] == '\0' ? node->aside_reason : node->reason;
+    message.reason =
+        node->reason[0] != '\0' ? node->reason : (char *)machine_describe(node->condition);
     if (stall != NULL && message.reason[0] == '\0') message.reason = (char *)stall;
     MESSAGE_SET(&message, eligible,
-                node->eligible && (!aside || node_is_flapping(node)) && !node->draining &&
+                node->eligible && !machine_is_broken(node->condition) && !node->draining &&
                     !node->leaving);
-    MESSAGE_SET(&message, set_aside, aside);
+    MESSAGE_SET(&message, condition, node->condition);
+    message.resources = (Brood__MachineResources *)resources;
     MESSAGE_SET(&message, penalty,
                 state_node_penalty(state, node->name, NULL, state_steady_ms(state)));
     SET_NONZERO(&message, drain_deadline_at, node->drain_deadline_at);

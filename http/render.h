@@ -28,9 +28,9 @@ char *render_name_text(const struct child_record *child, const struct node_recor
 char *render_external_name(const struct name_record *record);
 
 /* With the read lock held. `stall` is the reason where the state has none, or NULL;
- * `lease_remaining_ms` -1: not known. */
+ * `resources` NULL and `lease_remaining_ms` -1: not known. */
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
-                  int64_t lease_remaining_ms);
+                  const Brood__MachineResources *resources, int64_t lease_remaining_ms);
 /* With the read lock held, because `counts` points into the state. `order` may be NULL. */
 char *render_supervisor(const struct supervisor_record *supervisor,
                         const struct supervisor_counts *counts, char **order);

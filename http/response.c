@@ -246,7 +246,7 @@ void response_refusal(struct request *request, const struct apply_result *result
         problem.supervisor = &object;
         request->etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
-        text = render_node(request_read_lock(request), result->node, NULL, -1);
+        text = render_node(request_read_lock(request), result->node, NULL, NULL, -1);
         request_read_unlock(request);
         problem.node = &object;
         request->etag = result->node->modify_index;

@@ -122,8 +122,8 @@ static struct awaited render_awaited(struct request *request, const struct state
     const struct expectation *expected = &wait->expected;
     if (expected->goal == GOAL_DRAINED) {
         const struct node_record *node = state_node(state, expected->name);
-        return (struct awaited){"node",
-                                .json = node != NULL ? render_node(state, node, NULL, -1) : NULL};
+        return (struct awaited){
+            "node", .json = node != NULL ? render_node(state, node, NULL, NULL, -1) : NULL};
     }
     if (expected->server != 0 && outcome_is_reached(wait->verdict->outcome))
         return (struct awaited){

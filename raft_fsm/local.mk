@@ -78,7 +78,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/events.c raft_fsm/store/events.h \
 	raft_fsm/store/external_names.c \
 	raft_fsm/store/fit.c raft_fsm/store/fit.h \
-	raft_fsm/store/flapping.c raft_fsm/store/flapping.h \
 	raft_fsm/store/followers.c raft_fsm/store/followers.h \
 	raft_fsm/store/format.h \
 	raft_fsm/store/groups.c \

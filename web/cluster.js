@@ -131,7 +131,7 @@ export class ClusterView {
                         : '',
       this.#store.cluster?.witnesses?.includes(node.name) ? 'witness' : '',
       node.containment === 'weak' ? 'weak containment' : '',
-      node.set_aside                            ? 'set aside'
+      node.condition && node.condition !== 'none' ? node.condition.replace('_', ' ')
           : node.eligible === false && !drained ? 'not eligible'
                                                 : ''
     ].filter(Boolean).join(' · '));

@@ -86,10 +86,9 @@ export class NodeDrawer extends Drawer {
     return [
       ['Address', node.address],
       ['Lease', leaseText(node, this.#store).replace('lease ', '')],
-      ['Eligible',
-        node.set_aside      ? 'set aside'
-            : node.eligible ? 'yes'
-                            : 'no'],
+      ['Eligible', node.eligible ? 'yes' : 'no'],
+      node.condition !== 'none' && ['Condition', node.condition.replace('_', ' ')],
+      node.resources && ['Free disk space', formatBytes(node.resources.free_bytes)],
       node.drain_deadline_at &&
           ['Drain deadline', new Date(node.drain_deadline_at).toLocaleString()],
       ['Labels', labels.join(', ') || '–'],

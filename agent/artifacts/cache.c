@@ -23,6 +23,7 @@ struct job {
     struct artifact_order *order; /* of JOB_FETCH */
     atomic_bool cancelled;
     bool present; /* the directory exists after the job */
+    bool evicted; /* it has run out of space once, and has had room made */
     GError *error;
     GQueue waits; /* struct artifact_wait; loop thread only */
 };
@@ -51,6 +52,7 @@ struct artifact_cache {
     GHashTable *entries; /* file name → struct entry; owned by a running JOB_MEASURE */
     bool trim_again;     /* the disk changed during JOB_MEASURE */
     bool disk_full;      /* the next trim removes every unused directory */
+    GQueue starved;      /* fetches in `jobs` that wait for the end of that trim */
 };
 
 /* ---------------------------------------------------------------- in the threads */
@@ -220,6 +222,20 @@ void artifact_cache_trim(struct artifact_cache *cache)
     if (!cache->trim_again) job_begin(cache, JOB_MEASURE, "", NULL);
 }
 
+void artifact_cache_evict(struct artifact_cache *cache)
+{
+    cache->disk_full = true;
+    artifact_cache_trim(cache);
+}
+
+static void resume_starved(struct artifact_cache *cache)
+{
+    EACH_HASH_VALUE (const struct job, other, cache->jobs)
+        if (other->kind == JOB_MEASURE || other->kind == JOB_REMOVE) return;
+    for (struct job *job; (job = g_queue_pop_head(&cache->starved)) != NULL;)
+        job_pool_submit(cache->pools[pool_of(job)], run, job_finish, job);
+}
+
 static int compare_ages(const void *a, const void *b)
 {
     const struct entry *one = a, *other = b;
@@ -255,6 +271,13 @@ static void job_finish(void *data, bool abandoned)
     if (abandoned) return; /* it is freed with the table of jobs */
     struct job *job = data;
     struct artifact_cache *cache = job->cache;
+    if (job->kind == JOB_FETCH && error_is(job->error, ERROR_NO_SPACE) && !job->evicted) {
+        job->evicted = true;
+        g_clear_error(&job->error);
+        g_queue_push_tail(&cache->starved, job);
+        artifact_cache_evict(cache);
+        return;
+    }
     g_hash_table_steal(cache->jobs, job->folder);
     if (job->present) g_hash_table_add(cache->present, g_strdup(job->folder));
     else g_hash_table_remove(cache->present, job->folder);
@@ -273,8 +296,8 @@ static void job_finish(void *data, bool abandoned)
             enqueue(cache, job->folder, wait);
         }
     }
-    if (error_is(job->error, ERROR_NO_SPACE)) cache->disk_full = true;
     if (job->kind == JOB_FETCH || cache->trim_again) artifact_cache_trim(cache);
+    if (cache->starved.length > 0) resume_starved(cache);
     job_free(job);
 }
 
@@ -301,6 +324,7 @@ void artifact_cache_close(struct artifact_cache *cache)
         job_pool_wait(cache->pools[i], JOB_POOL_FOREVER);
         job_pool_close(cache->pools[i]);
     }
+    g_queue_clear(&cache->starved);
     g_hash_table_unref(cache->jobs);
     g_hash_table_unref(cache->present);
     g_hash_table_unref(cache->entries);

@@ -40,5 +40,7 @@ void artifact_wait_cancel(struct artifact_wait *wait);
 
 /* Removes unused directories if the cache is too large. This also happens after each fetch. */
 void artifact_cache_trim(struct artifact_cache *cache);
+/* Removes all unused directories. A fetch that runs out of space does this and is tried again. */
+void artifact_cache_evict(struct artifact_cache *cache);
 
 #endif

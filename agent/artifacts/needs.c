@@ -183,6 +183,12 @@ void artifact_needs_update(struct artifact_needs *needs, const char *name)
     if (assignment->n_fetch > 0) set_due(need, clock_boot_ms());
 }
 
+void artifact_needs_evict(struct artifact_needs *needs)
+{
+    if (needs->cache == NULL) open_cache(needs);
+    artifact_cache_evict(needs->cache);
+}
+
 struct artifact_wait *artifact_needs_await(struct artifact_needs *needs,
                                            const Brood__ChildSpec *spec, artifact_fetched *done,
                                            void *data)

@@ -28,6 +28,8 @@ void artifact_needs_close(struct artifact_needs *needs);
 
 /* Call it when the child's assignment is new, has changed, or is gone. */
 void artifact_needs_update(struct artifact_needs *needs, const char *name);
+/* Removes all directories that no child needs. */
+void artifact_needs_evict(struct artifact_needs *needs);
 /* Call before a start. Returns NULL if the child's artifacts are installed, otherwise the result of
  * artifact_cache_fetch. */
 struct artifact_wait *artifact_needs_await(struct artifact_needs *needs,

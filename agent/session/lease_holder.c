@@ -63,6 +63,8 @@ static struct lease_view view_of(const struct lease_holder *holder)
     note.terms = holder->terms;
     MESSAGE_SET(&note, granted_ms, holder->lease.granted_ms);
     MESSAGE_SET(&note, in_outage, holder->in_outage);
+    if (holder->options.records_stale != NULL && *holder->options.records_stale)
+        MESSAGE_SET(&note, records_stale, true);
     if (holder->options.socket != NULL) witness_socket_fill_note(holder->options.socket, &note);
     /* lease_terms_check bounds the size of the terms. */
     g_assert(brood__lease_note__get_packed_size(&note) <= sizeof view.message.note);

@@ -24,11 +24,12 @@ Brood__LeaseNote *lease_note_unpack(const struct warden_lease *message);
 struct lease lease_of_message(const struct warden_lease *message);
 
 struct lease_holder_options {
-    const char *node;              /* borrowed */
-    int warden;                    /* WARDEN_LEASE_FD */
-    struct witness_socket *socket; /* taken over; NULL: the node has no witnesses and is none */
-    struct warden_lease inherited; /* from the previous agent; may be all zero */
-    const atomic_bool *leaving;    /* set by another thread: vouch for nobody from now on */
+    const char *node;                 /* borrowed */
+    int warden;                       /* WARDEN_LEASE_FD */
+    struct witness_socket *socket;    /* taken over; NULL: the node has no witnesses and is none */
+    struct warden_lease inherited;    /* from the previous agent; may be all zero */
+    const atomic_bool *leaving;       /* set by another thread: vouch for nobody from now on */
+    const atomic_bool *records_stale; /* likewise, for the note; may be NULL */
     void (*changed)(const struct lease_view *view, void *data); /* after the warden was told */
     void *data;
 };

@@ -76,7 +76,8 @@ struct renewer {
     struct result result;
     struct lease_view view;
     bool view_changed, given_up;
-    atomic_bool leaving, reports_pending;
+    Brood__MachineResources resources; /* all zero once they have been sent */
+    atomic_bool leaving, reports_pending, records_stale;
     _Atomic uint64_t assignments_index, fenced_ms; /* 0: none */
     struct pulse pulse;                            /* of the owner's loop */
 };
@@ -302,6 +303,12 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     MESSAGE_SET(&request, session, renewer->session);
     add_pulse(renewer, &request);
     request.has_reports_pending = request.reports_pending = renewer->reports_pending;
+    request.has_records_stale = request.records_stale = renewer->records_stale;
+    g_mutex_lock(&renewer->mutex);
+    Brood__MachineResources resources = renewer->resources;
+    renewer->resources = (Brood__MachineResources){0};
+    g_mutex_unlock(&renewer->mutex);
+    if (resources.base.descriptor != NULL) request.resources = &resources;
     MESSAGE_SET(&request, assignments_index, renewer->assignments_index);
     MESSAGE_SET(&request, clock_ms, clock_wall_ms());
     uint64_t fenced_ms = renewer->fenced_ms;
@@ -419,6 +426,7 @@ void renewer_start(struct renewer *renewer, const struct warden_lease *inherited
                                                  .socket = socket,
                                                  .inherited = *inherited,
                                                  .leaving = &renewer->leaving,
+                                                 .records_stale = &renewer->records_stale,
                                                  .changed = on_lease_changed,
                                                  .data = renewer};
     const struct lease_view view = {.lease = lease_of_message(inherited), .message = *inherited};
@@ -464,6 +472,17 @@ void renewer_note_fence(struct renewer *renewer)
 void renewer_set_reports_pending(struct renewer *renewer, bool pending)
 {
     renewer->reports_pending = pending;
+}
+
+void renewer_set_resources(struct renewer *renewer, const Brood__MachineResources *resources)
+{
+    LOCK_SCOPE(&renewer->mutex);
+    renewer->resources = *resources;
+}
+
+void renewer_set_records_stale(struct renewer *renewer, bool stale)
+{
+    renewer->records_stale = stale;
 }
 
 void renewer_set_servers(struct renewer *renewer, char *const *servers, size_t count)

@@ -61,6 +61,11 @@ void renewer_note_fence(struct renewer *renewer);
 /* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader
  * then keeps a silent node's children `unknown`. */
 void renewer_set_reports_pending(struct renewer *renewer, bool pending);
+/* Copies a measurement, for the next renewal. */
+void renewer_set_resources(struct renewer *renewer, const Brood__MachineResources *resources);
+/* Whether an exit or a removal cannot be recorded. If that lasts, the leader lets the lease expire.
+ * No later agent continues a lease that is granted meanwhile. */
+void renewer_set_records_stale(struct renewer *renewer, bool stale);
 /* The newest state of the lease, which the hook may not have reported yet. */
 struct lease_view renewer_view(struct renewer *renewer);
 /* Replaces the list of servers, as endpoints_update does. */

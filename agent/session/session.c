@@ -719,6 +719,16 @@ void session_note_fence(struct session *session)
     renewer_note_fence(session->renewer);
 }
 
+void session_set_resources(struct session *session, const Brood__MachineResources *resources)
+{
+    renewer_set_resources(session->renewer, resources);
+}
+
+void session_set_records_stale(struct session *session, bool stale)
+{
+    renewer_set_records_stale(session->renewer, stale);
+}
+
 uint64_t session_id(const struct session *session)
 {
     return session->id;

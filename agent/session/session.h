@@ -62,6 +62,9 @@ void session_start(struct session *session, const char *cluster_id,
 struct lease_view session_lease_view(const struct session *session);
 /* Lets the leader know that a child has just been stopped because the lease was expiring. */
 void session_note_fence(struct session *session);
+/* As the functions of renewer.h. */
+void session_set_resources(struct session *session, const Brood__MachineResources *resources);
+void session_set_records_stale(struct session *session, bool stale);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);

@@ -74,7 +74,8 @@ const struct raft_entry *raft_guard_log_entry(const struct raft_log *log, raft_i
 bool raft_guard_is_frozen(const struct raft_guard *guard);
 /* Whether this server is the leader and has applied an entry of its own term. */
 bool raft_guard_is_ready(const struct raft_guard *guard);
-/* As raft_node_flush_ms. */
+/* As raft_node_note_flush and raft_node_flush_ms. */
+void raft_guard_note_flush(struct raft_guard *guard, raft_time took_ms);
 unsigned raft_guard_flush_ms(const struct raft_guard *guard);
 /* As raft_node_is_catching_up. */
 bool raft_guard_is_catching_up(const struct raft_guard *guard);

@@ -15,11 +15,11 @@ static void guard_freeze_disk(struct raft_guard *guard, const char *what, int st
     raft_guard_freeze_for(guard, what, status);
 }
 
-static void guard_note_flush(struct raft_guard *guard, raft_time began_ms)
+void raft_guard_note_flush(struct raft_guard *guard, raft_time took_ms)
 {
     unsigned *samples = guard->flushes_ms;
     memmove(samples + 1, samples, (FLUSH_SAMPLES - 1) * sizeof *samples);
-    samples[0] = (unsigned)MIN(guard->io->time(guard->io) - began_ms, WRITE_LIMIT_MS);
+    samples[0] = (unsigned)MIN(took_ms, WRITE_LIMIT_MS);
 }
 
 static int compare_samples(const void *a, const void *b)
@@ -41,7 +41,7 @@ static int guard_stored(struct raft_guard *guard, int status, const char *failur
 {
     raft_time began_ms = guard->io->time(guard->io);
     if (guard->hooks.update_time) guard->hooks.update_time(guard->hooks.data);
-    guard_note_flush(guard, began_ms);
+    raft_guard_note_flush(guard, guard->io->time(guard->io) - began_ms);
     if (status != 0) guard_freeze_disk(guard, failure, status);
     return status;
 }
@@ -119,7 +119,7 @@ static void guard_append_done(struct raft_io_append *request, int status)
         return;
     }
     if (status != 0) guard_freeze_disk(guard, "cannot write the Raft log", status);
-    guard_note_flush(guard, append->began_ms);
+    raft_guard_note_flush(guard, guard->io->time(guard->io) - append->began_ms);
     guard_on_members(guard, append);
     if (guard->frozen) {
         guard_withhold(append);

@@ -495,6 +495,11 @@ bool raft_node_is_catching_up(const struct raft_node *node)
     return raft_guard_is_catching_up(node->guard);
 }
 
+void raft_node_note_flush(struct raft_node *node, unsigned took_ms)
+{
+    raft_guard_note_flush(node->guard, took_ms);
+}
+
 unsigned raft_node_flush_ms(const struct raft_node *node)
 {
     return raft_guard_flush_ms(node->guard);

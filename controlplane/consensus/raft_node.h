@@ -113,6 +113,8 @@ bool raft_node_is_ready(const struct raft_node *node);
 bool raft_node_is_catching_up(const struct raft_node *node);
 /* The median duration of the last nine durable writes: of entries, the term or the vote. */
 unsigned raft_node_flush_ms(const struct raft_node *node);
+/* Counts a flush outside the log towards that median. */
+void raft_node_note_flush(struct raft_node *node, unsigned took_ms);
 uint64_t raft_node_term(const struct raft_node *node);
 uint64_t raft_node_last_raft_index(const struct raft_node *node);
 uint64_t raft_node_commit_raft_index(const struct raft_node *node);

@@ -1,16 +1,15 @@
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/commands.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/flapping.h"
+#include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/penalties.h"
 #include <string.h>
 
 struct evaluation {
     const struct state *state;
     uint64_t at_ms;
-    GPtrArray *commands;
-    size_t ready, aside; /* nodes that live, and those of them that are set aside */
-    size_t bad;          /* nodes with evidence against them */
-    GHashTable *failed;  /* children that failed recently → on how many nodes */
+    size_t ready, bad;  /* ready nodes, and those of them on which children fail */
+    GHashTable *failed; /* children that failed recently → on how many nodes */
 };
 
 static void count_failures(struct evaluation *evaluation, const char *node)
@@ -41,9 +40,8 @@ static bool has_all_children(const struct state *state, const char *supervisor)
 }
 
 /* Evidence from a single supervisor does not count; otherwise one team could make a node
- * unavailable to all others. Appends some of the children to `names`, unless that is NULL. */
-static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node,
-                               GString *names)
+ * unavailable to all others. */
+static unsigned count_evidence(const struct evaluation *evaluation, const struct node_record *node)
 {
     const struct state *state = evaluation->state;
     unsigned children = 0;
@@ -53,8 +51,6 @@ static unsigned count_evidence(const struct evaluation *evaluation, const struct
          state_next_penalty(state, node->name, evaluation->at_ms, &at);) {
         const struct child_record *child = state_child(state, at.child);
         if (child == NULL || !is_evidence(evaluation, node->name, child, &at)) continue;
-        if (names != NULL && children < BAD_NODE_CHILDREN)
-            g_string_append_printf(names, "%s'%s'", children > 0 ? ", " : "", child->name);
         children += 1;
         if (supervisor == NULL) supervisor = child->spec->supervisor;
         else if (strcmp(supervisor, child->spec->supervisor) != 0) is_shared = true;
@@ -62,49 +58,53 @@ static unsigned count_evidence(const struct evaluation *evaluation, const struct
     return children > 0 && (is_shared || has_all_children(state, supervisor)) ? children : 0;
 }
 
-static void evaluate(struct evaluation *evaluation, const struct node_record *node)
+static bool fails_children(const struct evaluation *evaluation, const struct node_cursor *at)
 {
-    if (node_is_flapping(node)) {
-        if (flapping_is_over(node, evaluation->at_ms))
-            commands_add_node_change(evaluation->commands, node,
-                                     BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
-        return;
-    }
-    if (node->state != BROOD__NODE_STATE__NODE_READY) return;
-    if (node->aside_reason != NULL) {
-        uint32_t points =
-            state_node_penalty(evaluation->state, node->name, NULL, evaluation->at_ms);
-        if (points < GOOD_NODE_POINTS)
-            commands_add_node_change(evaluation->commands, node,
-                                     BROOD__NODE_CHANGE__KIND__TAKE_BACK, NULL);
-        return;
-    }
-    if (2 * (evaluation->aside + evaluation->bad) > evaluation->ready) return;
-    if (evaluation->bad == 0) return;
-    g_autoptr(GString) names = g_string_new(NULL);
-    unsigned children = count_evidence(evaluation, node, names);
-    if (children < BAD_NODE_CHILDREN) return;
-    commands_add_node_change(
-        evaluation->commands, node, BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-        g_strdup_printf("new children are temporarily not placed here, because %u children (%s%s) "
-                        "recently failed on this node and now run on other nodes",
-                        children, names->str, children > BAD_NODE_CHILDREN ? ", …" : ""));
+    if (!at->has_penalties) return false;
+    if (at->node->condition != MACHINE(CHILDREN_FAIL))
+        return count_evidence(evaluation, at->node) >= BAD_NODE_CHILDREN;
+    return state_node_penalty(evaluation->state, at->node->name, NULL, evaluation->at_ms) >=
+           GOOD_NODE_POINTS;
 }
 
-void bad_nodes_evaluate(const struct state *state, uint64_t at_ms, GPtrArray *commands)
+static Brood__Machine__Condition infer_condition(const struct evaluation *evaluation,
+                                                 const struct node_cursor *at)
 {
-    struct evaluation evaluation = {.state = state, .at_ms = at_ms, .commands = commands};
-    evaluation.failed = g_hash_table_new(g_str_hash, g_str_equal);
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+    if (node_is_flapping(at->node, evaluation->at_ms)) return MACHINE(UNRELIABLE);
+    bool is_exception = 2 * evaluation->bad <= evaluation->ready;
+    return is_exception && fails_children(evaluation, at) ? MACHINE(CHILDREN_FAIL) : MACHINE(NONE);
+}
+
+void bad_nodes_evaluate(const struct state *state, const struct leases *leases, uint64_t at_ms,
+                        GPtrArray *commands)
+{
+    g_autoptr(GHashTable) failed = g_hash_table_new(g_str_hash, g_str_equal);
+    struct evaluation evaluation = {.state = state, .at_ms = at_ms, .failed = failed};
+    for (struct node_cursor at = {0}; state_next_node(state, &at);) {
+        evaluation.ready += at.node->state == BROOD__NODE_STATE__NODE_READY;
         if (at.has_penalties) count_failures(&evaluation, at.node->name);
+    }
+    for (struct node_cursor at = {0}; g_hash_table_size(failed) > 0 && state_next_node(state, &at);)
+        if (at.node->state == BROOD__NODE_STATE__NODE_READY)
+            evaluation.bad += fails_children(&evaluation, &at);
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
         if (at.node->state != BROOD__NODE_STATE__NODE_READY) continue;
-        evaluation.ready += 1;
-        if (at.node->aside_reason != NULL) evaluation.aside += 1;
-        else if (at.has_penalties)
-            evaluation.bad += count_evidence(&evaluation, at.node, NULL) >= BAD_NODE_CHILDREN;
+        Brood__Machine__Condition condition = leases_condition(leases, at.node);
+        if (condition == MACHINE(NONE)) condition = infer_condition(&evaluation, &at);
+        if (condition == at.node->condition) continue;
+        Brood__NodeChange *change = commands_add_node_change(
+            commands, at.node, BROOD__NODE_CHANGE__KIND__SET_CONDITION, NULL);
+        MESSAGE_SET(change, node_condition, condition);
     }
-    for (struct node_cursor at = {0}; state_next_node(state, &at);)
-        evaluate(&evaluation, at.node);
-    g_hash_table_unref(evaluation.failed);
+}
+
+bool bad_node_may_fail_over(const struct state *state, const struct node_record *node)
+{
+    if (!machine_is_broken(node->condition)) return false;
+    EACH_CHILD (child, walk_assigned(state, node->name, 0)) {
+        if (child_is_held(state, child)) continue;
+        g_auto(fit_scope) fit = fit_open(state, child, child);
+        if (fit_find(&fit, node->name, NULL) != NULL) return true;
+    }
+    return false;
 }

@@ -1,4 +1,5 @@
 #include "controlplane/decide/cluster_problems.h"
+#include "controlplane/decide/disk_reserve.h"
 
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/tolerance.h"
@@ -12,7 +13,6 @@
 #include <inttypes.h>
 
 #define AGENT_WAIT_MAX_MS 3000 /* for a start or a disk write */
-#define SLOW_FLUSH_MS 250      /* an election then takes more than a second */
 #define DISTANT_SERVER_MS 600  /* an election then takes several terms */
 #define CLOCK_SKEW_MAX_S 30    /* more than a message is delayed */
 #define DAY_S INT64_C(86400)
@@ -54,6 +54,7 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
          facts->insecure ? "anyone who can reach its API controls the cluster" : NULL},
         {PROBLEM_SERVER_FAILED, "", facts->failure},
         {PROBLEM_DISK_LOW, "", facts->disk},
+        {PROBLEM_SERVER_CONDITION, "", facts->condition},
         {PROBLEM_CERTIFICATE_EXPIRES, "its certificate, or its CA, ", expiry},
         {PROBLEM_CREDENTIALS_REFUSED,
          "still uses its previous certificate and secrets, because the new files are invalid: ",
@@ -213,9 +214,14 @@ static void judge_nodes(struct problem_list *list, const struct state *state,
                           "shutting down: each child stops first, and then moves to another node");
         else if (g_str_equal(shown, "left"))
             problem_raise(list, PROBLEM_NODE_LEFT, node->name, "left: its agent was stopped");
-        if (node->aside_reason != NULL)
-            problem_raise(list, PROBLEM_NODES_SET_ASIDE, node->name, "%s", node->aside_reason);
         if (node_is_gone(node)) continue;
+        if (node_is_avoided(node)) {
+            Brood__ClusterProblem *problem = problem_raise(list, PROBLEM_NODE_CONDITION, node->name,
+                                                           "%s", machine_describe(node->condition));
+            if (node->condition >= MACHINE(UNRELIABLE))
+                problem_advise(problem, "check the agent's log; then run 'brood uncordon %s'",
+                               node->name);
+        }
         judge_lease(list, state, facts, node);
         if (!is_local && advertises_loopback(node->registration))
             problem_raise(list, PROBLEM_LOOPBACK_NODES, node->name,

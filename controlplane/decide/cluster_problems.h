@@ -13,7 +13,7 @@ struct server_facts {
     bool leaderless, leader_silent, catching_up, insecure;
     unsigned flush_ms, missing_blobs, foreign_backups;
     int64_t certificate_expires_s; /* since 1970; 0: there is no certificate */
-    const char *failure, *disk, *credentials, *ignored_lease;
+    const char *failure, *disk, *condition, *credentials, *ignored_lease;
     const char *backup, *pruning, *newest_foreign_backup;
     const char *foreign_agent, *unverified_foreign_agent;
 };

@@ -19,6 +19,8 @@
 #define DISK_RESERVE_DEFAULT ((int64_t)-1)
 #define DISK_RESERVE_DEFAULT_BYTES (64ull * 1024 * 1024)
 
+#define SLOW_FLUSH_MS 250 /* an election then takes more than a second */
+
 enum disk_level {
     DISK_ENOUGH,
     DISK_LOW,    /* users' writes are refused */

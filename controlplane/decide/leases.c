@@ -18,11 +18,13 @@ struct lease {
     uint64_t applied_version; /* of the terms, as the node has reported it; 0: none */
     uint32_t unreachable;     /* slots of that version */
     uint64_t isolated_ms; /* since when it has reached too few witnesses; 0: it reaches enough */
-    struct quiet_period quiet;    /* any node may become a witness */
-    struct stragglers stragglers; /* for which `quiet` does not hold */
-    bool assumed;                 /* granted_ms is a precaution, not a sign of life */
-    bool over;                    /* leases_each has reported it */
-    bool reports_pending;         /* at the last renewal */
+    struct quiet_period quiet;         /* any node may become a witness */
+    struct stragglers stragglers;      /* for which `quiet` does not hold */
+    bool assumed;                      /* granted_ms is a precaution, not a sign of life */
+    bool over;                         /* leases_each has reported it */
+    bool reports_pending;              /* at the last renewal */
+    uint64_t report_sequence;          /* likewise */
+    Brood__MachineResources resources; /* all zero until the node has reported them */
     struct agent_stall stall;
     struct receipts receipts; /* kept across sessions, since a registration repairs no network */
     uint64_t fence_recent_until_ms;
@@ -206,6 +208,7 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
         .terms_version = request->terms_version,
         .terms_applied = request->terms_applied,
         .reports_pending = request->reports_pending,
+        .records_stale = request->records_stale,
         .unreachable = request->unreachable,
         .stragglers = stragglers_of(request),
         .stall = {.stalled_ms = request->stalled_ms, .waited_ms = request->waited_ms},
@@ -214,6 +217,7 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
         .has_fenced = request->has_since_fence_ms,
         .since_fence_ms = request->since_fence_ms,
     };
+    if (request->resources != NULL) renewal.resources = *request->resources;
     if (request->witness != NULL) renewal.witness = *request->witness;
     g_strlcpy(renewal.node, node, sizeof renewal.node);
     g_strlcpy(renewal.stall.waits_for, request->waits_for != NULL ? request->waits_for : "",
@@ -518,6 +522,12 @@ bool leases_admit(struct leases *leases, const struct lease_renewal *renewal,
         lease->fence_recent_until_ms = now_ms + RECENT_FENCE_MS - renewal->since_fence_ms;
     lease->clock_skew_ms = renewal->clock_skew_ms;
     struct receipt receipt = {.stamp_ms = UINT64_MAX, .assignments_index = UINT64_MAX};
+    if (renewal->resources.base.descriptor != NULL) lease->resources = renewal->resources;
+    bool reports_stuck =
+        renewal->reports_pending && renewal->report_sequence == lease->report_sequence;
+    lease->report_sequence = renewal->report_sequence;
+    receipt.blocked = renewal->records_stale || (reports_stuck && renewal->stall.stalled_ms == 0);
+    receipt.may_fail_over = renewal->may_fail_over;
     if (!renewal->has_receipts) return admit(leases, lease, receipt, now_ms);
 
     const Brood__WitnessReport *report = &renewal->witness;
@@ -551,6 +561,27 @@ const char *leases_describe_lag(const struct leases *leases, const char *node)
 {
     const struct lease *lease = find(leases, node);
     return lease != NULL ? describe_lag(leases, lease) : NULL;
+}
+
+const Brood__MachineResources *leases_resources(const struct leases *leases, const char *node)
+{
+    const struct lease *lease = find(leases, node);
+    return lease != NULL && lease->resources.base.descriptor != NULL ? &lease->resources : NULL;
+}
+
+Brood__Machine__Condition leases_condition(const struct leases *leases,
+                                           const struct node_record *node)
+{
+    const struct lease *lease = find(leases, node->name);
+    Brood__Machine__Condition condition =
+        node->condition < MACHINE(UNRELIABLE) ? node->condition : MACHINE(NONE);
+    if (lease == NULL || lease->heard_ms == 0) return condition;
+    bool blocked = machine_is_broken(condition)
+                       ? lease->receipts.blocked_ms > 0
+                       : receipts_are_blocked(&lease->receipts, (uint64_t)leases->terms->lease_ms);
+    if (lease->resources.base.descriptor != NULL || condition == MACHINE(EXITS_BLOCKED))
+        condition = machine_condition(&lease->resources, condition);
+    return blocked && condition != MACHINE(READ_ONLY) ? MACHINE(EXITS_BLOCKED) : condition;
 }
 
 /* ---- the brake */

@@ -48,7 +48,11 @@ struct lease_renewal {
     uint64_t session;
     uint64_t terms_version;
     bool terms_applied;
-    bool reports_pending;
+    bool reports_pending, records_stale;
+    Brood__MachineResources resources; /* all zero if the request has none */
+    /* The leader adds these two: state_node_report_sequence and bad_node_may_fail_over. */
+    uint64_t report_sequence;
+    bool may_fail_over;
     uint32_t unreachable;
     Brood__WitnessReport witness; /* `term` is 0 if the request has none */
     struct stragglers stragglers;
@@ -64,6 +68,12 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
  * `pending_index` is that of an assignment which the node lacks according to the renewal, or 0. */
 bool leases_admit(struct leases *leases, const struct lease_renewal *renewal,
                   uint64_t pending_index, uint64_t term, uint64_t now_ms);
+/* What the node last reported to this leader, or NULL. Borrowed until the lease changes. */
+const Brood__MachineResources *leases_resources(const struct leases *leases, const char *node);
+/* The condition that the node's renewals show, which is never UNRELIABLE or CHILDREN_FAIL. Until
+ * they show anything, the recorded condition stands. */
+Brood__Machine__Condition leases_condition(const struct leases *leases,
+                                           const struct node_record *node);
 /* As receipts_describe_lag; also NULL if the node is unknown. */
 const char *leases_describe_lag(const struct leases *leases, const char *node);
 

@@ -57,6 +57,8 @@ ROW(SERVER_UNREACHABLE, ERROR, SERVER, "A server cannot be reached",
     "replace {} NEW'")
 ROW(DISK_LOW, ERROR, SERVER, "A server's disk is almost full",
     "free up space on the disk that holds the server's data directory")
+ROW(SERVER_CONDITION, ERROR, SERVER, "A server is read-only, or short of inodes or pids",
+    "check the disk of the server's data directory, and its limit on processes")
 ROW(CATCHING_UP, ERROR, SERVER, "A server is catching up",
     "wait, and do not stop another server; if this persists, check the server's disk")
 ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
@@ -114,7 +116,8 @@ ROW(NODE_SILENT, ERROR, NODE, "A node is silent", "check the node's machine, net
 ROW(NODE_LOST, ERROR, NODE, "A node is lost",
     "restart the node's agent; if the node is permanently gone, run: brood nodes rm {}")
 ROW(AGENT_WAITS, ERROR, NODE, "An agent is blocked", "check the node's disk and its agent's log")
-ROW(NODES_SET_ASIDE, ERROR, NODE, "A node is avoided", "check the agent's log")
+ROW(NODE_CONDITION, ERROR, NODE, "A node is avoided",
+    "check the agent's log, the disk of its data directory, and its limit on processes")
 ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop children",
     "run 'brood agent status' on a node to see which witnesses it reaches")
 ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on", "to end it, run 'brood maintenance off'")

@@ -97,7 +97,7 @@ static int fitness(const struct mover *mover, const struct place *place)
 static bool is_open(const struct search *search, const struct mover *mover, struct place *place)
 {
     return fit_refusal(&mover->fit, &place->load).reason == NULL &&
-           !node_is_flapping(place->load.node) &&
+           !node_is_avoided(place->load.node) &&
            state_node_penalty(search->state, place->load.node->name, mover->fit.child->name,
                               state_steady_ms(search->state)) == 0;
 }
@@ -220,7 +220,7 @@ static void find_fewest(struct search *search, const struct spread *spread)
     for (guint i = 0; i < search->places->len; i++) {
         const struct node_record *node =
             ((const struct place *)search->places->pdata[i])->load.node;
-        if (state_node_refuses(node, NULL, NULL) != NULL || node_is_flapping(node)) continue;
+        if (state_node_refuses(node, NULL, NULL) != NULL || node_is_avoided(node)) continue;
         struct peers peers = spread_peers(spread, node);
         in_zone = MIN(in_zone, peers.in_zone);
         peers.in_zone = 0;

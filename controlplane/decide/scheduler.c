@@ -200,8 +200,8 @@ static bool is_better(const struct candidate *a, const struct candidate *b,
     bool a_avoided = g_strcmp0(child->rare->avoid_node, a->load.node->name) == 0;
     bool b_avoided = g_strcmp0(child->rare->avoid_node, b->load.node->name) == 0;
     if (a_avoided != b_avoided) return b_avoided;
-    if (node_is_flapping(a->load.node) != node_is_flapping(b->load.node))
-        return node_is_flapping(b->load.node);
+    if (node_is_avoided(a->load.node) != node_is_avoided(b->load.node))
+        return node_is_avoided(b->load.node);
     if (a->penalty != b->penalty) return a->penalty < b->penalty;
     bool a_last = g_strcmp0(child->previous_node, a->load.node->name) == 0;
     bool b_last = g_strcmp0(child->previous_node, b->load.node->name) == 0;
@@ -292,7 +292,7 @@ static int compare_ranks(const void *a, const void *b, void *data)
 {
     const struct scheduler *scheduler = data;
     const struct candidate *left = a, *right = b;
-    int order = node_is_flapping(left->load.node) - node_is_flapping(right->load.node);
+    int order = node_is_avoided(left->load.node) - node_is_avoided(right->load.node);
     if (order == 0)
         order = peers_compare(peers_at(scheduler->ranked, a), peers_at(scheduler->ranked, b));
     if (order == 0) order = compare_scores(a, b, NULL, BROOD__PLACEMENT__STRATEGY__SPREAD);

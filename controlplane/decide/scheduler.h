@@ -13,13 +13,14 @@ struct scheduler *scheduler_new(const struct state *state);
 void scheduler_free(struct scheduler *scheduler);
 
 /* Chooses in this order: the target of a move; never where the child is moved away from, unless
- * nothing else fits; where it failed least recently (penalties.h); where it ran last (not on a
- * ring); most of placement.prefer; for a replica with the strategy `spread`, the fewest peers
- * (spread.h); memory for its followers; what the strategy says (see spec.proto; counts are divided
- * by the nodes' weights); first by name. A replica of a per-node service gets its own node or none,
- * as does a child that is bound to its data, and a follower that of its target. Only nodes that
- * fit are considered (fit.h). NULL when no node fits; `reason` (size at least 256) then counts the
- * nodes refused per reason. The child must live as long as the scheduler. */
+ * nothing else fits; a node without a condition; where it failed least recently (penalties.h);
+ * where it ran last (not on a ring); most of placement.prefer; for a replica with the strategy
+ * `spread`, the fewest peers (spread.h); memory for its followers; what the strategy says (see
+ * spec.proto; counts are divided by the nodes' weights); first by name. A replica of a per-node
+ * service gets its own node or none, as does a child that is bound to its data, and a follower that
+ * of its target. Only nodes that fit are considered (fit.h). NULL when no node fits; `reason` (size
+ * at least 256) then counts the nodes refused per reason. The child must live as long as the
+ * scheduler. */
 const struct node_record *scheduler_choose(struct scheduler *scheduler,
                                            const struct child_record *child, char *reason,
                                            size_t reason_size);

@@ -23,6 +23,7 @@ struct server {
     uv_timer_t quiesce;
     struct loop_watch *watch;
     struct disk_watch *disk;
+    unsigned probe_ms; /* the last flush that it has timed */
     struct heap_trim trim;
     struct backups *backups;
     struct controlplane *plane;
@@ -177,11 +178,17 @@ static void on_scarcity(struct server *server, const struct disk_state *disk)
     raft_node_transfer_to(server->node, 0);
 }
 
-static void on_disk(void *data, const struct disk_state *disk)
+static bool on_disk(void *data, const struct disk_state *disk)
 {
     struct server *server = data;
     server_status_set_disk(server->plane->status, disk);
     on_scarcity(server, disk);
+    if (server->node == NULL) return false;
+    if (disk->probe_ms >= 0) {
+        server->probe_ms = (unsigned)disk->probe_ms;
+        raft_node_note_flush(server->node, server->probe_ms);
+    }
+    return MAX(server->probe_ms, raft_node_flush_ms(server->node)) >= SLOW_FLUSH_MS;
 }
 
 bool server_start(struct server *server, const struct raft_node_member *members, size_t count,

@@ -22,6 +22,7 @@ static char *render(struct controlplane *plane, const struct state *state,
     const struct agent_stall *stall = leader_loop_agent_stall(plane->leader, node);
     g_autofree char *why = stall != NULL ? agent_stall_describe(stall) : NULL;
     return render_node(state, node, why,
+                       leases_resources(leader_loop_leases(plane->leader), node->name),
                        leader_loop_lease_remaining_ms(plane->leader, node->name, node->session));
 }
 

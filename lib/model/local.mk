@@ -6,6 +6,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/fault.c lib/model/fault.h \
 	lib/model/lease_terms.c lib/model/lease_terms.h \
 	lib/model/limits.h \
+	lib/model/machine.c lib/model/machine.h \
 	lib/model/message_check.c lib/model/message_check.h \
 	lib/model/nearest.c lib/model/nearest.h \
 	lib/model/outcome.c lib/model/outcome.h \

@@ -117,7 +117,7 @@ static void release_by_status(struct state *state, struct child_record *next,
         return;
     }
     if (status->state == BROOD__CHILD_STATE__FAILED) {
-        if (child_tries_elsewhere(state, next)) {
+        if (child_tries_elsewhere(state, next, status)) {
             child_transition(next, ON_RELEASED);
             shared_string_set(&next->reason, reason);
             return;

@@ -284,6 +284,7 @@ static void await_retry(const struct state *state, struct child_record *next, co
                                               next->spec->retries + 1, next->reason);
     shared_string_set(&next->reason, reason);
     child_transition(next, ON_RETRIED);
+    STRINGS_CLEAR(next->rare, tried_nodes);
     next->rare->ended_at_ms = 0;
     next->rare->not_before_ms = state->steady_ms + child_retry_wait_ms(next, run->attempts);
     next->rare->restart_at_ms = state_date_of(state, next->rare->not_before_ms);
@@ -337,6 +338,7 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
         end_run(state, next, run, RUN(STOPPED), REASON_UPDATED); /* see runs_follow_spec */
     } else {
         run->state = RUN(PENDING); /* it is transient or has not started, and is placed again */
+        if (is_job && child_has_tried(next, old->node)) run->attempts -= 1; /* it uses no retry */
         return;
     }
     bool has_successor = child_current_run(next) != NULL || (is_outdated && !next->spec->scheduled);

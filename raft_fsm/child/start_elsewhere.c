@@ -10,11 +10,13 @@ static void add_tried(struct child_record *next, const char *node)
     MESSAGE_APPEND(rare, tried_nodes, g_strdup(node));
 }
 
-bool child_tries_elsewhere(const struct state *state, struct child_record *next)
+bool child_tries_elsewhere(const struct state *state, struct child_record *next,
+                           const Brood__ChildStatus *status)
 {
-    if (next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY ||
-        !failure_is_of_node(next->failure))
-        return false;
+    bool is_job = next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
+    if (is_job && status->has_started_at) return false;
+    /* An agent does not repeat the start of a job, even after a passing fault like a taken port. */
+    if (!failure_is_of_node(next->failure) && !(is_job && status->incarnation == 0)) return false;
     add_tried(next, next->previous_node);
     if (next->rare->n_tried_nodes >= LIMIT_TRIED_NODES) return false;
     g_auto(fit_scope) fit = fit_open(state, state_child(state, next->name), next);

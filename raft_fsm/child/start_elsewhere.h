@@ -4,8 +4,10 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Records the failed node, and returns whether another one should try. */
-bool child_tries_elsewhere(const struct state *state, struct child_record *next);
+/* Records the failed node, and returns whether another one should try. A job is tried again
+ * only if `status` shows that its program was not executed. */
+bool child_tries_elsewhere(const struct state *state, struct child_record *next,
+                           const Brood__ChildStatus *status);
 /* Whether a failure to start may be transient, because the child has run with this spec before. */
 bool child_may_start_later(const struct child_record *next);
 /* The reason for giving up, with the nodes that tried if there are several. For g_free. */

@@ -8,7 +8,6 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/store/flapping.h"
 #include <string.h>
 
 #define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood nodes set'"
@@ -255,9 +254,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     if (old == NULL) next->create_index = state->revision;
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
-    if (next->state == BROOD__NODE_STATE__NODE_LOST) flapping_note_return(next, state->steady_ms);
-    bool flapping = node_is_flapping(next);
-    if (joins && !flapping) string_set(&next->aside_reason, NULL);
+    if (next->state == BROOD__NODE_STATE__NODE_LOST)
+        penalties_note_losses(next, 0, state->steady_ms);
     node_copy_registration(next, command->registration);
     next->state = BROOD__NODE_STATE__NODE_READY;
     next->leaving = command->registration->shutting_down;
@@ -272,7 +270,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     state_node_slot(state, command->name)->report_sequence = 0;
     if (joins) {
         g_ptr_array_set_size(state_node_slot(state, command->name)->penalties, 0);
-        if (!flapping) rebalance_on_join(state);
+        if (!node_is_avoided(next)) rebalance_on_join(state);
     }
     if (rebooted && !awaited) node_release_children(state, command->name, RELEASE_NODE_GONE, true);
     era_adopt_processes(state, command->name, command->registration, is_first);
@@ -387,21 +385,21 @@ static void node_confirm_dead(struct state *state, const Brood__ConfirmDeadReque
 static void node_lose(struct state *state, const Brood__NodeChange *command,
                       struct node_record *next)
 {
-    bool flaps = !command->widespread && flapping_note_loss(next, state->steady_ms);
+    /* An agent that is lost while it is connected registers again at once, with the same fault. */
+    uint32_t losses = command->reason != NULL ? FLAPPING_LOSSES : 1;
+    if (!command->widespread) penalties_note_losses(next, losses, state->steady_ms);
     node_set_state(state, next, BROOD__NODE_STATE__NODE_LOST,
                    command->reason != NULL ? command->reason : "its lease expired");
-    if (flaps) {
-        state_add_event(state, BROOD__EVENT__TOPIC__NODE, "set_aside", next->name, (int)next->state,
-                        (int)next->state, next->aside_reason);
-    }
     node_release_children(state, command->name, RELEASE_NODE_LOST, false);
 }
 
-/* A flapping node gets the rebalance that was skipped when it joined. */
-static void end_flapping(struct state *state, struct node_record *next)
+static void set_condition(struct state *state, struct node_record *next,
+                          Brood__Machine__Condition condition)
 {
-    if (node_is_flapping(next) && !node_is_gone(next)) rebalance_on_join(state);
-    next->aside_until_ms = 0;
+    next->condition = condition;
+    if (!node_is_avoided(next) && !node_is_gone(next)) rebalance_on_join(state);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "condition", next->name, (int)next->state,
+                    (int)next->state, node_is_avoided(next) ? machine_describe(condition) : "none");
 }
 
 static void node_patch(struct state *state, const Brood__NodePatch *patch, struct node_record *next)
@@ -412,8 +410,8 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     if (next->claims_ignored) node_set_reason(next, "");
     if (patch != NULL && patch->has_eligible) {
         next->eligible = patch->eligible;
-        string_set(&next->aside_reason, NULL); /* the operator has decided */
-        end_flapping(state, next);
+        /* The operator overrides what was inferred, but not what the agent has measured. */
+        if (next->condition >= MACHINE(UNRELIABLE)) set_condition(state, next, MACHINE(NONE));
         next->losses = 0;
         next->lost_at_ms = 0;
         g_ptr_array_set_size(state_node_slot(state, next->name)->penalties, 0);
@@ -421,25 +419,15 @@ static void node_patch(struct state *state, const Brood__NodePatch *patch, struc
     state_store_node(state, next, "updated");
 }
 
-static void node_set_aside(struct state *state, const char *reason, struct node_record *next)
-{
-    string_set(&next->aside_reason, reason);
-    state_store_node(state, next, NULL);
-    state_add_event(state, BROOD__EVENT__TOPIC__NODE, reason != NULL ? "set_aside" : "taken_back",
-                    next->name, (int)next->state, (int)next->state, reason);
-}
-
 static bool has_no_effect(const struct node_record *node, Brood__NodeChange__Kind kind)
 {
     switch (kind) {
+    case BROOD__NODE_CHANGE__KIND__SET_CONDITION:
     case BROOD__NODE_CHANGE__KIND__SILENT: return node->state != BROOD__NODE_STATE__NODE_READY;
     case BROOD__NODE_CHANGE__KIND__HEARD: return node->state != BROOD__NODE_STATE__NODE_SILENT;
     case BROOD__NODE_CHANGE__KIND__LOST: return node_is_gone(node);
     case BROOD__NODE_CHANGE__KIND__UNDRAIN: return !node->draining;
     case BROOD__NODE_CHANGE__KIND__DRAIN_DUE: return node->drain_until_ms == 0;
-    case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
-        return node->aside_reason != NULL || node->state != BROOD__NODE_STATE__NODE_READY;
-    case BROOD__NODE_CHANGE__KIND__TAKE_BACK: return node->aside_reason == NULL;
     default: return false;
     }
 }
@@ -485,12 +473,9 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         break;
     case BROOD__NODE_CHANGE__KIND__DRAIN: node_drain(state, command, next); break;
     case BROOD__NODE_CHANGE__KIND__UNDRAIN: node_undrain(state, next); break;
-    case BROOD__NODE_CHANGE__KIND__SET_ASIDE:
-        node_set_aside(state, command->reason != NULL ? command->reason : "", next);
-        break;
-    case BROOD__NODE_CHANGE__KIND__TAKE_BACK:
-        end_flapping(state, next);
-        node_set_aside(state, NULL, next);
+    case BROOD__NODE_CHANGE__KIND__SET_CONDITION:
+        set_condition(state, next, command->node_condition);
+        state_store_node(state, next, NULL);
         break;
     default: node_patch(state, command->patch, next); break;
     }

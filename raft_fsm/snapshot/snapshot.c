@@ -312,11 +312,10 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     MESSAGE_SET(&message, wanted_index, kept->wanted_index);
     MESSAGE_SET(&message, report_sequence, kept->report_sequence);
     if (node->claims_ignored) MESSAGE_SET(&message, claims_ignored, true);
-    message.aside_reason = node->aside_reason;
+    if (node_is_avoided(node)) MESSAGE_SET(&message, condition, node->condition);
     if (node->losses > 0) {
         MESSAGE_SET(&message, losses, node->losses);
         MESSAGE_SET(&message, lost_at_ms, node->lost_at_ms);
-        MESSAGE_SET(&message, aside_until_ms, node->aside_until_ms);
     }
     message.agent_labels = node->agent_labels;
     message.penalties = (Brood__SnapshotPenalty **)kept->penalties->pdata;

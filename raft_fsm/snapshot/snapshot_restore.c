@@ -114,10 +114,9 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     node->certified_at = message->certified_at;
     node->leaving = message->leaving;
     node->claims_ignored = message->claims_ignored;
-    string_set(&node->aside_reason, message->aside_reason);
+    node->condition = message->condition;
     node->losses = message->losses;
     node->lost_at_ms = message->lost_at_ms;
-    node->aside_until_ms = message->aside_until_ms;
     string_set(&node->agent_labels, message->agent_labels);
     node->session = message->session;
     node->create_index = message->create_index;

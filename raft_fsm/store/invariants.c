@@ -167,9 +167,6 @@ static bool audit_node(const struct node_record *node, struct audit *audit)
     audit->assigned -= state_node_child_count(audit->state, node->name);
     if (node->session > audit->state->revision)
         audit->broken = "a node's session number is higher than the version of the cluster's state";
-    if (node_is_flapping(node) && (node->aside_reason == NULL || node->losses == 0))
-        audit->broken =
-            "a node is marked as repeatedly lost, but its loss count or reason is missing";
     if (node->state == BROOD__NODE_STATE__NODE_LEFT &&
         state_node_child_count(audit->state, node->name) > 0) {
         audit->broken = "children are still assigned to a node that has left the cluster";

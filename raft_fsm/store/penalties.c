@@ -100,6 +100,26 @@ void penalties_forget(struct state *state, const char *child)
     }
 }
 
+static uint64_t period_ms(uint32_t losses)
+{
+    if (losses < FLAPPING_LOSSES) return 0;
+    return MIN((uint64_t)FLAPPING_FIRST_MS << MIN(losses - FLAPPING_LOSSES, 32), FLAPPING_MAX_MS);
+}
+
+bool node_is_flapping(const struct node_record *node, uint64_t at_ms)
+{
+    return node->losses >= FLAPPING_LOSSES && at_ms < node->lost_at_ms + period_ms(node->losses);
+}
+
+void penalties_note_losses(struct node_record *next, uint32_t losses, uint64_t at_ms)
+{
+    if (at_ms > next->lost_at_ms + period_ms(next->losses) + FLAPPING_MEMORY_MS) next->losses = 0;
+    next->losses += losses;
+    next->lost_at_ms = next->losses > 0 ? at_ms : 0;
+    if (!node_is_avoided(next) || next->condition >= MACHINE(UNRELIABLE))
+        next->condition = node_is_flapping(next, at_ms) ? MACHINE(UNRELIABLE) : MACHINE(NONE);
+}
+
 /* ------------------------------------------------------------------ reading */
 
 uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,

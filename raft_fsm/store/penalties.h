@@ -24,4 +24,16 @@ void penalties_note(struct state *state, const struct child_record *child,
 /* Drops the child's penalties on all nodes. Cost: O(nodes). */
 void penalties_forget(struct state *state, const char *child);
 
+#define FLAPPING_LOSSES 3                /* a node is UNRELIABLE from this many losses on, */
+#define FLAPPING_FIRST_MS (60 * 1000)    /* at first for this long after its return, */
+#define FLAPPING_MAX_MS (32 * 60 * 1000) /* and twice as long for each further loss, up to this */
+#define FLAPPING_MEMORY_MS (10 * 60 * 1000) /* beyond the period; then the losses are forgotten */
+
+/* Adds `losses` to a record that is not stored yet, and starts its period at `at_ms`. Call it with
+ * 0 when a lost node returns. It sets UNRELIABLE at once, because waiting children are placed as
+ * soon as the node has registered. The leader ends the condition. */
+void penalties_note_losses(struct node_record *next, uint32_t losses, uint64_t at_ms);
+/* Whether the node's period as UNRELIABLE includes `at_ms`. */
+bool node_is_flapping(const struct node_record *node, uint64_t at_ms);
+
 #endif

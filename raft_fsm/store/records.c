@@ -613,7 +613,6 @@ struct node_record *node_copy(const struct node_record *node)
     copy->name = g_strdup(node->name);
     copy->registration = message_copy(&node->registration->base);
     copy->reason = g_strdup(node->reason);
-    copy->aside_reason = g_strdup(node->aside_reason);
     copy->agent_labels = g_strdup(node->agent_labels);
     return copy;
 }
@@ -639,9 +638,9 @@ bool node_is_gone(const struct node_record *node)
            node->state == BROOD__NODE_STATE__NODE_LEFT;
 }
 
-bool node_is_flapping(const struct node_record *node)
+bool node_is_avoided(const struct node_record *node)
 {
-    return node->aside_until_ms != 0;
+    return node->condition != MACHINE(NONE);
 }
 
 struct node_record *node_ref(const struct node_record *node)
@@ -656,7 +655,6 @@ void node_unref(struct node_record *node)
     if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
     g_free(node->name);
     message_free(node->registration);
-    g_free(node->aside_reason);
     g_free(node->agent_labels);
     g_free(node->reason);
     g_free(node);

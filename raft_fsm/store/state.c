@@ -437,6 +437,11 @@ const char *state_node_state_name(const struct state *state, const struct node_r
     return state_node_child_count(state, node->name) > 0 ? "draining" : "drained";
 }
 
+uint64_t state_node_report_sequence(const struct state *state, const char *node)
+{
+    return state_node_slot(state, node)->report_sequence;
+}
+
 bool node_is_too_old(const struct node_record *node, unsigned level)
 {
     return node->registration->spec_level < level;
@@ -470,10 +475,8 @@ static const char *find_refusal(const struct node_record *node, enum tie tie,
     }
     if (node->leaving) return "leaving";
     if (tie != TIE_PINNED && node->draining) return "draining";
-    if (tie == TIE_NONE) {
-        if (!node->eligible) return "not eligible";
-        if (node->aside_reason != NULL && !node_is_flapping(node)) return "set aside";
-    }
+    if (tie == TIE_NONE && !node->eligible) return "not eligible";
+    if (machine_is_broken(node->condition)) return machine_describe(node->condition);
     if (spec != NULL && node_is_too_old(node, spec_level(spec))) return REFUSAL_OLD_AGENT;
     const char *unmet = spec != NULL ? node_unmet_constraint(node, spec) : NULL;
     if (constraint != NULL) *constraint = unmet;

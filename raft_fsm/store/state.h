@@ -8,6 +8,7 @@
 #define BROOD_RAFT_FSM_STORE_STATE_H
 
 #include "lib/model/fault.h"
+#include "lib/model/machine.h"
 #include "lib/model/schema/storage.pb-c.h"
 #include "raft_fsm/store/events.h"
 #include "raft_fsm/store/walk.h"
@@ -209,11 +210,10 @@ struct node_record {
     bool draining;
     bool leaving;        /* its agent has announced a clean leave, and is stopping its children */
     bool claims_ignored; /* `reason` is about labels or a weight that its agent was not granted */
-    char *aside_reason;  /* NULL, or why it is given no children for a while */
-    /* See flapping.h. These are steady times. */
+    Brood__Machine__Condition condition; /* unless NONE, the node is avoided */
+    /* See penalties.h. These are steady times. */
     uint32_t losses;            /* in quick succession */
-    uint64_t lost_at_ms;        /* the last of them */
-    uint64_t aside_until_ms;    /* 0: it is not set aside for them */
+    uint64_t lost_at_ms;        /* the last of them, or its return from that */
     uint64_t drain_until_ms;    /* the deadline of its drain; 0: none */
     uint64_t drain_deadline_at; /* the same as a date */
     uint64_t certified_at;      /* the date of the certificate with which it registered; 0: none */
@@ -225,8 +225,8 @@ struct node_record *node_ref(const struct node_record *node);
 void node_unref(struct node_record *node);
 /* Whether it is lost or has left, and so holds no lease. */
 bool node_is_gone(const struct node_record *node);
-/* Whether it is set aside for repeated losses. Such a node refuses no child, but is chosen last. */
-bool node_is_flapping(const struct node_record *node);
+/* Whether it has a condition. It is then chosen last, if it accepts children at all. */
+bool node_is_avoided(const struct node_record *node);
 
 /* The phase of a restart of siblings (child/sibling_restart.c): they stop in reverse order, and
  * when all have stopped they start in order. */
@@ -329,6 +329,8 @@ struct node_cursor {
 };
 bool state_next_node(const struct state *state, struct node_cursor *cursor);
 
+/* The sequence number of the last report that was applied in an existing node's session. */
+uint64_t state_node_report_sequence(const struct state *state, const char *node);
 /* A node's penalty points (penalties.h) at `at_ms`: of one child, or of all if `child` is NULL. */
 uint32_t state_node_penalty(const struct state *state, const char *node, const char *child,
                             uint64_t at_ms);
@@ -395,7 +397,7 @@ const char *state_node_refuses(const struct node_record *node, const Brood__Chil
                                const char **constraint);
 
 /* The same for a particular child. A replica of a per-node service is refused by all nodes but its
- * own, which takes it even while it is draining, not eligible or set aside. So does the node of a
+ * own, which takes it even while it is draining or not eligible. So does the node of a
  * follower's target; which node that is, follower_refusal decides. A child that is bound to its
  * data is likewise refused by all other nodes, but also by its own during a drain. */
 const char *node_refuses_child(const struct node_record *node, const struct child_record *child,

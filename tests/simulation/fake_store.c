@@ -3,6 +3,7 @@
 #include "agent/store/store.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
+#include "lib/base/resources.h"
 #include "lib/model/limits.h"
 #include "tests/simulation/node.h"
 #include <string.h>
@@ -49,9 +50,23 @@ const struct identity *store_identity(const struct store *store)
     return &disk_of(store)->identity;
 }
 
+/* A full disk shows no shortage, because the agent would then look for artifacts on the real one.
+ */
+struct resources resources_measure(const char *data_dir)
+{
+    (void)data_dir;
+    return (struct resources){.read_only = node_of_process(world_current())->disk.read_only};
+}
+
+static bool is_writable(const struct store *store, GError **error)
+{
+    return !disk_of(store)->read_only || error_set(error, ERROR_FAILED, "the disk is read-only");
+}
+
 static bool may_write(struct store *store, size_t size, GError **error)
 {
     struct node_disk *disk = disk_of(store);
+    if (!is_writable(store, error)) return false;
     if (!disk->failing || disk->used + size <= disk->space) {
         disk->used += size;
         return true;
@@ -83,7 +98,8 @@ size_t store_save_many(struct store *store, GPtrArray *records, GError **error)
 /* In place, as a full disk lets it be done. */
 bool store_forget(struct store *store, const char *name, GError **error)
 {
-    (void)error;
+    if (!g_tree_lookup(disk_of(store)->records, name)) return true;
+    if (!is_writable(store, error)) return false;
     g_tree_remove(disk_of(store)->records, name);
     return true;
 }
@@ -103,6 +119,7 @@ bool store_note_end(struct store *store, const Brood__ChildStatus *status, GErro
     GBytes *packed = g_tree_lookup(records, status->name);
     const uint8_t *bytes = packed != NULL ? g_bytes_get_data(packed, &size) : NULL;
     if (bytes == NULL) return true;
+    if (!is_writable(store, error)) return false;
     Brood__AgentRecord *record = brood__agent_record__unpack(NULL, size, bytes);
     bool same = record->status->epoch == status->epoch;
     if (same) {

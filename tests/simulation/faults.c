@@ -313,7 +313,8 @@ static void begin_at_nodes(struct running *running)
     case FAULT_AGENT_DISK:
         node->disk.failing = true;
         node->disk.space = node->disk.used;
-        if (fault->other > 2) {
+        node->disk.read_only = fault->other == 5;
+        if (fault->other == 3 || fault->other == 4) {
             cut_node(fault->target, ~0u, true, true, true);
             world_in(fault->lasts * 9 / 10, NULL, heal_node, NULL, GUINT_TO_POINTER(fault->target));
         }
@@ -354,7 +355,7 @@ static void end_at_nodes(struct running *running)
         if (node->machine.suspended) node_resume(fault->target);
         world_in(EXEMPT_AFTER, NULL, end_exemption, NULL, GUINT_TO_POINTER(fault->target));
         break;
-    case FAULT_AGENT_DISK: node->disk.failing = false; break;
+    case FAULT_AGENT_DISK: node->disk.failing = node->disk.read_only = false; break;
     case FAULT_KILL_BOTH:
     case FAULT_LEAVE:
         if (!node->machine.off) node_boot(fault->target);
@@ -499,7 +500,7 @@ static unsigned draw_other(enum fault_kind kind)
                           random_below(RANDOM_FAULTS, 1u << nodes_count()));
     case FAULT_REBOOT: return (unsigned)random_below(RANDOM_FAULTS, 2);
     case FAULT_RECOVERY: return (unsigned)random_below(RANDOM_FAULTS, 20);
-    case FAULT_AGENT_DISK: return (unsigned)random_below(RANDOM_FAULTS, 5);
+    case FAULT_AGENT_DISK: return (unsigned)random_below(RANDOM_FAULTS, 6);
     case FAULT_LOSSY_NETWORK: return (unsigned)random_between(RANDOM_FAULTS, 1, 5);
     case FAULT_SLOW_NETWORK:
     case FAULT_SLOW_NODE: return (unsigned)random_between(RANDOM_FAULTS, 50, 700);

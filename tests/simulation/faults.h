@@ -36,7 +36,8 @@ enum fault_kind {
     FAULT_STOP_WARDEN, /* its guardian fences */
     FAULT_LEAVE,
     FAULT_AGENT_DISK, /* `other` 1, 3: its agent is killed at the end; 2, 4: its warden;
-                         3, 4: and it was cut off before */
+                         3, 4: and it was cut off before; 5: it is read-only instead of full, and
+                         its agent is killed at the end */
     FAULT_CLOCK_RATE, /* `other` - 10000 ppm */
     FAULT_CLOCK_STEP, /* a server's time of day, by `other` - 100000 seconds */
     FAULT_OLD_DISK, /* a server comes back with a copy of its directory that is `other` seconds old

@@ -18,6 +18,7 @@ struct node_disk {
     uint64_t lease_expires_ms; /* 0: there is none */
     char lease_boot[40];
     struct warden_lease lease;
+    bool read_only;
     bool failing;       /* it is full: what is freed may be written again */
     size_t used, space; /* bytes of the records' file, which is appended to; how large it may get */
 };

@@ -1,5 +1,4 @@
 #include "tests/simulation/run.h"
-#include "controlplane/decide/bad_nodes.h"
 #include "lib/base/message.h"
 #include "tests/simulation/checks.h"
 #include "tests/simulation/fake_channel.h"
@@ -127,7 +126,7 @@ static bool undrain_all(void)
 }
 
 /* Does what the servers leave to an operator. */
-static void assist_node(const struct node_record *node, void *state)
+static void assist_node(const struct node_record *node)
 {
     /* A reboot that the leader took for a clone, with too few witnesses left:
      * docs/guides/outages.md. */
@@ -135,9 +134,7 @@ static void assist_node(const struct node_record *node, void *state)
         strcmp(node->registration->boot_id, node_named(node->name)->boot_id) != 0)
         workload_confirm_dead(node->name);
     undrain_node(node); /* a drain may have been under way when the faults ended */
-    /* Its penalties would take many minutes to decay. */
-    if (node->aside_reason != NULL &&
-        state_node_penalty(state, node->name, NULL, state_steady_ms(state)) >= GOOD_NODE_POINTS) {
+    if (node->condition >= MACHINE(UNRELIABLE)) { /* it would take many minutes to end */
         Brood__Command *command = workload_node(node->name, BROOD__NODE_CHANGE__KIND__PATCH);
         command->node_change->patch = message_new(&brood__node_patch__descriptor);
         MESSAGE_SET(command->node_change->patch, eligible, true);
@@ -152,7 +149,7 @@ static void assist_all(void)
     recovery_assist(server_state(leader));
     rollouts_assist(server_state(leader));
     EACH_NODE (node, server_state(leader), NULL)
-        assist_node(node, (void *)server_state(leader));
+        assist_node(node);
 }
 
 /* A child that exhausted its restart budget waits up to LIMIT_RESTART_WAIT_MS longer. */

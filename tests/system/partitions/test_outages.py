@@ -62,7 +62,7 @@ def repair(cluster):
         if not cluster.members(machine):
             cluster.boot(machine)
     cluster.wait_ready()
-    for node in cluster.agents:  # one that was lost repeatedly has been set aside
+    for node in cluster.agents:  # one that was lost repeatedly is avoided
         wait_until(
             f"{node} takes children",
             lambda: cluster.api("PATCH", f"/v1/nodes/{node}", {"eligible": True}),

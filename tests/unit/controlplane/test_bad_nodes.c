@@ -1,4 +1,4 @@
-/* Which nodes are set aside, and for what they are not. */
+/* Which nodes are avoided, and for what they are not. */
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/scheduler.h"
 #include "lib/base/message.h"
@@ -24,13 +24,15 @@ static void run_on(const char *name, const char *node)
 static guint judge(uint64_t at_ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
-    bad_nodes_evaluate(state, at_ms, commands);
+    struct leases *leases = leases_new();
+    bad_nodes_evaluate(state, leases, at_ms, commands);
+    leases_free(leases);
     for (guint i = 0; i < commands->len; i++)
         apply_code(state, g_ptr_array_index(commands, i));
     return commands->len;
 }
 
-START_TEST(a_node_on_which_three_children_fail_is_set_aside_temporarily)
+START_TEST(a_node_on_which_three_children_fail_is_avoided_temporarily)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     fail_on("a", "n1"), fail_on("b", "n1"), fail_on("c", "n1");
@@ -40,15 +42,14 @@ START_TEST(a_node_on_which_three_children_fail_is_set_aside_temporarily)
     ck_assert_uint_eq(judge(105000), 0); /* too early to say */
     ck_assert_uint_eq(judge(120000), 1);
     const struct node_record *node = state_node(state, "n1");
-    ck_assert_str_eq(state_node_refuses(node, NULL, NULL), "set aside");
-    ck_assert_ptr_nonnull(strstr(node->aside_reason, "'a', 'b', 'c'"));
+    ck_assert_int_eq(node->condition, MACHINE(CHILDREN_FAIL));
     ck_assert_uint_eq(judge(130000), 0);
     ck_assert_uint_eq(judge(100000 + 2 * PENALTY_HALF_MS), 1); /* 12 points are left */
-    ck_assert_ptr_null(state_node_refuses(state_node(state, "n1"), NULL, NULL));
+    ck_assert(!node_is_avoided(state_node(state, "n1")));
 }
 END_TEST
 
-START_TEST(one_supervisor_does_not_set_a_node_aside_for_the_others)
+START_TEST(one_supervisor_does_not_spoil_a_node_for_the_others)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     fail_on("a", "n1"), fail_on("b", "n1"), fail_on("c", "n1");
@@ -77,7 +78,7 @@ START_TEST(children_that_fail_everywhere_are_no_fault_of_a_node)
 }
 END_TEST
 
-START_TEST(failures_on_most_nodes_set_no_node_aside)
+START_TEST(failures_on_most_nodes_count_against_none)
 {
     add_node("n1", "a"), add_node("n2", "a"), add_node("n3", "a");
     for (int i = 0; i < 3; i++) {
@@ -119,7 +120,7 @@ START_TEST(a_node_is_reinstated_when_its_failed_children_get_new_specs)
     for (int i = 0; i < 3; i++)
         apply_code(state, put_child(names[i], "/bin/mended"));
     ck_assert_uint_eq(judge(120000), 1);
-    ck_assert_ptr_null(state_node(state, "n1")->aside_reason);
+    ck_assert(!node_is_avoided(state_node(state, "n1")));
 }
 END_TEST
 
@@ -141,16 +142,60 @@ START_TEST(a_child_is_not_placed_first_where_it_failed_lately)
 }
 END_TEST
 
+START_TEST(a_broken_node_fails_over_only_if_a_child_can_move)
+{
+    add_node("n1", "a"), add_node("n2", "b");
+    Brood__Command *held = put_child("held", "/bin/true");
+    MESSAGE_SET(held->put_child->spec, partition, BROOD__PARTITION_POLICY__HOLD);
+    apply_code(state, held);
+    add_child("tied", "zone == a", NULL);
+    run_on("held", "n1"), run_on("tied", "n1");
+    apply_code(state, node_condition("n1", MACHINE(READ_ONLY)));
+    ck_assert(!bad_node_may_fail_over(state, state_node(state, "n1")));
+    apply_code(state, node_condition("n1", MACHINE(LOW_SPACE)));
+    run_child(state, "web", "n1");
+    ck_assert(!bad_node_may_fail_over(state, state_node(state, "n1")));
+    apply_code(state, node_condition("n1", MACHINE(EXITS_BLOCKED)));
+    ck_assert(bad_node_may_fail_over(state, state_node(state, "n1")));
+    apply_code(state, node_condition("n2", MACHINE(EXITS_BLOCKED)));
+    ck_assert(!bad_node_may_fail_over(state, state_node(state, "n1")));
+}
+END_TEST
+
+START_TEST(a_resource_is_low_below_a_threshold_and_recovers_above_a_higher_one)
+{
+    const struct {
+        struct resources measured;
+        Brood__Machine__Condition before, after;
+    } cases[] = {
+        {{.read_only = false}, MACHINE(LOW_SPACE), MACHINE(NONE)},
+        {{.bytes = {0, 1000}, .read_only = true}, MACHINE(NONE), MACHINE(READ_ONLY)},
+        {{.bytes = {64 << 20, UINT64_MAX}}, MACHINE(NONE), MACHINE(NONE)},
+        {{.bytes = {99, 1000}}, MACHINE(NONE), MACHINE(LOW_SPACE)},
+        {{.bytes = {149, 1000}}, MACHINE(LOW_SPACE), MACHINE(LOW_SPACE)},
+        {{.bytes = {150, 1000}}, MACHINE(LOW_SPACE), MACHINE(NONE)},
+        {{.inodes = {999, 1000000}}, MACHINE(NONE), MACHINE(LOW_INODES)},
+        {{.pids = {99, 32768}}, MACHINE(NONE), MACHINE(LOW_PIDS)},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
+        Brood__MachineResources resources = machine_resources(cases[i].measured);
+        ck_assert_int_eq(machine_condition(&resources, cases[i].before), cases[i].after);
+    }
+}
+END_TEST
+
 TCase *bad_node_tests(void)
 {
     TCase *tests = tcase_create("bad nodes");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_node_on_which_three_children_fail_is_set_aside_temporarily);
-    tcase_add_test(tests, one_supervisor_does_not_set_a_node_aside_for_the_others);
+    tcase_add_test(tests, a_node_on_which_three_children_fail_is_avoided_temporarily);
+    tcase_add_test(tests, one_supervisor_does_not_spoil_a_node_for_the_others);
     tcase_add_test(tests, children_that_fail_everywhere_are_no_fault_of_a_node);
-    tcase_add_test(tests, failures_on_most_nodes_set_no_node_aside);
+    tcase_add_test(tests, failures_on_most_nodes_count_against_none);
     tcase_add_test(tests, a_child_that_fails_on_several_nodes_counts_against_none);
     tcase_add_test(tests, a_node_is_reinstated_when_its_failed_children_get_new_specs);
     tcase_add_test(tests, a_child_is_not_placed_first_where_it_failed_lately);
+    tcase_add_test(tests, a_broken_node_fails_over_only_if_a_child_can_move);
+    tcase_add_test(tests, a_resource_is_low_below_a_threshold_and_recovers_above_a_higher_one);
     return tests;
 }

@@ -101,11 +101,11 @@ START_TEST(a_drain_stops_a_bound_child_until_the_undrain)
 }
 END_TEST
 
-START_TEST(a_bound_child_ignores_a_set_aside_and_a_rebalance)
+START_TEST(a_bound_child_ignores_a_condition_and_a_rebalance)
 {
     start_on_n1(STATE_DIRECTORY);
     ck_assert(!rebalance_may_move(db()));
-    must(node_change("n1", NODE(SET_ASIDE)));
+    must(node_condition("n1", MACHINE(CHILDREN_FAIL)));
     must(REQUEST(STOP));
     ends();
     must(REQUEST(START));
@@ -537,7 +537,7 @@ TCase *data_tests(void)
     tcase_add_loop_test(tests, a_reinstalled_node_counts_only_once_an_operator_accepts_it, 0, 2);
     tcase_add_test(tests, a_bound_child_is_held_on_a_lost_node_until_its_death_is_confirmed);
     tcase_add_test(tests, a_drain_stops_a_bound_child_until_the_undrain);
-    tcase_add_test(tests, a_bound_child_ignores_a_set_aside_and_a_rebalance);
+    tcase_add_test(tests, a_bound_child_ignores_a_condition_and_a_rebalance);
     tcase_add_test(tests, moving_a_bound_child_needs_rebind_and_uses_only_the_target);
     tcase_add_loop_test(tests, a_rebind_without_a_target_takes_another_node_and_can_be_cancelled, 0,
                         2);

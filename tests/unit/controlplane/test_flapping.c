@@ -1,11 +1,10 @@
-/* A node that is lost repeatedly: when it is set aside, for how long, and what it still receives.
+/* A node that is lost repeatedly: when it is avoided, for how long, and what it still receives.
  */
 #include "controlplane/decide/bad_nodes.h"
 #include "controlplane/decide/rebalance.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/flapping.h"
+#include "raft_fsm/store/penalties.h"
 #include "tests/unit/controlplane/decisions.h"
-#include <string.h>
 
 static uint64_t now_ms;
 
@@ -41,26 +40,28 @@ static void flap(unsigned times)
 }
 
 /* Lets the leader decide `ms` later. */
-static bool is_aside_after(uint64_t ms)
+static bool is_avoided_after(uint64_t ms)
 {
     g_autoptr(GPtrArray) commands = g_ptr_array_new();
     now_ms += ms;
-    bad_nodes_evaluate(state, now_ms, commands);
+    struct leases *leases = leases_new();
+    bad_nodes_evaluate(state, leases, now_ms, commands);
+    leases_free(leases);
     for (guint i = 0; i < commands->len; i++)
         apply_now(g_ptr_array_index(commands, i));
-    return state_node(state, "n1")->aside_reason != NULL;
+    return state_node(state, "n1")->condition == MACHINE(UNRELIABLE);
 }
 
 static void expect_period(uint64_t ms)
 {
-    ck_assert(is_aside_after(ms - 1));
-    ck_assert(!is_aside_after(1));
+    ck_assert(is_avoided_after(ms - 1));
+    ck_assert(!is_avoided_after(1));
 }
 
 START_TEST(the_period_begins_with_the_third_loss_and_doubles_up_to_a_limit)
 {
     flap(2);
-    ck_assert(!is_aside_after(0));
+    ck_assert(!is_avoided_after(0));
     for (uint64_t ms = FLAPPING_FIRST_MS; ms <= 4 * FLAPPING_MAX_MS; ms *= 2) {
         flap(1);
         expect_period(MIN(ms, FLAPPING_MAX_MS));
@@ -71,12 +72,12 @@ END_TEST
 START_TEST(the_period_is_counted_from_the_return_and_survives_a_snapshot)
 {
     flap(2), lose();
-    ck_assert(is_aside_after(3 * FLAPPING_FIRST_MS));
+    ck_assert(is_avoided_after(3 * FLAPPING_FIRST_MS));
     return_after(0);
     g_autoptr(GByteArray) bytes = bytes_of(state);
     state_free(state);
     state = snapshot_restore(bytes->data, bytes->len, NULL);
-    ck_assert_ptr_nonnull(strstr(state_node(state, "n1")->aside_reason, "lost 3 times"));
+    ck_assert(node_is_avoided(state_node(state, "n1")));
     expect_period(FLAPPING_FIRST_MS);
     flap(1);
     expect_period(2 * FLAPPING_FIRST_MS);
@@ -88,10 +89,10 @@ START_TEST(old_losses_are_forgotten)
     flap(2);
     now_ms += FLAPPING_MEMORY_MS;
     flap(2);
-    ck_assert(!is_aside_after(0));
+    ck_assert(!is_avoided_after(0));
     lose();
     return_after(FLAPPING_FIRST_MS + FLAPPING_MEMORY_MS + 1);
-    ck_assert_ptr_null(state_node(state, "n1")->aside_reason);
+    ck_assert(!node_is_avoided(state_node(state, "n1")));
 }
 END_TEST
 
@@ -103,15 +104,25 @@ START_TEST(a_reboot_neither_counts_nor_ends_the_period)
 }
 END_TEST
 
+START_TEST(one_loss_of_a_connected_agent_is_enough)
+{
+    Brood__Command *command = node_change("n1", BROOD__NODE_CHANGE__KIND__LOST);
+    command->node_change->reason = g_strdup("it does not receive its assignments");
+    apply_now(command);
+    return_after(1000);
+    expect_period(FLAPPING_FIRST_MS);
+}
+END_TEST
+
 START_TEST(an_operator_ends_the_period_and_resets_the_count)
 {
     flap(3);
     Brood__Command *command = node_change("n1", BROOD__NODE_CHANGE__KIND__PATCH);
     command->node_change->patch = message_of(&brood__node_patch__descriptor, "{'eligible':true}");
     apply_now(command);
-    ck_assert(!is_aside_after(0));
+    ck_assert(!is_avoided_after(0));
     flap(2);
-    ck_assert(!is_aside_after(0));
+    ck_assert(!is_avoided_after(0));
 }
 END_TEST
 
@@ -169,6 +180,7 @@ TCase *flapping_tests(void)
     tcase_add_test(tests, the_period_is_counted_from_the_return_and_survives_a_snapshot);
     tcase_add_test(tests, old_losses_are_forgotten);
     tcase_add_test(tests, a_reboot_neither_counts_nor_ends_the_period);
+    tcase_add_test(tests, one_loss_of_a_connected_agent_is_enough);
     tcase_add_test(tests, an_operator_ends_the_period_and_resets_the_count);
     tcase_add_test(tests, a_flapping_node_gets_only_children_that_fit_nowhere_else);
     tcase_add_test(tests, a_rebalance_onto_a_flapping_node_waits_for_its_period);

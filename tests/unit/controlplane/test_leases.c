@@ -156,6 +156,44 @@ START_TEST(a_node_without_its_assignments_is_refused_until_it_catches_up)
 }
 END_TEST
 
+static Brood__Machine__Condition condition_of_x(void)
+{
+    return leases_condition(leases, state_node(state, "x"));
+}
+
+START_TEST(a_node_that_cannot_record_or_report_is_refused_if_it_may_fail_over)
+{
+    struct lease_renewal renewal = join_x();
+    renewal.records_stale = _i == 0;
+    renewal.reports_pending = _i == 1;
+    renewal.may_fail_over = true;
+    repeat(renewal, 0, 0, 5000);
+    ck_assert_int_eq(condition_of_x(), MACHINE(NONE));
+    ck_assert_uint_eq(repeat(renewal, 0, 0, 10000), 100);
+    ck_assert_int_eq(condition_of_x(), MACHINE(EXITS_BLOCKED));
+    repeat(renewal, 0, 0, 5000);
+    ck_assert_uint_eq(repeat(renewal, 0, 0, 1000), 0);
+    renewal.may_fail_over = false;
+    ck_assert_uint_eq(repeat(renewal, 0, 0, 1000), 10);
+    renewal.records_stale = false;
+    renewal.report_sequence = 1;
+    repeat(renewal, 0, 0, TICK_MS);
+    ck_assert_int_eq(condition_of_x(), MACHINE(NONE));
+}
+END_TEST
+
+START_TEST(a_new_leader_keeps_a_condition_until_the_next_measurement)
+{
+    change(node_condition("x", MACHINE(LOW_SPACE)));
+    struct lease_renewal renewal = join_x();
+    repeat(renewal, 0, 0, 1000);
+    ck_assert_int_eq(condition_of_x(), MACHINE(LOW_SPACE));
+    renewal.resources = machine_resources((struct resources){.bytes = {900, 1000}});
+    repeat(renewal, 0, 0, TICK_MS);
+    ck_assert_int_eq(condition_of_x(), MACHINE(NONE));
+}
+END_TEST
+
 START_TEST(a_stalled_agent_or_a_withdrawn_assignment_is_no_lag)
 {
     struct lease_renewal renewal = join_x();
@@ -626,6 +664,9 @@ int main(void)
     tcase_add_test(tests, a_stall_of_the_leader_expires_no_lease);
     tcase_add_test(tests, a_node_whose_grants_do_not_arrive_gets_a_reason_and_is_then_lost);
     tcase_add_test(tests, a_node_without_its_assignments_is_refused_until_it_catches_up);
+    tcase_add_loop_test(tests, a_node_that_cannot_record_or_report_is_refused_if_it_may_fail_over,
+                        0, 2);
+    tcase_add_test(tests, a_new_leader_keeps_a_condition_until_the_next_measurement);
     tcase_add_test(tests, a_stalled_agent_or_a_withdrawn_assignment_is_no_lag);
     tcase_add_test(tests, a_grant_that_is_lost_at_the_start_of_an_outage_is_no_lag);
     tcase_add_test(tests, a_refused_node_gets_another_grant_if_its_loss_cannot_be_confirmed);

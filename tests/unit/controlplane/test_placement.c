@@ -519,7 +519,7 @@ START_TEST(a_follower_waits_out_a_drain_with_its_bound_target)
 }
 END_TEST
 
-START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside)
+START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_avoided)
 {
     boot("n1", 4, "boot");
     deploy(apply_manifest("{'supervisor':'ha','children':[" ENTRY(
@@ -528,7 +528,7 @@ START_TEST(a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_asid
     deploy(apply_manifest(
         "{'supervisor':'ha','strategy':'one_for_all','children':[" ENTRY("web", BOUND("")) "]}"));
     ck_assert(child("db")->ordered && child("db")->place < child("web")->place);
-    must(node_change("n1", NODE(SET_ASIDE)));
+    must(node_condition("n1", MACHINE(CHILDREN_FAIL)));
     deploy(report_spent(state, "web"));
     round_at(NOW_MS + 60000); /* after the back-off */
     settle();
@@ -767,7 +767,7 @@ TCase *placement_tests(void)
     tcase_add_test(tests, an_unsatisfiable_placement_gives_a_warning_and_a_reason);
     tcase_add_test(tests, a_bound_child_keeps_its_memory_while_it_waits_or_is_stopped);
     tcase_add_test(tests, a_follower_waits_out_a_drain_with_its_bound_target);
-    tcase_add_test(tests, a_bound_follower_that_starts_first_returns_to_a_node_that_is_set_aside);
+    tcase_add_test(tests, a_bound_follower_that_starts_first_returns_to_a_node_that_is_avoided);
     tcase_add_test(tests, a_rebalance_does_not_take_a_target_from_its_bound_follower);
     tcase_add_test(tests, a_rollout_frees_memory_before_it_uses_it);
     tcase_add_test(tests, a_rollout_waits_for_a_node_without_stopping_the_child);

@@ -172,6 +172,13 @@ Brood__Command *register_node(const char *name, const char *id, const char *boot
     return command;
 }
 
+Brood__Command *node_condition(const char *node, Brood__Machine__Condition condition)
+{
+    Brood__Command *command = node_change(node, BROOD__NODE_CHANGE__KIND__SET_CONDITION);
+    MESSAGE_SET(command->node_change, node_condition, condition);
+    return command;
+}
+
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_NODE_CHANGE);

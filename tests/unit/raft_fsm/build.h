@@ -56,6 +56,7 @@ Brood__Command *put_supervisor(const char *name, int max_children); /* -1: none 
 Brood__Command *delete_supervisor(const char *name);
 Brood__Command *register_node(const char *name, const char *id, const char *boot_id);
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind);
+Brood__Command *node_condition(const char *node, Brood__Machine__Condition condition);
 Brood__Command *forced_drain(const char *name);
 Brood__Command *assign(const struct state *state, const char *name, const char *node);
 Brood__Command *report(const struct state *state, const char *name, Brood__ChildState reported,

@@ -138,28 +138,23 @@ START_TEST(a_failed_start_gives_its_node_a_penalty)
 }
 END_TEST
 
-START_TEST(a_node_that_is_set_aside_takes_nothing_until_it_is_taken_back_or_looked_at)
+START_TEST(only_a_broken_node_refuses_children_and_an_operator_ends_an_inferred_condition)
 {
     spend("web", "n1", 10000);
     const struct node_record *node = state_node(state, "n1");
     ck_assert_ptr_null(state_node_refuses(node, NULL, NULL));
-    Brood__Command *command = node_change("n1", BROOD__NODE_CHANGE__KIND__SET_ASIDE);
-    command->node_change->reason = g_strdup("three fail there");
-    apply_code(state, command);
-    node = state_node(state, "n1");
-    ck_assert_str_eq(state_node_refuses(node, NULL, NULL), "set aside");
-    ck_assert_str_eq(node->aside_reason, "three fail there");
+    apply_code(state, node_condition("n1", MACHINE(READ_ONLY)));
+    ck_assert_ptr_nonnull(state_node_refuses(state_node(state, "n1"), NULL, NULL));
     ck_same_after_restore();
-    apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__TAKE_BACK));
+    apply_code(state, node_condition("n1", MACHINE(CHILDREN_FAIL)));
     ck_assert_ptr_null(state_node_refuses(state_node(state, "n1"), NULL, NULL));
-    apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__SET_ASIDE));
-    command = node_change("n1", BROOD__NODE_CHANGE__KIND__PATCH);
+    Brood__Command *command = node_change("n1", BROOD__NODE_CHANGE__KIND__PATCH);
     command->node_change->patch = g_new(Brood__NodePatch, 1);
     brood__node_patch__init(command->node_change->patch);
     command->node_change->patch->has_eligible = true;
     command->node_change->patch->eligible = true;
     apply_code(state, command);
-    ck_assert_ptr_null(state_node_refuses(state_node(state, "n1"), NULL, NULL));
+    ck_assert(!node_is_avoided(state_node(state, "n1")));
     ck_assert_uint_eq(state_node_penalty(state, "n1", NULL, state_steady_ms(state)), 0);
 }
 END_TEST
@@ -202,7 +197,7 @@ Suite *suite_names(void)
     tcase_add_test(tests, a_failure_gives_its_node_a_penalty_that_decays);
     tcase_add_test(tests, a_failed_start_gives_its_node_a_penalty);
     tcase_add_test(tests,
-                   a_node_that_is_set_aside_takes_nothing_until_it_is_taken_back_or_looked_at);
+                   only_a_broken_node_refuses_children_and_an_operator_ends_an_inferred_condition);
     tcase_add_test(tests, a_node_that_joins_asks_for_a_rebalance_where_that_is_set);
     suite_add_tcase(suite, tests);
     return suite;

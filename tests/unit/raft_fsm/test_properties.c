@@ -323,10 +323,9 @@ static Brood__Command *random_command(GRand *random, const struct state *state)
         return command;
     }
     if (dice < 4) {
-        static const Brood__NodeChange__Kind aside[] = {BROOD__NODE_CHANGE__KIND__SET_ASIDE,
-                                                        BROOD__NODE_CHANGE__KIND__TAKE_BACK};
         int kind = g_rand_int_range(random, 0, 11);
-        return node_change(node, kind < 9 ? (Brood__NodeChange__Kind)kind : aside[kind - 9]);
+        if (kind < 9) return node_change(node, (Brood__NodeChange__Kind)kind);
+        return node_condition(node, kind == 9 ? MACHINE(READ_ONLY) : MACHINE(NONE));
     }
     if (dice == 4) {
         return g_rand_int_range(random, 0, 6) == 0 ? delete_supervisor("shop")

@@ -89,6 +89,32 @@ START_TEST(a_second_run_is_refused_and_changes_nothing)
 }
 END_TEST
 
+static void fail_to_start(const char *node, bool was_executed)
+{
+    DO(assign(state, "job", node));
+    Brood__Command *command = report(state, "job", BROOD__CHILD_STATE__FAILED, true);
+    Brood__ChildStatus *status = command->report->report->children[0];
+    MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__START_FAILED);
+    status->has_started_at = was_executed;
+    DO(command);
+}
+
+START_TEST(a_job_that_was_never_executed_is_placed_again_without_using_a_retry)
+{
+    DO(register_node("n2", "n2", "boot"));
+    DO(run_job("a", 1));
+    fail_to_start("n1", false);
+    ck_assert_int_eq(job()->state, BROOD__CHILD_STATE__PENDING);
+    ck_assert(child_has_tried(job(), "n1"));
+    fail_to_start("n2", false);
+    ck_assert_int_eq(job()->state, BROOD__CHILD_STATE__BACKOFF);
+    ck_assert(!child_has_tried(job(), "n1"));
+    fail_to_start("n1", true);
+    EXPECT_RUNS("1/failed");
+    ck_assert_uint_eq(child_run(job(), 1)->attempts, 2);
+}
+END_TEST
+
 START_TEST(a_failure_is_kept_until_a_success_or_a_dismissal)
 {
     DO(run_job("a", 0));
@@ -341,6 +367,7 @@ Suite *suite_runs(void)
     TCase *tests = tcase_create("runs");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_second_run_is_refused_and_changes_nothing);
+    tcase_add_test(tests, a_job_that_was_never_executed_is_placed_again_without_using_a_retry);
     tcase_add_test(tests, a_failure_is_kept_until_a_success_or_a_dismissal);
     tcase_add_test(tests, retries_are_bounded_and_belong_to_one_run);
     tcase_add_test(tests, a_retry_waits_for_the_minimum_delay);

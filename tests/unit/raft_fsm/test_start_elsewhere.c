@@ -74,14 +74,9 @@ START_TEST(a_failed_start_is_final_if_no_other_node_is_available)
 }
 END_TEST
 
-START_TEST(a_temporary_child_and_a_crash_are_not_tried_elsewhere)
+START_TEST(a_crash_is_not_tried_elsewhere)
 {
     add_nodes(3);
-    Brood__Command *command = put_child("web", "/x");
-    command->put_child->spec->has_restart = true;
-    command->put_child->spec->restart = BROOD__RESTART_POLICY__TEMPORARY;
-    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    ck_assert_int_eq((int)fail_on("n1", BAD_COMMAND)->state, BROOD__CHILD_STATE__FAILED);
     ck_assert_int_eq(apply_code(state, put_child("web", "/y")), FAULT_NONE);
     ck_assert_int_eq((int)fail_on("n1", BROOD__CHILD_STATUS__FAILURE__CRASH)->state,
                      BROOD__CHILD_STATE__FAILED);
@@ -207,7 +202,7 @@ Suite *suite_start_elsewhere(void)
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_command_that_does_not_exist_is_tried_on_three_nodes_and_no_more);
     tcase_add_test(tests, a_failed_start_is_final_if_no_other_node_is_available);
-    tcase_add_test(tests, a_temporary_child_and_a_crash_are_not_tried_elsewhere);
+    tcase_add_test(tests, a_crash_is_not_tried_elsewhere);
     tcase_add_test(tests, a_new_spec_start_move_or_run_resets_the_tried_nodes);
     tcase_add_test(tests, a_process_that_was_only_seen_to_stop_has_not_run);
     tcase_add_test(tests, a_missing_command_is_retried_if_the_spec_has_run_before);

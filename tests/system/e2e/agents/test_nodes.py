@@ -266,13 +266,13 @@ def test_a_flapping_node_is_chosen_last_until_it_is_uncordoned(cluster):
     def wait_node(condition):
         wait_until("the state of n1", lambda: condition(cluster.node("n1")))
 
-    while not cluster.node("n1")["set_aside"]:
+    while cluster.node("n1")["condition"] != "unreliable":
         agent = cluster.kill("agent-n1", signal.SIGSTOP)
         wait_node(lambda node: node["state"] == "lost")
-        flapping = cluster.node("n1")["set_aside"]
+        condition = cluster.node("n1")["condition"]
         os.kill(agent, signal.SIGCONT)
-        wait_node(lambda node: node["state"] == "ready" and node["set_aside"] == flapping)
-    expect("lost 3 times" in cluster.node("n1")["reason"], f"the reason: {cluster.node('n1')}")
+        wait_node(lambda node: node["state"] == "ready" and node["condition"] == condition)
+    expect("lost repeatedly" in cluster.node("n1")["reason"], f"the reason: {cluster.node('n1')}")
     expect("brood uncordon n1" in cluster.run("status").stdout, "status is silent")
     for name in ("a", "b"):
         cluster.put(cluster.witness_spec(name))

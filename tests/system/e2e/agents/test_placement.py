@@ -1,4 +1,4 @@
-"""Placement over time: rebalancing, nodes that are set aside, and an agent that leaves. Also names
+"""Placement over time: rebalancing, nodes that are avoided, and an agent that leaves. Also names
 for processes that brood does not run."""
 
 import json
@@ -192,7 +192,7 @@ def test_an_automatic_rebalance_survives_a_leader_change(cluster):
 
 @pytest.mark.cluster(servers=1)
 @pytest.mark.timeout(120)
-def test_a_node_is_set_aside_if_several_children_fail_only_there(cluster):
+def test_a_node_is_avoided_if_several_children_fail_only_there(cluster):
     cluster.apply(
         [
             {
@@ -210,12 +210,12 @@ def test_a_node_is_set_aside_if_several_children_fail_only_there(cluster):
     for number in range(4):  # to the node where they would rather be
         cluster.request("POST", f"/v1/children/c-{number}/move", {"node": "n2"})
     node = wait_until(
-        "the node is set aside",
-        lambda: (lambda n: n if n["set_aside"] else None)(cluster.node("n2")),
+        "the node is avoided",
+        lambda: (lambda n: n if n["condition"] == "children_fail" else None)(cluster.node("n2")),
         60 * cluster.slow,
         0.1,
     )
-    expect_equal((node["eligible"], node["state"]), (False, "ready"), "the node")
+    expect_equal((node["eligible"], node["state"]), (True, "ready"), "the node")
     expect("run on other nodes" in node["reason"], f"the node's reason: {node['reason']!r}")
     expect(node["penalty"] >= 24, f"the node's penalty: {node['penalty']}")
     wait_until(
@@ -223,16 +223,13 @@ def test_a_node_is_set_aside_if_several_children_fail_only_there(cluster):
         lambda: all(c["state"] == "running" and c["node"] != "n2" for c in cluster.children()),
     )
     fits = {fit["node"]: fit for fit in cluster.api("GET", "/v1/children/c-0?explain")["nodes"]}
-    expect_equal(
-        (fits["n2"]["fits"], fits["n2"]["reason"]), (False, "set aside"), "what keeps c-0 from n2"
-    )
     expect(fits["n2"]["penalty"] > 0 and fits["n1"]["penalty"] == 0, f"penalties of c-0: {fits}")
-    wait_until("an event says so", lambda: "set_aside" in event_types(cluster, "node"))
+    wait_until("an event says so", lambda: "condition" in event_types(cluster, "node"))
     cluster.api("PATCH", "/v1/nodes/n2", {"eligible": True})
     node = cluster.node("n2")
     expect_equal(
-        (node["set_aside"], node["eligible"], node["penalty"]),
-        (False, True, 0),
+        (node["condition"], node["eligible"], node["penalty"]),
+        ("none", True, 0),
         "the node, once somebody has looked at it",
     )
 

@@ -344,7 +344,7 @@ def test_a_blocked_exec_delays_only_its_own_start_or_check(cluster):
             ["starting"] * 2,
             "those that wait",
         )
-        expect(not cluster.node("n1")["set_aside"], cluster.node("n1"))
+        expect(cluster.node("n1")["condition"] == "none", cluster.node("n1"))
     cluster.wait_all_running(4)
     expect(process_alive(steady), "a child was ended that has nothing to do with it")
 

@@ -107,9 +107,12 @@ def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
         cluster, os.path.join(cluster.directory, "slow"), free_port(), server_flags=STEADY_LEADER
     )
 
+    def warns():
+        return f"{follower.number}: needs" in cluster.problems().get("slow_flushes", "")
+
     def warns_after_a_write():
         cluster.server(cluster.wait_leader()).put(f"c{time.monotonic_ns()}")
-        return f"{follower.number}: needs" in cluster.problems().get("slow_flushes", "")
+        return warns()
 
     with contextlib.ExitStack() as stack:
         stack.callback(cluster.stop, signal.SIGKILL)
@@ -122,4 +125,4 @@ def test_the_leader_warns_while_the_disk_of_a_follower_is_slow(cluster):
         disk.set_flush_ms(300)
         wait_until("the warning appears", warns_after_a_write, every=0.2)
         disk.set_flush_ms(0)
-        wait_until("the warning ends", lambda: not warns_after_a_write(), every=0.2)
+        wait_until("the warning ends without a write", lambda: not warns(), every=0.2)

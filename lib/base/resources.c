@@ -1,0 +1,57 @@
+#include "lib/base/resources.h"
+#include "lib/base/files/small_file.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* The number that follows `prefix` in the file; 0 if there is none, as for "max". */
+static uint64_t read_number(const char *directory, const char *name, const char *prefix)
+{
+    g_autofree char *path = g_build_filename(directory, name, NULL);
+    g_autofree char *text = small_file_read(path, NULL);
+    const char *found = text != NULL ? strstr(text, prefix) : NULL;
+    return found != NULL ? g_ascii_strtoull(found + strlen(prefix), NULL, 10) : 0;
+}
+
+static void tighten(struct supply *pids, uint64_t limit, uint64_t used)
+{
+    uint64_t left = limit - MIN(limit, used);
+    if (limit > 0 && (pids->total == 0 || left < pids->free)) *pids = (struct supply){left, limit};
+}
+
+static void measure_pids(struct supply *pids)
+{
+    uint64_t threads = read_number("/proc", "loadavg", "/");
+    tighten(pids, read_number("/proc/sys/kernel", "pid_max", ""), threads);
+    tighten(pids, read_number("/proc/sys/kernel", "threads-max", ""), threads);
+    g_autofree char *cgroups = small_file_read("/proc/self/cgroup", NULL);
+    if (cgroups == NULL) return;
+    char *v1 = strstr(cgroups, ":pids:/"), *line = v1 != NULL ? v1 : strstr(cgroups, "0::/");
+    if (line == NULL) return;
+    line[strcspn(line, "\n")] = '\0';
+    const char *mount = v1 != NULL ? "/sys/fs/cgroup/pids" : "/sys/fs/cgroup";
+    g_autofree char *path = g_strconcat(mount, strchr(line, '/'), "/", NULL);
+    for (char *end; (end = strrchr(path + strlen(mount), '/')) != NULL;) {
+        *end = '\0';
+        tighten(pids, read_number(path, "pids.max", ""), read_number(path, "pids.current", ""));
+    }
+}
+
+struct resources resources_measure(const char *data_dir)
+{
+    /* The mount flags need not show that a file system has shut down after an error. */
+    g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
+    int file = open(path, O_WRONLY | O_CLOEXEC);
+    struct resources resources = {.read_only = file < 0 && (errno == EROFS || errno == EIO)};
+    if (file >= 0) close(file);
+    struct statvfs disk;
+    if (statvfs(data_dir, &disk) == 0) {
+        uint64_t unit = disk.f_frsize;
+        resources.bytes = (struct supply){disk.f_bavail * unit, disk.f_blocks * unit};
+        resources.inodes = (struct supply){disk.f_favail, disk.f_files};
+    }
+    measure_pids(&resources.pids);
+    return resources;
+}

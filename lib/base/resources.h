@@ -1,0 +1,23 @@
+/* resources.h — measures what a machine has left. Blocks, but writes nothing; any thread. */
+#ifndef BROOD_BASE_RESOURCES_H
+#define BROOD_BASE_RESOURCES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define RESOURCES_INTERVAL_MS 5000 /* between two measurements */
+
+struct supply {
+    uint64_t free, total; /* a total of 0: unlimited, or not known */
+};
+
+struct resources {
+    struct supply bytes, inodes, pids;
+    bool read_only; /* or the file system has failed */
+};
+
+/* Measures the file system of a server's or an agent's data directory, and the calling process's
+ * tightest limit on pids. */
+struct resources resources_measure(const char *data_dir);
+
+#endif

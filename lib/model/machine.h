@@ -1,0 +1,21 @@
+/* machine.h — the condition of a node or a server (docs/decisions/0066-conditions.md). Pure. */
+#ifndef BROOD_MODEL_MACHINE_H
+#define BROOD_MODEL_MACHINE_H
+
+#include "lib/base/resources.h"
+#include "lib/model/schema/status.pb-c.h"
+
+#define MACHINE(name) BROOD__MACHINE__CONDITION__##name
+
+/* Converts a measurement. The message is a plain value. */
+Brood__MachineResources machine_resources(struct resources measured);
+/* The condition that the resources show. Ending the condition `before` takes half as much again as
+ * its threshold, so that a machine near the threshold does not alternate. */
+Brood__Machine__Condition machine_condition(const Brood__MachineResources *resources,
+                                            Brood__Machine__Condition before);
+/* Whether no child can be started in this condition. */
+bool machine_is_broken(Brood__Machine__Condition condition);
+/* A static clause for people; "" for NONE. */
+const char *machine_describe(Brood__Machine__Condition condition);
+
+#endif
