@@ -26,7 +26,6 @@
 #define LOCK_PAUSE_MS 10
 /* Between attempts to store the cluster's id, and between warnings about another cluster. */
 #define CLUSTER_AGAIN_MS 10000
-#define PRUNE_MS (UINT64_C(3600) * 1000)
 /* A service manager may signal all our processes at once: wait for the warden's order to leave. */
 #define RESTART_MS 500
 /* Before a restart the agent waits for a moment without calls. If none comes, it holds new calls
@@ -34,7 +33,6 @@
 #define DRAIN_REFUSE_MS 5000
 #define DRAIN_END_MS 8000
 #define DRAIN_POLL_MS 5
-#define OUTPUT_KEPT_S (UINT64_C(7) * 24 * 3600) /* for children that have left this node */
 
 /* ---------------------------------------------------------------- the registration */
 
@@ -244,17 +242,6 @@ static bool has_ended(const char *name, uint64_t epoch, void *data)
     return status == NULL || status->epoch > epoch || status->ended;
 }
 
-/* Removes old logs of children that are no longer here. */
-static void on_prune(void *data)
-{
-    struct agent *agent = data;
-    GHashTable *known = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    EACH_LOCAL_CHILD (view, agent->supervisor)
-        g_hash_table_add(known, g_strdup(view->name));
-    logs_prune(agent->logs, known, OUTPUT_KEPT_S);
-    deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS);
-}
-
 static void measure(uv_work_t *work)
 {
     struct agent *agent = work->data;
@@ -338,7 +325,6 @@ static bool write_pid(struct agent *agent, GError **error)
 static void open_timers(struct agent *agent)
 {
     deadline_open(&agent->timer, &agent->loop, on_deadline, agent);
-    deadline_open(&agent->prune, &agent->loop, on_prune, agent);
     deadline_open(&agent->leave_limit, &agent->loop, agent_on_leave_limit, agent);
     deadline_open(&agent->exit_soon, &agent->loop, on_exit_soon, agent);
     deadline_open(&agent->idle_sweep, &agent->loop, agent_sweep_idle, agent);
@@ -478,8 +464,11 @@ static bool open_link(struct agent *agent, GError **error)
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error)
 {
     g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
-    struct agent_http_hooks http_hooks = {
-        .data = agent, .knows = knows_child, .runs = runs_child, .ended = has_ended};
+    struct agent_http_hooks http_hooks = {.data = agent,
+                                          .node = options->name,
+                                          .knows = knows_child,
+                                          .runs = runs_child,
+                                          .ended = has_ended};
     const char *http = options->http != NULL ? options->http : HTTP_DEFAULT;
     agent->options = options;
     open_timers(agent);
@@ -489,6 +478,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->reports = reports_new();
     agent->data_watch =
         data_watch_open(&agent->loop, options->data_dir, agent->supervisor, report_child, agent);
+    http_hooks.files = agent->files = child_files_open(agent);
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir);
@@ -520,7 +510,6 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (agent->http == NULL || !open_session(agent, error)) return false;
     agent->outbound = outbound_open(&agent->loop, options, agent->session, agent->channels, error);
     if (agent->outbound == NULL) return false;
-    deadline_set(&agent->prune, clock_boot_ms() + PRUNE_MS / 60);
     open_checks(agent);
     open_status(agent);
     begin_measurement(agent);
@@ -534,6 +523,7 @@ void agent_close(struct agent *agent)
     child_checks_close(agent->checks);
     cleanups_close(agent->cleanups);
     data_watch_close(agent->data_watch);
+    child_files_close(agent->files);
     job_pool_close(agent->accounts);
     job_pool_close(agent->owner_changes);
     artifact_needs_close(agent->artifacts);
@@ -545,7 +535,6 @@ void agent_close(struct agent *agent)
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     channels_close(agent->channels);
     deadline_close(&agent->timer);
-    deadline_close(&agent->prune);
     deadline_close(&agent->leave_limit);
     deadline_close(&agent->exit_soon);
     deadline_close(&agent->idle_sweep);

@@ -18,6 +18,7 @@ struct agent_options {
     int64_t stop_within_ms;        /* how long a child may take to stop when the agent leaves */
     uint64_t artifact_cache_bytes; /* see artifact_cache_options */
     const char *unpacker;          /* the path of brood-unpack */
+    int64_t log_retention_ms;      /* of output that is no longer in use */
     struct logs_options logs;
     const char *version;
     struct tls_watch *tls;                 /* for the servers and for `http`; NULL: plain HTTP */

@@ -18,6 +18,7 @@
 #define TICK_MS 1000
 #define PATH_BEGIN "/v1/children/"
 #define PATH_END "/logs"
+#define PATH_DATA "/v1/data"
 #define PATH_USAGE "/v1/usage"
 #define PATH_METRICS "/metrics"
 #define METRICS_CLIENT "metrics" /* the client whose certificate may read PATH_METRICS */
@@ -33,11 +34,13 @@ struct agent_http {
     bool closing;
 };
 
-/* The request in progress on a connection: `log` or `link`. */
+/* The request in progress on a connection: `log`, `link`, or else one for PATH_DATA. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
+    struct agent_http *http;
+    struct MHD_Connection *suspended; /* while it waits for child_files.h */
 };
 
 /* ---------------------------------------------------------------- responses */
@@ -147,6 +150,37 @@ static enum MHD_Result continue_logs(const struct pending *pending,
     return log_request_respond(pending->log);
 }
 
+static void on_files(const Brood__NodeData *list, const struct fault *fault, void *data)
+{
+    struct pending *pending = data;
+    g_autofree char *text = json_encode_text(&list->base, NULL);
+    if (fault->code != FAULT_NONE) respond_fault(pending->suspended, fault);
+    else respond_text(pending->suspended, MHD_HTTP_OK, "application/json", text);
+    MHD_resume_connection(g_steal_pointer(&pending->suspended));
+    wake(pending->http);
+}
+
+static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connection *connection,
+                                   const char *method, void **slot)
+{
+    const char *node = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "node");
+    const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "name");
+    if (g_strcmp0(node, http->hooks.node) != 0)
+        return respond_problem(connection, FAULT_INVALID, "/node", "another node has its address");
+    struct pending *pending = *slot =
+        pending_open(http, connection, (struct pending){.http = http});
+    if (strcmp(method, MHD_HTTP_METHOD_GET) == 0)
+        child_files_list(http->hooks.files, on_files, pending);
+    else if (strcmp(method, MHD_HTTP_METHOD_DELETE) != 0 || name == NULL || !name_is_valid(name))
+        return respond_problem(connection, FAULT_INVALID, "", "invalid method or child name");
+    else if (!child_files_delete(http->hooks.files, name, on_files, pending))
+        return respond_problem(connection, FAULT_CONFLICT, "",
+                               "the files are in use, or are already being deleted");
+    pending->suspended = connection;
+    MHD_suspend_connection(connection);
+    return MHD_YES;
+}
+
 static enum MHD_Result respond_usage(const struct agent_http *http,
                                      struct MHD_Connection *connection)
 {
@@ -205,7 +239,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     struct pending *pending = *slot;
     (void)version, (void)body;
     if (http->closing && pending == NULL) return MHD_NO; /* it would suspend the connection */
-    if (pending != NULL && pending->link != NULL) return MHD_NO; /* the link has ended */
+    if (pending != NULL && pending->log == NULL) return MHD_NO; /* it was ended */
     if (pending != NULL) return continue_logs(pending, connection);
     struct fault fault;
     if (!check_sender(http, connection, path, &fault)) return respond_fault(connection, &fault);
@@ -214,6 +248,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         *body_size = 0; /* no route accepts a body */
         return MHD_YES;
     }
+    if (strcmp(path, PATH_DATA) == 0) return begin_files(http, connection, method, slot);
     bool is_live = strcmp(path, "/livez") == 0, is_usage = strcmp(path, PATH_USAGE) == 0;
     bool is_metrics = strcmp(path, PATH_METRICS) == 0;
     g_autofree char *name = name_in_path(path);
@@ -238,7 +273,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     connections_find(connection)->request = NULL;
     g_hash_table_remove(http->requests, pending);
     if (pending->log != NULL) log_request_close(pending->log);
-    else server_link_free(pending->link);
+    else if (pending->link != NULL) server_link_free(pending->link);
     g_free(pending);
     *slot = NULL;
 }
@@ -349,7 +384,8 @@ void agent_http_close(struct agent_http *http)
     for (GList *link = requests; link != NULL; link = link->next) {
         const struct pending *pending = link->data; /* a suspended one cannot be closed */
         if (pending->log != NULL) log_request_end(pending->log);
-        else server_link_end(pending->link);
+        else if (pending->link != NULL) server_link_end(pending->link);
+        else if (pending->suspended != NULL) MHD_resume_connection(pending->suspended);
     }
     http_driver_close(http->driver);
     free_http(http);

@@ -5,6 +5,7 @@
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
  *     GET /v1/messages, which upgrades the connection: see server_link.h
  *     GET /v1/usage?name=CHILD&history=0|1
+ *     GET /v1/data?node=NODE, and DELETE /v1/data?node=NODE&name=CHILD
  *     GET /metrics
  *     GET /livez
  *
@@ -13,6 +14,7 @@
 #ifndef BROOD_AGENT_AGENT_HTTP_H
 #define BROOD_AGENT_AGENT_HTTP_H
 
+#include "agent/child_files.h"
 #include "agent/logs/logs.h"
 #include "agent/messages/channel.h"
 #include "agent/usage/usage.h"
@@ -30,6 +32,8 @@ struct agent_http_hooks {
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
     const struct usage *usage;
+    const char *node;
+    struct child_files *files; /* none of its callbacks may follow agent_http_close */
 };
 
 struct agent_http;

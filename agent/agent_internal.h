@@ -7,6 +7,7 @@
 #include "agent/agent_http.h"
 #include "agent/artifacts/needs.h"
 #include "agent/checks/checks.h"
+#include "agent/child_files.h"
 #include "agent/data_watch.h"
 #include "agent/decide/reports.h"
 #include "agent/decide/supervisor/supervisor.h"
@@ -51,6 +52,7 @@ struct agent {
     struct child_checks *checks;
     struct artifact_needs *artifacts;
     struct logs *logs;
+    struct child_files *files;
     struct data_watch *data_watch;
     struct usage *usage;
     struct channels *channels;
@@ -61,7 +63,6 @@ struct agent {
     struct session *session;
     struct warden_link *link;
     struct deadline timer;       /* of the supervisor */
-    struct deadline prune;       /* of old output */
     struct deadline leave_limit; /* for the children to stop */
     struct deadline exit_soon;
     struct deadline idle_sweep;

@@ -356,7 +356,8 @@ static void carry_out_start(struct agent *agent, const struct supervisor_effect 
     awaited->effect = *effect;
     awaited->effect.name = awaited->name;
     g_hash_table_replace(agent->awaited, awaited->name, awaited);
-    awaited->awaits_cleanup = cleanups_is_pending(agent->cleanups, effect->name);
+    awaited->awaits_cleanup = cleanups_is_pending(agent->cleanups, effect->name) ||
+                              child_files_are_busy(agent->files, effect->name);
     if (!awaited->awaits_cleanup) find_artifacts(agent, awaited);
 }
 
@@ -529,6 +530,7 @@ static void carry_out_forget(struct agent *agent, const char *name)
 {
     launch_release(agent->launch, name);
     data_watch_forget(agent->data_watch, name);
+    child_files_sweep_soon(agent->files);
     artifact_needs_update(agent->artifacts, name);
     forget_record(agent, name);
 }

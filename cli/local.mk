@@ -16,6 +16,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/blobs.c \
 	cli/commands/children.c \
 	cli/commands/cluster.c \
+	cli/commands/data.c \
 	cli/commands/deployments.c \
 	cli/commands/events.c \
 	cli/commands/export.c \

@@ -218,6 +218,28 @@ paths:
           description: "The session has ended; register again, then resend every status"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/sweep:
+    post:
+      operationId: permitSweep
+      tags: ["agents"]
+      summary: "Ask which children no longer use their files on a node"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/Sweep"}, "example": {"names": ["web"], "sent_at": "2026-01-31T12:00:00.000Z"}}}
+      responses:
+        "200":
+          description: "The children whose files are not in use"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Sweep"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/groups:
     get:
       operationId: listGroups
@@ -1096,6 +1118,7 @@ paths:
           in: query
           description: "Stream new output until the child is removed or, with `epoch`, until that epoch ends"
           schema: {"type": "boolean"}
+        - {"name": "node", "in": "query", "description": "Read from this node; not with `follow`. A removed child requires `node` or `epoch`", "schema": {"type": "string", "example": "n1"}}
         - name: epoch
           in: query
           description: "Only this epoch’s output, from the node that ran it; 404 if it is an earlier epoch and that node has no output of it"
@@ -2933,6 +2956,55 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/nodes/{name}/data:
+    get:
+      operationId: listNodeData
+      tags: ["nodes"]
+      summary: "List the data and output that children keep on a node"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "unused", "in": "query", "description": "Only what is not in use", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "What the node’s agent has found"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/NodeData"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The node has no running agent, or that cannot read its directory"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/nodes/{name}/data/{child}:
+    delete:
+      operationId: deleteNodeData
+      tags: ["nodes"]
+      summary: "Delete the data directory, output and binding that a child has left on a node"
+      description: "State directories are not deleted. A deletion that takes more than 12 seconds gets 504, and continues; repeat the request afterwards. A dry run does not ask the agent."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"name": "child", "in": "path", "required": true, "schema": {"type": "string"}, "example": "preview"}
+        - {"name": "force", "in": "query", "description": "Drop the binding even if the node is gone or the child had state directories", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "With `dry_run`"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ActionResponse"}}}
+        "204":
+          description: "Deleted"
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409":
+          description: "The files are in use or cannot be deleted, or `force` is required"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/nodes/{name}/revoke:
     post:

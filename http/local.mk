@@ -19,6 +19,7 @@ http_libhttp_a_SOURCES = \
 	http/api/cluster.c http/api/cluster.h \
 	http/api/cluster_leases.c http/api/cluster_leases.h \
 	http/api/dashboard.c \
+	http/api/data.c \
 	http/api/deployments.c http/api/deployments.h \
 	http/api/events.c \
 	http/api/export.c \

@@ -84,7 +84,7 @@ const struct route routes[] = {
     ROUTE(POST, CHILD "/dismiss", OPERATE, CHILD, ON_CHILD(DISMISS)),
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
              .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions",
-                            "incarnations", "until_end", "from"}),
+                            "incarnations", "until_end", "from", "node"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 
@@ -172,6 +172,8 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/undrain", OPERATE, ALL, ON_NODE(UNDRAIN)),
     ROUTE(POST, NODE "/revoke", ADMIN, ALL, nodes_revoke, .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, nodes_confirm_dead),
+    ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list, .parameters = {"unused"}),
+    ROUTE(DELETE, NODE "/data/{child}", ADMIN, ALL, data_delete, .parameters = {"force"}),
 
     ROUTE(GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true, .leader_knows_more = true,
           WATCHES_TOPIC(BLOB), .parameters = {"missing", PAGES}),
@@ -232,6 +234,7 @@ const struct route routes[] = {
              WATCHES(ASSIGNMENTS)),
     ROUTE_AT(HERE, GET, "/v1/agents/{name}/blobs/{sha256}", AGENT, NONE, agents_blob),
     ROUTE(POST, "/v1/agents/{name}/reports", AGENT, NONE, agents_report),
+    ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, data_sweep),
     ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, DELIVERS,
              .parameters = {"from", "epoch", "to", "key", "timeout_ms"}),
 

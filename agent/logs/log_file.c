@@ -1,5 +1,4 @@
 #include "agent/logs/log_file.h"
-#include "lib/base/clock.h"
 #include "lib/base/fail_errno.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -208,35 +207,4 @@ void log_file_free(struct log_file *file)
     g_free(file->directory);
     g_free(file->path);
     g_free(file);
-}
-
-/* ---------------------------------------------------------------- old files */
-
-static bool is_stale(const char *path, uint64_t age_s)
-{
-    struct stat status;
-    g_autofree char *newest = g_build_filename(path, LOG_FILE_NAME, NULL);
-    if (stat(newest, &status) != 0 && stat(path, &status) != 0) return false;
-    return (uint64_t)status.st_mtime + age_s < clock_wall_ms() / 1000;
-}
-
-static void remove_files(const char *path)
-{
-    g_autoptr(GDir) entries = g_dir_open(path, 0, NULL);
-    const char *entry;
-    while (entries != NULL && (entry = g_dir_read_name(entries)) != NULL) {
-        g_autofree char *file = g_build_filename(path, entry, NULL);
-        unlink(file);
-    }
-    rmdir(path);
-}
-
-void log_file_prune(const char *directory, GHashTable *known, uint64_t age_s)
-{
-    g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
-    const char *name;
-    while (entries != NULL && (name = g_dir_read_name(entries)) != NULL) {
-        g_autofree char *path = g_build_filename(directory, name, NULL);
-        if (!g_hash_table_contains(known, name) && is_stale(path, age_s)) remove_files(path);
-    }
 }

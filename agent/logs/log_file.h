@@ -31,8 +31,4 @@ void log_file_free(struct log_file *file);
 size_t log_file_write(struct log_file *file, uint64_t max_bytes, unsigned keep, const char *text,
                       size_t size);
 
-/* Removes those directories below `directory` whose names are not in `known`, and whose files have
- * not grown for `age_s`. */
-void log_file_prune(const char *directory, GHashTable *known, uint64_t age_s);
-
 #endif

@@ -45,8 +45,6 @@ struct log_writer {
     GString *spare;      /* an empty buffer, reused so that a busy child causes no allocations */
     size_t pending;      /* bytes in all queues */
     uint64_t given;      /* total bytes ever queued */
-    GHashTable *known;   /* not NULL: prune all but these names */
-    uint64_t known_age_s;
     bool closing, ended;
 };
 
@@ -108,15 +106,6 @@ static void write_waiting(struct log_writer *writer, struct log_queue *queue)
     if (!writer->closing) uv_async_send(&writer->wake);
 }
 
-static void prune(struct log_writer *writer)
-{
-    g_autoptr(GHashTable) known = g_steal_pointer(&writer->known);
-    uint64_t age_s = writer->known_age_s;
-    g_mutex_unlock(&writer->lock);
-    log_file_prune(writer->directory, known, age_s);
-    g_mutex_lock(&writer->lock);
-}
-
 static void *run(void *data)
 {
     struct log_writer *writer = data;
@@ -129,8 +118,6 @@ static void *run(void *data)
             g_mutex_unlock(&writer->lock);
             queue_free(queue);
             g_mutex_lock(&writer->lock);
-        } else if (writer->known != NULL) {
-            prune(writer);
         } else if (writer->closing) {
             break;
         } else {
@@ -313,13 +300,4 @@ bool log_writer_settle(struct log_writer *writer, const char *name)
         queue = g_hash_table_lookup(writer->by_name, name); /* it may have gone */
     }
     return in_time;
-}
-
-void log_writer_prune(struct log_writer *writer, GHashTable *known, uint64_t age_s)
-{
-    LOCK_SCOPE(&writer->lock);
-    if (writer->known != NULL) g_hash_table_unref(writer->known);
-    writer->known = known;
-    writer->known_age_s = age_s;
-    g_cond_signal(&writer->work);
 }

@@ -45,7 +45,4 @@ bool log_writer_has(struct log_writer *writer, const char *name);
  */
 bool log_writer_settle(struct log_writer *writer, const char *name);
 
-/* Runs log_file_prune in the writer thread. Takes ownership of `known`. */
-void log_writer_prune(struct log_writer *writer, GHashTable *known, uint64_t age_s);
-
 #endif

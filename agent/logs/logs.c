@@ -411,11 +411,6 @@ void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint3
     log_source_close(source);
 }
 
-void logs_prune(struct logs *logs, GHashTable *known, uint64_t age_s)
-{
-    log_writer_prune(logs->writer, known, age_s);
-}
-
 struct logs_watch *logs_watch(struct logs *logs, const char *name, void (*changed)(void *data),
                               void *data)
 {

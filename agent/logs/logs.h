@@ -46,10 +46,6 @@ void logs_report_lost(struct logs *logs, const char *name, uint64_t epoch, uint3
 /* The directory of a child's files, for g_free. It is created with the first output. */
 char *logs_child_directory(const struct logs *logs, const char *name);
 
-/* Removes the output of children that are not in `known` (a set of names, which is taken over) and
- * that has not grown for `age_s`. */
-void logs_prune(struct logs *logs, GHashTable *known, uint64_t age_s);
-
 /* Whether a pipe of this epoch or an older one is still open. */
 bool logs_reads(const struct logs *logs, const char *name, uint64_t epoch);
 /* Waits up to a second until what was read is in its file; false on timeout. For worker threads. */

@@ -49,30 +49,35 @@ static void on_done(struct call_response *response, void *data)
     slot->done(slot, response);
 }
 
-void request_slot_send(struct request_slot *slot, const char *method, const char *path,
-                       const ProtobufCMessage *message, uint64_t timeout_ms)
+struct client_call *request_slot_call(const struct request_slot *slot, struct call_request request)
 {
     g_autofree char *cluster =
         slot->cluster_id != NULL ? g_strconcat("X-Brood-Cluster: ", slot->cluster_id, NULL) : NULL;
-    const char *const headers[] = {"Accept: application/json", cluster, NULL};
-    g_autofree char *full_path = g_strconcat("/v1/agents/", slot->node, path, NULL);
+    g_autofree char *path = g_strconcat("/v1/agents/", slot->node, request.path, NULL);
+    request.server = endpoints_current(slot->endpoints);
+    request.path = path;
+    request.headers = (const char *[]){"Accept: application/json", cluster, NULL};
+    request.connect_timeout_ms = HANDSHAKE_MS;
+    request.body_size_max = RESPONSE_BYTES_MAX;
+    return call_send(slot->client, &request);
+}
+
+void request_slot_send(struct request_slot *slot, const char *method, const char *path,
+                       const ProtobufCMessage *message, uint64_t timeout_ms)
+{
     const struct call_request request = {
         .method = method,
-        .server = endpoints_current(slot->endpoints),
-        .path = full_path,
-        .headers = headers,
+        .path = path,
         .message = message,
         .response_type = slot->response_type,
-        .connect_timeout_ms = HANDSHAKE_MS,
         .timeout_ms = timeout_ms << slot->doublings,
-        .body_size_max = RESPONSE_BYTES_MAX,
         .data = slot,
         .done = on_done,
     };
     slot->sent_ms = clock_boot_ms();
     slot->timeout_ms = timeout_ms;
     schedule_stall_check(slot);
-    slot->call = call_send(slot->client, &request);
+    slot->call = request_slot_call(slot, request);
 }
 
 void request_slot_cancel(struct request_slot *slot)

@@ -38,6 +38,8 @@ void request_slot_close(struct request_slot *slot);
  * so that a server of another one responds with FAULT_WRONG_CLUSTER and does nothing. */
 void request_slot_send(struct request_slot *slot, const char *method, const char *path,
                        const ProtobufCMessage *message, uint64_t timeout_ms);
+/* Sends a request in the same way, but with its own callback and without occupying the slot. */
+struct client_call *request_slot_call(const struct request_slot *slot, struct call_request request);
 /* Cancels the request in flight and the timer. */
 void request_slot_cancel(struct request_slot *slot);
 /* Sets the timer to `wait_ms` from now. */

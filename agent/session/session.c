@@ -768,6 +768,11 @@ static void client_closed(void *data)
     uv_close((uv_handle_t *)&session->leave_limit.timer, last_closed);
 }
 
+void session_send(struct session *session, struct call_request request)
+{
+    if (session->id != 0) request_slot_call(&session->reporting, request);
+}
+
 void session_close(struct session *session)
 {
     if (session == NULL) return;

@@ -5,6 +5,7 @@
 
 #include "agent/decide/reports.h"
 #include "agent/session/lease_holder.h"
+#include "lib/client/call.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
@@ -49,6 +50,8 @@ const char *session_wrong_cluster(const struct session *session);
 uint64_t session_newest_index(const struct session *session);
 /* Returns endpoints_urls for the servers, starting with the one that sent the last assignments. */
 char **session_urls(const struct session *session, const char *path);
+/* Sends a request once, with a path below /v1/agents/{node}. Does nothing unless registered. */
+void session_send(struct session *session, struct call_request request);
 /* Freed by the loop's later turns, which must still be run. No hook is called any more. */
 void session_close(struct session *session);
 

@@ -222,7 +222,7 @@ static bool fail_directory(const char *path, struct start_failure *failure)
 /* A child that starts as root may change the owner of its directory itself, as many databases do. A
  * mark therefore records the directories whose owner the agent has changed. It cannot collide with
  * a child, because no name begins with a dot. */
-static char *mark_of(const char *path)
+char *launch_owner_mark(const char *path)
 {
     g_autofree char *parent = g_path_get_dirname(path), *name = g_path_get_basename(path);
     return g_build_filename(parent, ".given", name, NULL);
@@ -236,7 +236,7 @@ static bool data_directory_claim(const char *path, const struct warden_start *st
 {
     if (geteuid() != 0) return true; /* all children have the agent's user */
     uid_t user = start->set_user ? start->uid : 0;
-    g_autofree char *mark = mark_of(path);
+    g_autofree char *mark = launch_owner_mark(path);
     bool gives = user != 0, was_given = access(mark, F_OK) == 0;
     struct stat status;
     bool foreign = (gives || was_given) && stat(path, &status) == 0 && status.st_uid != user;

@@ -35,6 +35,8 @@ void launch_release(struct launch *launch, const char *name);
 
 /* The child's BROOD_DATA_DIR, for g_free. */
 char *launch_data_directory(const struct launch *launch, const char *name);
+/* The directory that records a change of owner of the data directory `path`. For g_free. */
+char *launch_owner_mark(const char *path);
 /* Returns the required owner of that directory. If the spec names no user, `account` is ignored and
  * may be NULL. */
 struct ownership launch_ownership(const Brood__ChildSpec *spec, const struct account *account);

@@ -33,10 +33,12 @@ static struct {
     bool insecure, log_journal;
     int weight;
     char **labels;
-    int64_t stop_within_ms;
+    int64_t stop_within_ms, log_retention_ms;
     uint64_t cache_bytes;
-} options = {
-    .weight = 1, .stop_within_ms = STOP_WITHIN_DEFAULT_MS, .cache_bytes = UINT64_C(10) << 30};
+} options = {.weight = 1,
+             .stop_within_ms = STOP_WITHIN_DEFAULT_MS,
+             .log_retention_ms = 7 * G_TIME_SPAN_DAY / 1000,
+             .cache_bytes = UINT64_C(10) << 30};
 
 static struct secret_keys *secret_keys; /* of --secrets-key-file */
 static gid_t log_gid;                   /* of --log-group */
@@ -71,6 +73,8 @@ static const struct cli_option agent_options[] = {
      "(default: 10m)"},
     {"artifact-cache-size", 0, OPTION_SIZE(&options.cache_bytes),
      "Remove the oldest unused artifacts when the cache exceeds this size (default: 10GiB)"},
+    {"log-retention", 0, OPTION_DURATION(&options.log_retention_ms),
+     "Delete the output of removed and moved children at this age (default: 7d)"},
     {"log-journal", 0, OPTION_SWITCH(&options.log_journal),
      "Also send the children's output to the systemd journal"},
     {"log-group", 0, OPTION_TEXT(&options.log_group, "GROUP"),
@@ -391,6 +395,9 @@ static char **warden_arguments(const char *program, GError **error)
     add(arguments, "--stop-within", stop_within);
     g_autofree char *cache_size = g_strdup_printf("%" G_GUINT64_FORMAT, options.cache_bytes);
     add(arguments, "--artifact-cache-size", cache_size);
+    g_autofree char *retention =
+        g_strdup_printf("%" G_GINT64_FORMAT "ms", options.log_retention_ms);
+    add(arguments, "--log-retention", retention);
     if (options.log_journal) g_strv_builder_add(arguments, "--log-journal");
     /* As a number, so that a restart of the worker does not depend on the name service. */
     g_autofree char *log_group = g_strdup_printf("%u", (unsigned)log_gid);
@@ -538,6 +545,7 @@ static int run_agent_worker(const struct invocation *call)
                                      .labels = (const char *const *)options.labels,
                                      .weight = (unsigned)options.weight,
                                      .stop_within_ms = options.stop_within_ms,
+                                     .log_retention_ms = options.log_retention_ms,
                                      .artifact_cache_bytes = options.cache_bytes,
                                      .unpacker = unpacker,
                                      .logs = logs,

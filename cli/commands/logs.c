@@ -12,7 +12,7 @@
 static struct {
     bool follow, timestamps, previous;
     uint64_t tail, epoch, run;
-    char *stream;
+    char *stream, *node;
 } options = {.tail = TAIL_NOT_GIVEN, .epoch = ANY_EPOCH, .run = ANY_RUN};
 
 static const struct cli_option logs_options[] = {
@@ -24,6 +24,8 @@ static const struct cli_option logs_options[] = {
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
      "Show only the output of epoch N (one assignment of the child to a node)"},
+    {"node", 0, OPTION_TEXT(&options.node, "NAME"),
+     "Show the output that this node has kept, also of a child that was removed or has moved"},
     {"run", 0, OPTION_NUMBER(&options.run, "N"),
      "Show only the output of run N of a job (the last attempt, if the run was retried)"},
     {"previous", 'p', OPTION_FLAG(&options.previous),
@@ -198,6 +200,8 @@ static int print_output(struct api *api, const struct resource *resource, const 
     g_autofree char *logs = resource_path(resource, "/logs");
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "%s?%s&tail=%" G_GUINT64_FORMAT, logs, query, options.tail);
+    g_autofree char *node = options.node != NULL ? url_encode(options.node) : NULL;
+    if (node != NULL) g_string_append_printf(path, "&node=%s", node);
     if (options.follow) g_string_append(path, "&until_end");
     int exit_code = options.previous         ? find_previous_epoch(api, resource->name)
                     : options.run != ANY_RUN ? find_run_epoch(api, resource->name)
@@ -205,7 +209,7 @@ static int print_output(struct api *api, const struct resource *resource, const 
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.epoch != ANY_EPOCH)
         g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, options.epoch);
-    if (!options.follow && options.epoch == ANY_EPOCH && resource->service == NULL)
+    if (!options.follow && options.epoch == ANY_EPOCH && node == NULL && resource->service == NULL)
         mention_earlier_run(api, resource->name);
     return options.follow ? follow(api, resource, path->str) : read_once(api, path->str);
 }
@@ -223,10 +227,10 @@ static int run_logs(const struct invocation *call)
     resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};
     int exit_code = resource_resolve(call->api, &resource);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (resource.service != NULL && selections > 0) {
+    if (resource.service != NULL && (selections > 0 || options.node != NULL)) {
         return command_fail(EXIT_USAGE,
-                            "--previous, --epoch and --run require the name of one replica; run "
-                            "'brood ps --service %s' to list the replicas",
+                            "--previous, --epoch, --run and --node require the name of one "
+                            "replica; run 'brood ps --service %s' to list the replicas",
                             resource.name);
     }
     g_autofree char *stream = url_encode(options.stream == NULL ? "both" : options.stream);

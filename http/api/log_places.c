@@ -4,7 +4,7 @@
 
 static const char *node_of_child(const struct child_record *child)
 {
-    return child->node != NULL ? child->node : child->previous_node;
+    return child == NULL ? NULL : child->node != NULL ? child->node : child->previous_node;
 }
 
 static const char *node_of_event(const struct event *event)
@@ -17,18 +17,18 @@ static bool is_about(const struct event *event, const char *name)
     return event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0;
 }
 
-const char *log_place_of(const struct state *state, const struct child_record *child,
-                         uint64_t epoch)
+const char *log_place_of(const struct state *state, const char *name, uint64_t epoch)
 {
+    const struct child_record *child = state_child(state, name);
     const struct events *ring = state_events(state);
     uint64_t position = events_end_position(ring);
 
-    if (epoch == 0 || epoch == child->epoch) return node_of_child(child);
-    for (size_t i = 0; i < child->rare->n_runs; i++)
+    if (child != NULL && (epoch == 0 || epoch == child->epoch)) return node_of_child(child);
+    for (size_t i = 0; child != NULL && i < child->rare->n_runs; i++)
         if (child->rare->runs[i]->epoch == epoch) return child->rare->runs[i]->node;
     while (position > events_first_position(ring)) {
         const struct event *event = events_at(ring, --position);
-        if (event->epoch == epoch && is_about(event, child->name) && node_of_event(event) != NULL)
+        if (event->epoch == epoch && is_about(event, name) && node_of_event(event) != NULL)
             return node_of_event(event);
     }
     return node_of_child(child);

@@ -8,9 +8,8 @@
 #include <stdint.h>
 
 /* The node that ran an epoch of the child (0: its newest), as far as the child's record and the
- * events show; otherwise the node where it last ran. NULL if it has never run. */
-const char *log_place_of(const struct state *state, const struct child_record *child,
-                         uint64_t epoch);
+ * events show; otherwise the node where it last ran. NULL if that is not known. */
+const char *log_place_of(const struct state *state, const char *name, uint64_t epoch);
 
 enum log_next {
     LOG_NEXT_NONE,    /* there is no later epoch yet */

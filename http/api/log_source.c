@@ -22,7 +22,7 @@ static struct client_call *send_to_agent(struct client *client, const struct nod
     if (!has_agent(node)) return NULL;
     g_autofree char *url =
         g_strdup_printf("%s://%s%s", client_scheme(client), node->registration->http, path);
-    call.method = "GET";
+    if (call.method == NULL) call.method = "GET";
     call.url = url;
     call.pinned_key = node->registration->http_key;
     call.headers = headers;
@@ -118,6 +118,9 @@ static void judge_empty(struct log_source *source, const struct client_response 
         fault_set(&source->fault, FAULT_NOT_FOUND, "/epoch",
                   "node '%s' has no output of epoch %" G_GUINT64_FORMAT " of '%s'", source->node,
                   query->epoch, source->name);
+    } else if (!source->may_be_empty) {
+        fault_set(&source->fault, FAULT_NOT_FOUND, "", "node '%s' has no output of '%s'",
+                  source->node, source->name);
     } else { /* it has written nothing, or is about to be started there */
         source->begun = true;
     }
@@ -175,14 +178,15 @@ bool log_source_seek(struct log_source *source, const struct state *state, struc
     const struct log_query *query = source->query;
     const struct child_record *child = state_child(state, source->name);
     uint64_t epoch = from.epoch > 0 ? from.epoch : query->epoch;
-    const char *node = log_place_of(state, child, epoch);
-    bool started = child->incarnation > 0 || child->node == NULL;
-    source->epoch = from.epoch > 0 ? from.epoch : started ? child->epoch : child->epoch - 1;
+    const char *node = query->node != NULL ? query->node : log_place_of(state, source->name, epoch);
+    if (child != NULL) {
+        bool started = child->incarnation > 0 || child->node == NULL;
+        source->epoch = from.epoch > 0 ? from.epoch : started ? child->epoch : child->epoch - 1;
+        /* For a past epoch, no output means that the node does not know it. */
+        source->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
+                                                     (!query->follow || child->node != NULL));
+    }
     if (node == NULL || !has_agent(state_node(state, node))) return false;
-
-    /* For a past epoch, no output means that the node does not know it. */
-    source->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
-                                                 (!query->follow || child->node != NULL));
     source->begun = source->over = false;
     /* `since` leaves out the output of a removed child of the same name. */
     g_autoptr(GString) range = g_string_new(epoch > 0 ? "epoch=" : "since=");
@@ -246,12 +250,12 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
     return UINT64_MAX;
 }
 
-struct log_source *log_source_new(const struct log_query *query, const struct child_record *child)
+struct log_source *log_source_new(const struct log_query *query, const char *name, uint64_t created)
 {
     struct log_source *source = g_new0(struct log_source, 1);
     source->query = query;
-    source->name = g_strdup(child->name);
-    source->created = source->epoch = child->create_index;
+    source->name = g_strdup(name);
+    source->created = source->epoch = created;
     source->buffer = g_string_new(NULL);
     source->begun = true;
     source->over = !query->follow;

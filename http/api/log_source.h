@@ -20,6 +20,7 @@ struct log_query {
     const char *stream; /* "stdout", "stderr" or "both" */
     uint64_t tail;      /* lines */
     uint64_t epoch;     /* only this one; 0: the current one, and with `follow` the later ones */
+    const char *node;   /* only this one, without `follow`; may be NULL */
     bool follow, timestamps, positions, incarnations;
     bool whole_lines; /* an unfinished last line gets a newline */
     /* Called from the loop when a source has begun, or has more output. */
@@ -31,7 +32,7 @@ struct log_query {
 struct log_source {
     const struct log_query *query;
     char *name;
-    uint64_t created;   /* the child's create_index */
+    uint64_t created;   /* the child's create_index; 0: it has been removed */
     bool begun;         /* the first agent has accepted the request */
     struct fault fault; /* why it has not; code FAULT_NONE until that is known */
     bool idle;          /* the child has completed or failed, and all its output has arrived */
@@ -54,7 +55,8 @@ struct log_source {
 };
 
 /* A source that follows the child from its first epoch, unless log_source_seek is called. */
-struct log_source *log_source_new(const struct log_query *query, const struct child_record *child);
+struct log_source *log_source_new(const struct log_query *query, const char *name,
+                                  uint64_t created);
 /* Cancels its request, without a callback. */
 void log_source_free(struct log_source *source);
 
@@ -71,8 +73,9 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
 const char *log_source_peek(const struct log_source *source, size_t *size);
 void log_source_consume(struct log_source *source, size_t size);
 
-/* Sets request->call to a GET of `path`, with the callbacks and limits of `call`; their `data` is
- * the request. False if the node is not known any more. Takes the read lock. */
+/* Sets request->call to a request for `path`, with the method (default: GET), callbacks and limits
+ * of `call`; their `data` is the request. False if the node is not known any more. Takes the read
+ * lock. */
 bool logs_fetch_from_agent(struct request *request, const char *node_name, const char *path,
                            struct client_request call);
 

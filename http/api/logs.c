@@ -7,6 +7,7 @@
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/workload.h"
 
 #include <string.h>
@@ -165,11 +166,11 @@ static struct log_position resume_position(const struct log_stream *log, const c
     return position != NULL ? *position : (struct log_position){0};
 }
 
-static struct log_source *add_input(struct log_stream *log, const struct child_record *child)
+static struct log_source *add_input(struct log_stream *log, const char *name, uint64_t created)
 {
-    struct input input = {.source = log_source_new(&log->query, child)};
+    struct input input = {.source = log_source_new(&log->query, name, created)};
     g_array_append_val(log->inputs, input);
-    log->name_width = MAX(log->name_width, (int)strlen(child->name));
+    log->name_width = MAX(log->name_width, (int)strlen(name));
     return input.source;
 }
 
@@ -203,7 +204,7 @@ static void update_inputs(struct log_stream *log, const struct state *state, con
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
         log->broken |= log->inputs->len == LIMIT_MERGED_LOGS;
         if (log->broken) break;
-        struct log_source *source = add_input(log, child);
+        struct log_source *source = add_input(log, child->name, child->create_index);
         if (log->from == NULL) continue;
         struct log_position from = resume_position(log, child->name);
         /* An older position is that of an earlier child, so all of this one's output is new. */
@@ -373,20 +374,34 @@ void logs_get(struct request *request)
     const char *name = request->arguments[0];
     struct log_stream *log = open_stream(request, false);
     if (log == NULL) return;
+    struct log_query *query = &log->query;
+    query->node = request_parameter(request, "node");
+    if (query->node != NULL && query->follow) {
+        response_problem(request, FAULT_INVALID, "/node", "'node' cannot be used with 'follow'");
+        return;
+    }
     struct log_position from = resume_position(log, name);
     const struct state *state = request_read_lock(request);
     const struct child_record *child = state_child(state, name);
+    uint64_t created = child != NULL ? child->create_index : 0;
     /* ?from may point into the output of an earlier child of the same name. */
-    bool known = child != NULL && (from.epoch == 0 || from.epoch > child->create_index);
-    /* So may ?epoch, and that child may have been in another scope. */
-    if (known && log->query.epoch > 0 && log->query.epoch <= child->create_index)
+    bool known = child != NULL ? from.epoch == 0 || from.epoch > created
+                               : name_is_valid(name) && (query->epoch > 0 || query->node != NULL);
+    /* So may ?epoch, and a removed child may have been in another scope. */
+    if (known && (child == NULL || (query->epoch > 0 && query->epoch <= created)))
         known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
                              &(struct subject){.name = name});
     known = known && request->caller.denial == NULL;
-    bool has_run = known && log_source_seek(add_input(log, child), state, from);
+    bool has_run = known && log_source_seek(add_input(log, name, created), state, from);
     request_read_unlock(request);
     if (has_run) review_now(request);
     else if (!known) children_respond_not_found(request, name);
+    else if (query->node != NULL)
+        response_problem(request, FAULT_NOT_FOUND, "/node", "node '%s' not found", query->node);
+    else if (child == NULL)
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "child '%s' not found; if it was removed, specify the node that ran it",
+                         name);
     else
         response_problem(request, FAULT_CONFLICT, "",
                          "'%s' has no output: it has not run on any known node", name);

@@ -22,5 +22,8 @@ void apply_forget_data(struct state *state, const Brood__ForgetData *command,
 {
     result->changed = check_forget_data(state, command, result) &&
                       data_retained(state, command->name, command->node) != NULL;
-    if (result->changed) data_forget(state, command->name);
+    if (!result->changed) return;
+    data_forget(state, command->name);
+    g_autofree char *reason = g_strdup_printf("'%s' is no longer bound to it", command->name);
+    state_add_event(state, BROOD__EVENT__TOPIC__NODE, "updated", command->node, -1, -1, reason);
 }

@@ -50,13 +50,6 @@ void logs_set_limits(struct logs *logs, const char *name, const Brood__LogLimits
     (void)limits;
 }
 
-void logs_prune(struct logs *logs, GHashTable *known, uint64_t age_s)
-{
-    (void)logs;
-    (void)age_s;
-    g_hash_table_unref(known);
-}
-
 char *logs_last_words(struct logs *logs, const char *name, uint64_t epoch, uint32_t incarnation)
 {
     (void)logs;
@@ -104,6 +97,28 @@ bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *st
 void data_watch_forget(struct data_watch *watch, const char *name)
 {
     (void)watch, (void)name;
+}
+
+struct child_files *child_files_open(struct agent *agent)
+{
+    (void)agent;
+    return (struct child_files *)&nothing;
+}
+
+void child_files_close(struct child_files *files)
+{
+    (void)files;
+}
+
+void child_files_sweep_soon(struct child_files *files)
+{
+    (void)files;
+}
+
+bool child_files_are_busy(const struct child_files *files, const char *name)
+{
+    (void)files, (void)name;
+    return false;
 }
 
 struct channels *channels_open(uv_loop_t *loop)

@@ -203,6 +203,11 @@ const Brood__Assignment *supervisor_assignment(const struct supervisor *supervis
     return child != NULL && child->state != CHILD_DISOWNED ? child->assignment : NULL;
 }
 
+bool supervisor_has_child(const struct supervisor *supervisor, const char *name)
+{
+    return g_tree_lookup(supervisor->children, name) != NULL;
+}
+
 const Brood__ChildStatus *supervisor_status(const struct supervisor *supervisor, const char *name)
 {
     const struct child *child = g_tree_lookup(supervisor->children, name);

@@ -129,6 +129,8 @@ bool supervisor_step(struct supervisor *supervisor, uint64_t now_ms, uint64_t wa
 /* When to step again with EVENT_TIMER; UINT64_MAX when nothing is due. */
 uint64_t supervisor_deadline_ms(const struct supervisor *supervisor);
 
+/* Whether the name is assigned to the node, or still has a disowned process there. */
+bool supervisor_has_child(const struct supervisor *supervisor, const char *name);
 /* A child's assignment and status, NULL when it is not known. Borrowed until the next step. */
 const Brood__Assignment *supervisor_assignment(const struct supervisor *supervisor,
                                                const char *name);

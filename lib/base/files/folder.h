@@ -5,8 +5,8 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* Does not follow symbolic links, but works with paths, so it is unsafe for a directory that
- * another user may be changing. Also returns true if `path` does not exist. */
+/* Follows no symbolic link, even if another user changes the directory meanwhile, and fails at a
+ * mount point. Also returns true if `path` does not exist. */
 bool folder_remove(const char *path, GError **error);
 
 #endif

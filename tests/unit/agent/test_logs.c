@@ -15,7 +15,6 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <utime.h>
 
 static uv_loop_t loop;
 static char *directory;
@@ -441,35 +440,6 @@ START_TEST(long_lines_and_any_bytes_come_back_as_they_were)
 }
 END_TEST
 
-static bool has_files(const char *name)
-{
-    g_autofree char *path = logs_child_directory(logs, name);
-    return g_file_test(path, G_FILE_TEST_IS_DIR);
-}
-
-START_TEST(old_logs_of_removed_children_are_deleted)
-{
-    static const char *const names[] = {"db", "gone", "fresh"};
-    char *files[3];
-    write_text(out_fd, "x\n"); /* of `web`, which still writes */
-    for (int i = 0; i < 3; i++) {
-        g_autofree char *path = logs_child_directory(logs, names[i]);
-        files[i] = g_build_filename(path, LOG_FILE_NAME, NULL);
-        ck_assert_int_eq(g_mkdir(path, 0700), 0);
-        ck_assert(g_file_set_contents(files[i], "x", 1, NULL));
-        if (i < 2) ck_assert_int_eq(g_utime(files[i], &(struct utimbuf){1000, 1000}), 0);
-    }
-    GHashTable *known = g_hash_table_new(g_str_hash, g_str_equal);
-    g_hash_table_add(known, (gpointer)(uintptr_t)"db");
-    log_file_prune(directory, known, 3600);
-    g_hash_table_unref(known);
-    ck_assert(has_files("web") && has_files("db") && has_files("fresh"));
-    ck_assert(!has_files("gone"));
-    for (int i = 0; i < 3; i++)
-        g_free(files[i]);
-}
-END_TEST
-
 static void count_change(void *data)
 {
     *(int *)data += 1;
@@ -663,7 +633,6 @@ Suite *suite_logs(void)
     tcase_add_test(files, output_can_be_filtered_by_epoch);
     tcase_add_test(files, an_empty_log_can_be_followed);
     tcase_add_test(files, long_lines_and_any_bytes_come_back_as_they_were);
-    tcase_add_test(files, old_logs_of_removed_children_are_deleted);
     tcase_add_test(files, the_last_output_of_a_process_is_drained_and_returned_once);
     tcase_add_test(files, a_watch_fires_only_for_its_own_child);
     tcase_add_test(files,

@@ -314,6 +314,21 @@ START_TEST(a_new_child_of_the_same_name_finds_the_data_of_the_removed_one)
 }
 END_TEST
 
+START_TEST(a_name_whose_data_was_deleted_starts_anywhere)
+{
+    start_on_n1(STATE_DIRECTORY);
+    ck_assert_int_eq(apply_code(state, forget_data("n1", "db", true)), FAULT_CONFLICT);
+    must(REQUEST(REMOVE));
+    ends();
+    must(forget_data("n2", "db", true)); /* the binding is to another node */
+    ck_assert_int_eq(apply_code(state, forget_data("n1", "db", false)), FAULT_CONFLICT);
+    must(forget_data("n1", "db", true));
+    must(node_change("n1", NODE(DRAIN)));
+    put(STATE_DIRECTORY);
+    ck_assert_str_eq(place(), "n2");
+}
+END_TEST
+
 START_TEST(only_the_newest_locations_of_removed_children_are_kept)
 {
     for (unsigned i = 0; i <= LIMIT_RETAINED_LOCATIONS; i++) {
@@ -555,6 +570,7 @@ TCase *data_tests(void)
     tcase_add_test(tests, a_node_that_is_lost_before_its_first_report_may_have_data);
     tcase_add_loop_test(tests, a_new_child_of_the_same_name_finds_the_data_of_the_removed_one, 0,
                         2);
+    tcase_add_test(tests, a_name_whose_data_was_deleted_starts_anywhere);
     tcase_add_test(tests, only_the_newest_locations_of_removed_children_are_kept);
     tcase_add_test(tests, a_replica_of_a_per_node_service_waits_on_a_reinstalled_node);
     tcase_add_test(tests, marks_reach_the_next_epoch_until_it_is_rebound);

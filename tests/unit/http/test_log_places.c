@@ -57,11 +57,12 @@ START_TEST(each_epoch_maps_to_the_node_on_which_it_ran)
     uint64_t second = epoch();
     run_on("n1");
     const struct child_record *web = state_child(state, "web");
-    ck_assert_str_eq(log_place_of(state, web, first), "n1");
-    ck_assert_str_eq(log_place_of(state, web, second), "n2");
-    ck_assert_str_eq(log_place_of(state, web, 0), "n1");
-    ck_assert_str_eq(log_place_of(state, web, second + 1000), "n1"); /* who knows, if not it */
-    expect_next(first, second, "n2");                                /* though it is over already */
+    ck_assert_str_eq(log_place_of(state, web->name, first), "n1");
+    ck_assert_str_eq(log_place_of(state, web->name, second), "n2");
+    ck_assert_str_eq(log_place_of(state, web->name, 0), "n1");
+    ck_assert_str_eq(log_place_of(state, web->name, second + 1000),
+                     "n1");           /* who knows, if not it */
+    expect_next(first, second, "n2"); /* though it is over already */
     expect_next(second, epoch(), "n1");
     ck_assert_int_eq(next_after(epoch()), LOG_NEXT_NONE);
 }

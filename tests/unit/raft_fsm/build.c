@@ -321,6 +321,16 @@ Brood__Command *put_blob(const char *sum, uint64_t asked_index)
     return command;
 }
 
+Brood__Command *forget_data(const char *node, const char *name, bool force)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_FORGET_DATA);
+    command->forget_data = message_new(&brood__forget_data__descriptor);
+    command->forget_data->node = g_strdup(node);
+    command->forget_data->name = g_strdup(name);
+    command->forget_data->force = force;
+    return command;
+}
+
 Brood__Command *delete_blob(const char *sum)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_DELETE_BLOB);

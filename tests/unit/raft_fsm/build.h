@@ -91,6 +91,7 @@ Brood__Command *sealed_by(const char *key, Brood__Command *command);
 Brood__Command *reseal_stored(const struct state *state, const char *key);
 
 Brood__Command *put_blob(const char *sum, uint64_t asked_index);
+Brood__Command *forget_data(const char *node, const char *name, bool force);
 Brood__Command *delete_blob(const char *sum);
 /* Gives the spec of a put_child this one artifact, and returns the command. */
 Brood__Command *with_blob(Brood__Command *put, const char *sum);

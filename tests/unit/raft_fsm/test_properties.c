@@ -3,6 +3,7 @@
  */
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
+#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/followers.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/sealed_secrets.h"
@@ -38,13 +39,15 @@ static char *random_sum(GRand *random)
     return g_strnfill(64, (char)g_rand_int_range(random, 'a', 'd'));
 }
 
-/* Pushes or removes a blob, or ends the child's prefetch. */
+/* Pushes or removes a blob, ends the child's prefetch, or drops the binding that it has left. */
 static Brood__Command *random_artifact_command(GRand *random, const struct state *state,
                                                const char *name)
 {
     const struct child_record *child = state_child(state, name);
     if (child != NULL && child->prefetch != NULL)
         return report_fetched(state, name, g_rand_boolean(random) ? "HTTP status 404" : NULL);
+    if (data_retained(state, name, "n1") != NULL)
+        return forget_data("n1", name, g_rand_boolean(random));
     g_autofree char *sum = random_sum(random);
     return g_rand_int_range(random, 0, 4) > 0 ? put_blob(sum, state_revision(state))
                                               : delete_blob(sum);

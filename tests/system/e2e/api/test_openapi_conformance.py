@@ -27,6 +27,7 @@ ABSENT = {
     "sha256": "0" * 64,
     "file": "none.js",
     "key": "k",
+    "child": "nobody",
 }
 # Described answers that the first scenario does not provoke, and what each would take. Any other
 # that it misses is a failure.
@@ -381,6 +382,18 @@ def removals(api):
 
 
 def nodes(api):
+    api(
+        "putChild",
+        201,
+        {"command": ["echo"], "restart": "temporary"},
+        name="preview",
+        wait="completed",
+    )
+    api("deleteNodeData", 409)
+    api("deleteChild", 200, name="preview", wait="removed")
+    exercise(api, "deleteNodeData", 200, dry_run=True)
+    wait_until("the agent has let go", lambda: api("deleteNodeData", (204, 409)).status == 204)
+    exercise(api, "permitSweep", 200)
     """This test is the agent of n2."""
     api("rebalance", 200, wait="true")
     for name, status in (

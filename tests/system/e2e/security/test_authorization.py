@@ -39,7 +39,7 @@ ALLOWED = {
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
-    "GET cluster/servers/{name}/outcome",
+    "GET cluster/servers/{name}/outcome, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}, POST rollback",
     "call operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
@@ -69,10 +69,11 @@ ALLOWED = {
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
         POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
         GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
-        DELETE blobs/{sha256}, POST secrets/reseal""",
+        DELETE blobs/{sha256}, POST secrets/reseal, DELETE nodes/{name}/data/{child}""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
-        "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}"
+        "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}, "
+        "POST agents/{name}/sweep"
     ),
     "": (
         "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
@@ -171,6 +172,7 @@ def test_every_route_requires_its_documented_right(cluster):
         "workers": "lobby",
         "names": "web",
         "members": "web",
+        "data": "web",
         "supervisors": "shop",
         "groups": "front",
         "nodes": "n1",

@@ -1,0 +1,216 @@
+#include "agent/agent_internal.h"
+#include "agent/artifacts/tree.h"
+#include "agent/logs/log_file.h"
+#include "lib/base/clock.h"
+#include "lib/base/files/directory_files.h"
+#include "lib/base/files/folder.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define SWEEP_MS 600000
+#define SWEEP_SOON_MS 10000
+#define SWEEP_PAUSE_MS 5 /* added for each directory, which bounds the sweeps' share of the CPU */
+#define SWEEP_BATCH 5000 /* names that surely fit into one request */
+#define MEASURE_MS 2000  /* after this time, a listing leaves out the sizes */
+#define THREADS 4
+
+struct child_files {
+    struct agent *agent;
+    struct job_pool *readers, *removers; /* separate, so that no start waits for a listing */
+    GHashTable *busy;                    /* names, borrowed from their jobs */
+    struct deadline sweep;
+    uint64_t pause_ms;
+    bool is_scanning;
+};
+
+/* It may outlive the agent, so its thread uses only copies. */
+struct job {
+    struct child_files *files;
+    child_files_done *done; /* NULL: it is part of a sweep */
+    void *data;
+    char *top, *name;   /* without a name it is a listing */
+    int64_t expired_ms; /* the date up to which output has expired */
+    Brood__NodeData *list;
+    uint64_t scanned;
+    struct fault fault;
+};
+
+static bool has_expired(const struct job *job, const char *directory)
+{
+    struct stat status;
+    g_autofree char *newest = log_file_path(directory, 0);
+    return (stat(newest, &status) == 0 || stat(directory, &status) == 0) &&
+           status.st_mtime < job->expired_ms / 1000;
+}
+
+/* A sweep lists only what it could remove. */
+static void scan(void *data)
+{
+    struct job *job = data;
+    uint64_t measure_until_ms = job->done != NULL ? clock_boot_ms() + MEASURE_MS : 0;
+    for (int is_logs = 0; is_logs <= 1; is_logs++) {
+        g_autofree char *parent = g_build_filename(job->top, is_logs ? "logs" : "data", NULL);
+        g_autoptr(GError) error = NULL;
+        g_autoptr(GDir) names = g_dir_open(parent, 0, &error);
+        if (names == NULL && error->code != G_FILE_ERROR_NOENT)
+            fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
+        for (const char *name; names != NULL && (name = g_dir_read_name(names)) != NULL;
+             job->scanned++) {
+            g_autofree char *path = g_build_filename(parent, name, NULL);
+            bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
+                                                           : !directory_has_files(AT_FDCWD, path));
+            if (!is_listed || !name_is_valid(name)) continue;
+            Brood__DataEntry *entry = message_new(&brood__data_entry__descriptor);
+            entry->name = g_strdup(name);
+            entry->kind = g_path_get_basename(parent);
+            if (clock_boot_ms() < measure_until_ms)
+                MESSAGE_SET(entry, size_bytes, tree_bytes(path));
+            MESSAGE_APPEND(job->list, items, entry);
+        }
+    }
+}
+
+/* A sweep uses only rmdir on the data directory, so it cannot delete data. */
+static void remove_directories(void *argument)
+{
+    struct job *job = argument;
+    g_autofree char *data = g_build_filename(job->top, "data", job->name, NULL);
+    g_autofree char *logs = g_build_filename(job->top, "logs", job->name, NULL);
+    g_autofree char *mark = launch_owner_mark(data);
+    g_autoptr(GError) error = NULL;
+    bool is_sweep = job->done == NULL;
+    if (!is_sweep && access(data, F_OK) != 0 && access(logs, F_OK) != 0)
+        fault_set(&job->fault, FAULT_NOT_FOUND, "", "no files of '%s' were found", job->name);
+    if (is_sweep ? rmdir(data) == 0 : folder_remove(data, &error)) rmdir(mark);
+    if (is_sweep ? has_expired(job, logs) : error == NULL) folder_remove(logs, &error);
+    if (error != NULL) fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
+}
+
+static bool may_be_on_node(const struct agent *agent, const char *name)
+{
+    return !agent->ready || supervisor_has_child(agent->supervisor, name) ||
+           cleanups_is_pending(agent->cleanups, name);
+}
+
+/* After a failure, the next sweep asks again. */
+static void on_permitted(struct call_response *response, void *files)
+{
+    const Brood__Sweep *permitted = response->message;
+    if (permitted == NULL) return;
+    EACH_REPEATED (const char, name, permitted, names)
+        if (name_is_valid(name)) child_files_delete(files, name, NULL, NULL);
+}
+
+/* Only the servers know whether a child that is not running still exists. */
+static void ask_servers(struct child_files *files, const Brood__NodeData *list)
+{
+    for (size_t i = 0; i < list->n_items;) {
+        message_autofree Brood__Sweep *sweep = message_new(&brood__sweep__descriptor);
+        MESSAGE_SET(sweep, sent_at, clock_wall_ms());
+        for (; i < list->n_items && sweep->n_names < SWEEP_BATCH; i++)
+            if (!may_be_on_node(files->agent, list->items[i]->name))
+                MESSAGE_APPEND(sweep, names, g_strdup(list->items[i]->name));
+        struct call_request request = {"POST",
+                                       .path = "/sweep",
+                                       .message = &sweep->base,
+                                       .response_type = &brood__sweep__descriptor,
+                                       .timeout_ms = SWEEP_MS,
+                                       .data = files,
+                                       .done = on_permitted};
+        if (sweep->n_names > 0) session_send(files->agent->session, request);
+    }
+}
+
+static void on_finished(void *data, bool abandoned)
+{
+    struct job *job = data;
+    if (!abandoned) {
+        if (job->done != NULL) job->done(job->list, &job->fault, job->data);
+        else if (job->fault.code != FAULT_NONE) g_warning("%s", job->fault.detail);
+        if (job->name != NULL) {
+            g_hash_table_remove(job->files->busy, job->name);
+            agent_resume_start(job->files->agent, job->name);
+        } else if (job->done == NULL) {
+            job->files->is_scanning = false;
+            job->files->pause_ms = job->scanned * SWEEP_PAUSE_MS;
+            ask_servers(job->files, job->list);
+        }
+    }
+    message_free(job->list);
+    g_free(job->top);
+    g_free(job->name);
+    g_free(job);
+}
+
+static struct job *job_new(struct child_files *files, child_files_done *done, void *data)
+{
+    const struct agent_options *options = files->agent->options;
+    struct job job = {files,
+                      done,
+                      data,
+                      g_strdup(options->data_dir),
+                      .expired_ms = (int64_t)clock_wall_ms() - options->log_retention_ms,
+                      .list = message_new(&brood__node_data__descriptor)};
+    return g_memdup2(&job, sizeof job);
+}
+
+void child_files_list(struct child_files *files, child_files_done *done, void *data)
+{
+    job_pool_submit(files->readers, scan, on_finished, job_new(files, done, data));
+}
+
+bool child_files_delete(struct child_files *files, const char *name, child_files_done *done,
+                        void *data)
+{
+    if (may_be_on_node(files->agent, name) || child_files_are_busy(files, name)) return false;
+    struct job *job = job_new(files, done, data);
+    job->name = g_strdup(name);
+    g_hash_table_add(files->busy, job->name);
+    job_pool_submit(files->removers, remove_directories, on_finished, job);
+    return true;
+}
+
+bool child_files_are_busy(const struct child_files *files, const char *name)
+{
+    return g_hash_table_contains(files->busy, name);
+}
+
+static void on_sweep(void *data)
+{
+    struct child_files *files = data;
+    int64_t interval_ms = CLAMP(files->agent->options->log_retention_ms, 1000, SWEEP_MS);
+    deadline_set(&files->sweep, clock_boot_ms() + (uint64_t)interval_ms + files->pause_ms);
+    if (!files->is_scanning) child_files_list(files, NULL, NULL);
+    files->is_scanning = true;
+}
+
+void child_files_sweep_soon(struct child_files *files)
+{
+    uint64_t due_ms = clock_boot_ms() + SWEEP_SOON_MS + files->pause_ms;
+    if (due_ms < files->sweep.due_ms) deadline_set(&files->sweep, due_ms);
+}
+
+struct child_files *child_files_open(struct agent *agent)
+{
+    struct child_files *files = g_new0(struct child_files, 1);
+    files->agent = agent;
+    files->readers = job_pool_open(&agent->loop, THREADS);
+    files->removers = job_pool_open(&agent->loop, THREADS);
+    files->busy = g_hash_table_new(g_str_hash, g_str_equal);
+    deadline_open(&files->sweep, &agent->loop, on_sweep, files);
+    deadline_set(&files->sweep, clock_boot_ms() + (uint64_t)CLAMP(agent->options->log_retention_ms,
+                                                                  0, SWEEP_SOON_MS));
+    return files;
+}
+
+void child_files_close(struct child_files *files)
+{
+    if (files == NULL) return;
+    job_pool_close(files->readers);
+    job_pool_close(files->removers);
+    g_hash_table_unref(files->busy);
+    deadline_close_and_free(&files->sweep);
+}

@@ -1,0 +1,28 @@
+/* child_files.h — lists and removes the directories that children leave on the node: data/NAME and
+ * logs/NAME (docs/decisions/0070-files-on-nodes.md). Loop thread only; other threads do the I/O. */
+#ifndef BROOD_AGENT_CHILD_FILES_H
+#define BROOD_AGENT_CHILD_FILES_H
+
+#include "lib/model/fault.h"
+#include "lib/model/schema/api.pb-c.h"
+
+struct agent;
+/* Starts the periodic sweep of empty data directories and old output. Borrows the agent. */
+struct child_files *child_files_open(struct agent *agent);
+/* No callback follows. Close the session in the same turn of the loop. Accepts NULL. */
+void child_files_close(struct child_files *files);
+/* A child has left the node: brings the next sweep forward. */
+void child_files_sweep_soon(struct child_files *files);
+/* Whether a start of `name` must wait for a removal. That calls agent_resume_start at its end. */
+bool child_files_are_busy(const struct child_files *files, const char *name);
+
+/* Both are borrowed. On success, the fault's code is FAULT_NONE. A deletion has an empty list. */
+typedef void child_files_done(const Brood__NodeData *list, const struct fault *fault, void *data);
+/* Lists and measures all directories, and calls `done` from the loop. */
+void child_files_list(struct child_files *files, child_files_done *done, void *data);
+/* Deletes both directories of a valid `name`, and calls `done` from the loop. Returns false instead
+ * if the child may be on the node, or its files are already being removed. */
+bool child_files_delete(struct child_files *files, const char *name, child_files_done *done,
+                        void *data);
+
+#endif
