@@ -9,16 +9,15 @@
  * read lock on that of its child's user, so that the directory does not change its owner while in
  * use. */
 #include "agent/runner/exec_context.h"
+#include "lib/base/files/folder.h"
 #include "lib/base/files/ownership.h"
 #include "lib/base/hash.h"
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #define DIRECTORY_FLAGS (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-#define DEPTH_MAX 64
 #define UID_COUNT ((off_t)1 << 32)
 #define LOCK_FILE "/run/brood-directories.lock"
 
@@ -224,27 +223,6 @@ bool directories_make(struct exec_context *context, struct start_failure *failur
     return true;
 }
 
-/* A mount point is never entered, because rmdir fails for it with EBUSY and not ENOTEMPTY. */
-static bool remove_tree(int parent, const char *name, unsigned depth)
-{
-    if (unlinkat(parent, name, 0) == 0 || errno == ENOENT ||
-        unlinkat(parent, name, AT_REMOVEDIR) == 0)
-        return true;
-    if (errno != ENOTEMPTY || depth == DEPTH_MAX) return false;
-    DIR *entries = fdopendir(openat(parent, name, DIRECTORY_FLAGS | O_NOFOLLOW));
-    if (entries == NULL) return false;
-    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-            remove_tree(dirfd(entries), entry->d_name, depth + 1);
-    closedir(entries);
-    return unlinkat(parent, name, AT_REMOVEDIR) == 0;
-}
-
-bool directory_remove_tree(int parent, const char *name)
-{
-    return remove_tree(parent, name, 0);
-}
-
 void directories_remove(const struct exec_context *context)
 {
     int locks = context->directory_locks;
@@ -263,7 +241,7 @@ void directories_remove(const struct exec_context *context)
         g_autofree char *name = g_path_get_basename(directory->path);
         int parent = open_below(context, directory->type, above, false);
         if (parent < 0) continue;
-        if (!directory_remove_tree(parent, name))
+        if (!folder_remove_at(parent, name))
             exec_context_log("cannot remove runtime directory '%s': %s", directory->path,
                              g_strerror(errno));
         close(parent);

@@ -50,8 +50,6 @@ void directories_export(struct exec_context *context);
 bool directories_make(struct exec_context *context, struct start_failure *failure);
 /* Removes the runtime directories that are not preserved and that no other child uses. */
 void directories_remove(const struct exec_context *context);
-/* Removes a file or a tree, without following links or entering mount points. False with errno. */
-bool directory_remove_tree(int parent, const char *name);
 
 /* private_tmp.c. Fills `tmps`; call it outside the sandbox. */
 bool private_tmp_make(struct exec_context *context, struct start_failure *failure);

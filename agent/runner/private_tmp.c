@@ -4,6 +4,7 @@
  * The outer directory keeps other users out. Its runner holds a flock on it, which tells later
  * runners and systemd-tmpfiles that it is in use. */
 #include "agent/runner/exec_context.h"
+#include "lib/base/files/folder.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -34,7 +35,7 @@ static void remove_if_unused(int parent, const char *name)
     int outer = openat(parent, name, DIRECTORY_FLAGS);
     if (outer < 0) return;
     if (is_private(outer) && flock(outer, LOCK_EX | LOCK_NB) == 0 &&
-        !directory_remove_tree(parent, name))
+        !folder_remove_at(parent, name))
         exec_context_log("cannot remove private directory '%s': %s", name, g_strerror(errno));
     close(outer);
 }

@@ -381,7 +381,7 @@ def removals(api):
     api("pushBlob", 404, b"")
 
 
-def nodes(api):
+def node_data(api):
     api(
         "putChild",
         201,
@@ -394,7 +394,11 @@ def nodes(api):
     exercise(api, "deleteNodeData", 200, dry_run=True)
     wait_until("the agent has let go", lambda: api("deleteNodeData", (204, 409)).status == 204)
     exercise(api, "permitSweep", 200)
+
+
+def nodes(api):
     """This test is the agent of n2."""
+    node_data(api)
     api("rebalance", 200, wait="true")
     for name, status in (
         ("updateNode", 200),
@@ -418,6 +422,7 @@ def nodes(api):
     )
     for name in ("renewLease", "reportChildren"):
         api(name, 409, name="n2")
+    api("listNodeData", 409, name="n2")
     for name, status in (("confirmNodeDead", 200), ("revokeNode", 204), ("deleteNode", 200)):
         exercise(api, name, status, name="n2")
 
