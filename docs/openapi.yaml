@@ -2994,7 +2994,7 @@ paths:
       responses:
         "200":
           description: "With `dry_run`"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ActionResponse"}}}
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "204":
           description: "Deleted"
         "307": {"$ref": "#/components/responses/Redirect"}
@@ -4664,6 +4664,23 @@ components:
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node's drain, if it has one."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+    NodeData:
+      type: "object"
+      required: ["items"]
+      properties:
+        items:
+          type: "array"
+          items:
+            type: "object"
+            description: "Something that a child keeps on a node, or has left there."
+            required: ["name", "kind", "size_bytes", "state_directories", "in_use"]
+            properties:
+              name: {"type": "string", "description": "The child's name."}
+              kind: {"type": "string", "enum": ["binding", "data", "logs"], "description": "`data` is its BROOD_DATA_DIR, and `logs` its output. `binding` is the servers' record that a removed child was bound to the node."}
+              size_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The disk usage. Null for a binding, and if measuring has taken too long."}
+              state_directories: {"type": "array", "items": {"type": "string"}, "description": "The state directories of a binding."}
+              in_use: {"type": "boolean", "description": "The child exists, and this node has its latest assignment, one of its kept runs or its bound data."}
+          description: "Sorted by name."
     NodeList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -5261,6 +5278,9 @@ components:
     StoredSecretState:
       required: ["set", "set_at", "sealed_with"]
       allOf: [{"$ref": "#/components/schemas/SecretState"}]
+    StoredSweep:
+      required: ["names", "sent_at"]
+      allOf: [{"$ref": "#/components/schemas/Sweep"}]
     StoredUpdatePolicy:
       type: "object"
       nullable: true
@@ -5323,6 +5343,13 @@ components:
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "none"]}
+    Sweep:
+      type: "object"
+      description: "In a request, the children whose empty data directory or old output an agent wants to remove. In the response, those for which it may."
+      additionalProperties: false
+      properties:
+        names: {"type": "array", "items": {"type": "string"}}
+        sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing may be removed while that is wrong by more than an hour."}
     TargetGroup:
       type: "object"
       description: "An item of Prometheus' HTTP service discovery."
