@@ -63,7 +63,7 @@ static void scan(void *data)
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
             if (!is_listed || !name_is_valid(name)) continue;
-            Brood__DataEntry *entry = message_new(&brood__data_entry__descriptor);
+            Brood__DataItem *entry = message_new(&brood__data_item__descriptor);
             entry->name = g_strdup(name);
             entry->kind = g_path_get_basename(parent);
             if (clock_boot_ms() < measure_until_ms)

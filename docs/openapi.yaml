@@ -5346,7 +5346,7 @@ components:
     Sweep:
       type: "object"
       description: "In a request, the children whose empty data directory or old output an agent wants to remove. In the response, those for which it may."
-      additionalProperties: false
+      additionalProperties: true
       properties:
         names: {"type": "array", "items": {"type": "string"}}
         sent_at: {"type": "string", "format": "date-time", "nullable": true, "description": "In a request, the node's time. Nothing may be removed while that is wrong by more than an hour."}

@@ -234,7 +234,7 @@ const struct route routes[] = {
              WATCHES(ASSIGNMENTS)),
     ROUTE_AT(HERE, GET, "/v1/agents/{name}/blobs/{sha256}", AGENT, NONE, agents_blob),
     ROUTE(POST, "/v1/agents/{name}/reports", AGENT, NONE, agents_report),
-    ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, data_sweep),
+    ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, agents_sweep),
     ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, DELIVERS,
              .parameters = {"from", "epoch", "to", "key", "timeout_ms"}),
 

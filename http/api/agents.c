@@ -8,6 +8,7 @@
 #include "http/reading.h"
 #include "http/response.h"
 #include "lib/base/address.h"
+#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/json/json.h"
@@ -17,11 +18,13 @@
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 
 #define KEY_DIGEST_SIZE 44
+#define SWEEP_SKEW_MAX_MS 3600000
 #define HELD_MAX_MS 1000
 #define HELD_POLL_MS 200 /* well within the 0.5 s that guarantees.md allows for a move */
 
@@ -271,6 +274,25 @@ void agents_report(struct request *request)
         request_write(request, COMMAND(REPORT, .report = &report), report_done);
     }
     message_free(report.report);
+}
+
+void agents_sweep(struct request *request)
+{
+    if (!check_name(request)) return;
+    message_autofree Brood__Sweep *asked =
+        request_decode_tolerant(request, &brood__sweep__descriptor);
+    if (asked == NULL) return;
+    message_autofree Brood__Sweep *permitted = message_new(&brood__sweep__descriptor);
+    /* A node with a wrong clock misjudges the age of its files. */
+    uint64_t now_ms = clock_wall_ms();
+    bool is_on_time =
+        MAX(now_ms, asked->sent_at) - MIN(now_ms, asked->sent_at) <= SWEEP_SKEW_MAX_MS;
+    const struct state *state = request_read_lock(request);
+    EACH_REPEATED (const char, name, asked, names)
+        if (is_on_time && !data_is_in_use(state, name, request->arguments[0]))
+            MESSAGE_APPEND(permitted, names, g_strdup(name));
+    request_read_unlock(request);
+    response_message(request, MHD_HTTP_OK, &permitted->base);
 }
 
 /* ------------------------------------------------------------------ calls from children */

@@ -3,7 +3,6 @@
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
 #include "http/response.h"
-#include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
@@ -13,7 +12,6 @@
 
 #define AGENT_MS 12000 /* less than a follower waits for a request that it has forwarded */
 #define RESPONSE_BYTES_MAX ((size_t)64 << 20)
-#define SKEW_MAX_MS 3600000
 
 /* Sends the request on to the node's agent, or responds with a problem. */
 static void ask_agent(struct request *request, const char *child,
@@ -54,7 +52,7 @@ static void respond_failure(struct request *request, const struct client_respons
 
 static int compare_entries(const void *a, const void *b)
 {
-    const Brood__DataEntry *const *left = a, *const *right = b;
+    const Brood__DataItem *const *left = a, *const *right = b;
     int order = strcmp((*left)->name, (*right)->name);
     return order != 0 ? order : strcmp((*left)->kind, (*right)->kind);
 }
@@ -75,12 +73,12 @@ static void on_listed(const struct client_response *response, void *data)
     data_complete_list(state, request->arguments[0], list);
     request_read_unlock(request);
     size_t count = 0;
-    EACH_REPEATED (Brood__DataEntry, entry, list, items) {
+    EACH_REPEATED (Brood__DataItem, entry, list, items) {
         if (entry->in_use && request->number != 0) message_free(entry);
         else list->items[count++] = entry;
     }
     list->n_items = count;
-    if (count > 0) qsort(list->items, count, sizeof(Brood__DataEntry *), compare_entries);
+    if (count > 0) qsort(list->items, count, sizeof(Brood__DataItem *), compare_entries);
     response_message(request, MHD_HTTP_OK, &list->base);
 }
 
@@ -127,21 +125,4 @@ void data_delete(struct request *request)
     else if (skips_agent) request_write(request, command, response_deleted);
     else ask_agent(request, forget->name, on_deleted);
     apply_result_clear(&tried);
-}
-
-void data_sweep(struct request *request)
-{
-    message_autofree Brood__Sweep *asked =
-        request_decode_tolerant(request, &brood__sweep__descriptor);
-    if (asked == NULL) return;
-    message_autofree Brood__Sweep *permitted = message_new(&brood__sweep__descriptor);
-    /* A node with a wrong clock misjudges the age of its files. */
-    uint64_t now_ms = clock_wall_ms();
-    bool is_on_time = MAX(now_ms, asked->sent_at) - MIN(now_ms, asked->sent_at) <= SKEW_MAX_MS;
-    const struct state *state = request_read_lock(request);
-    EACH_REPEATED (const char, name, asked, names)
-        if (is_on_time && !data_is_in_use(state, name, request->arguments[0]))
-            MESSAGE_APPEND(permitted, names, g_strdup(name));
-    request_read_unlock(request);
-    response_message(request, MHD_HTTP_OK, &permitted->base);
 }

@@ -66,9 +66,10 @@ route_interest tokens_interest;
 /* events.c */
 route_handler events_get, children_events;
 /* agents.c */
-route_handler agents_register, agents_lease, agents_assignments, agents_report, agents_call;
+route_handler agents_register, agents_lease, agents_assignments, agents_report, agents_sweep,
+    agents_call;
 /* data.c */
-route_handler data_list, data_delete, data_sweep;
+route_handler data_list, data_delete;
 /* usage.c */
 route_handler usage_get;
 /* export.c */

@@ -290,13 +290,13 @@ void data_complete_list(const struct state *state, const char *node, Brood__Node
 {
     EACH_LINKED (const Brood__SnapshotDataLocation, removed, state->retained->order.head) {
         if (strcmp(removed->location->node, node) != 0) continue;
-        Brood__DataEntry *entry = message_new(&brood__data_entry__descriptor);
+        Brood__DataItem *entry = message_new(&brood__data_item__descriptor);
         entry->name = g_strdup(removed->name);
         entry->kind = g_strdup("binding");
         STRINGS_SET(entry, state_directories, removed->location->paths, removed->location->n_paths);
         MESSAGE_APPEND(list, items, entry);
     }
-    EACH_REPEATED (Brood__DataEntry, entry, list, items)
+    EACH_REPEATED (Brood__DataItem, entry, list, items)
         MESSAGE_SET(entry, in_use, data_is_in_use(state, entry->name, node));
 }
 

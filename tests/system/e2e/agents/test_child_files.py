@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+from tests.lib.cluster import Cluster
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.security.test_authorization import holder
@@ -32,7 +33,7 @@ def listed(cluster, query=""):
     return " ".join(f"{item['kind']}/{item['name']}" for item in items)
 
 
-@pytest.mark.cluster(servers=1, agents=1)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_sweep_removes_only_unused_empty_directories_and_unused_old_output(cluster):
     top = pathlib.Path(cluster.data, "agent-n1")
     run_job(cluster, "empty")
@@ -41,7 +42,7 @@ def test_a_sweep_removes_only_unused_empty_directories_and_unused_old_output(clu
     run_job(cluster, "recent")
     cluster.programs["agent-n1"].stop()
     os.utime(top / "logs/recent/output.log", (2**31 - 1,) * 2)
-    cluster.programs["agent-n1"].flags += ["--log-retention", "1s"]
+    cluster.programs["agent-n1"].flags += ("--log-retention", "1s")
     cluster.start()
     kept = "data/filled data/monthly logs/monthly logs/recent"
     wait_until("a sweep", lambda: expect_equal(listed(cluster), kept, "the files") or True)
