@@ -318,7 +318,8 @@ bool warden_link_start(struct warden_link *link, const struct launch_order *orde
             error, ERROR_TOO_LARGE,
             "command and environment are too large: %u bytes, %u arguments, %u variables",
             bytes->len, message.argument_count, message.variable_count);
-    message.header = warden_header(is_runner ? WARDEN_START_RUNNER : WARDEN_START, bytes->len);
+    enum warden_message_kind kind = order->is_job ? WARDEN_START_JOB : WARDEN_START;
+    message.header = warden_header(is_runner ? WARDEN_START_RUNNER : kind, bytes->len);
     memcpy(bytes->data, &message, sizeof message);
     return send_message(link, bytes->data, bytes->len, false, error);
 }

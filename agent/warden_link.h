@@ -50,6 +50,7 @@ struct launch_order {
     char **variables;    /* "NAME=value", NULL-terminated; nothing is added */
     char *directory;     /* NULL: "/" */
     uint32_t cleanup_ms; /* not 0: it starts a runner; see WARDEN_START_RUNNER */
+    bool is_job;         /* see WARDEN_START_JOB */
     uint64_t tag;        /* for a check command: the child's process tag, or 0 */
 };
 /* While the socket is full, these messages are queued in order. A lease skips the queue, so that a

@@ -73,9 +73,14 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
         *failure = BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY;
         return out_of_memory(spec, exit->oom);
     }
-    GString *text = g_string_new(NULL);
     g_autofree char *how = how_it_ended(exit);
-    g_string_append(text, how);
+    if (restart_exit_is_unfinished(spec, exit) && !exit->stopped) {
+        *failure = BROOD__CHILD_STATUS__FAILURE__UNFINISHED;
+        return g_strdup_printf("%s, but its subprocesses (%s) had not finished and were stopped; "
+                               "the job must wait for them",
+                               how, exit->left_names);
+    }
+    GString *text = g_string_new(how);
     if (restart_exit_is_success(spec, exit)) return g_string_free(text, FALSE);
     if (exit->taken_port != NULL) {
         g_string_append_printf(text, " (%s)", exit->taken_port);

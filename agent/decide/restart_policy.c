@@ -20,7 +20,7 @@ static bool signal_is_success(const Brood__ChildSpec *spec, const struct child_e
     return false;
 }
 
-bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit)
+static bool main_has_succeeded(const Brood__ChildSpec *spec, const struct child_exit *exit)
 {
     if (!exit->known || !exit->started) return false;
     if (exit->signal != 0) return signal_is_success(spec, exit);
@@ -28,6 +28,17 @@ bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_ex
     for (size_t i = 0; i < spec->n_success_exit_codes; i++)
         if (spec->success_exit_codes[i] == exit->code) return true;
     return false;
+}
+
+bool restart_exit_is_unfinished(const Brood__ChildSpec *spec, const struct child_exit *exit)
+{
+    return spec->restart == BROOD__RESTART_POLICY__TEMPORARY && exit->left > 0 &&
+           main_has_succeeded(spec, exit);
+}
+
+bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit)
+{
+    return main_has_succeeded(spec, exit) && !restart_exit_is_unfinished(spec, exit);
 }
 
 static const Brood__Backoff *backoff_of(const Brood__ChildSpec *spec)

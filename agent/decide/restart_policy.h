@@ -51,6 +51,8 @@ struct restart_decision {
     int64_t within_ms;
 };
 
+/* Whether the main process of a job has succeeded, but its subprocesses had to be stopped. */
+bool restart_exit_is_unfinished(const Brood__ChildSpec *spec, const struct child_exit *exit);
 /* Does the spec count this exit as a success? */
 bool restart_exit_is_success(const Brood__ChildSpec *spec, const struct child_exit *exit);
 

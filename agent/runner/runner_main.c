@@ -390,9 +390,16 @@ static void stop_main(struct runner *runner, struct stop *stop)
 static void stop_leftovers(struct runner *runner, struct stop *stop)
 {
     const Brood__ChildSpec *spec = runner->context.spec;
+    uint64_t rest_ms = (uint64_t)warden_rest_ms(spec->shutdown_ms, runner->main.status);
+    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && runner->has_children &&
+        is_wanted(runner)) {
+        uint64_t finish_by_ms = clock_boot_ms() + rest_ms;
+        enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
+        while (runner->has_children && is_wanted(runner) && runner_wait(runner, finish_by_ms)) {}
+    }
     uint64_t end_ms = RUNNER_FOREVER; /* the warden enforces the stop timeout */
     if (is_wanted(runner)) {
-        end_ms = clock_boot_ms() + (uint64_t)warden_rest_ms(spec->shutdown_ms, runner->main.status);
+        end_ms = clock_boot_ms() + rest_ms;
         runner->stop_signal = signal_from_name(spec->stop_signal);
     }
     runner->report.left = descendants_describe(getpid());

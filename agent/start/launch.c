@@ -444,6 +444,7 @@ bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
     start->identity.incarnation = status->incarnation;
     start->notify = notify_socket != NULL;
     launch_copy_spec(start, spec);
+    order->is_job = spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
     if (is_another(spec->user, account)) copy_account(start, account);
     bool made = (!launch->keeps_users_apart || data_directory_claim(data_dir, start, failure)) &&
                 data_directory_make(data_dir, start, failure);

@@ -19,6 +19,7 @@ uint32_t dispatch(void *message, size_t size)
     uint32_t kind = ((const struct warden_header *)message)->kind;
     switch (kind) {
     case WARDEN_START:
+    case WARDEN_START_JOB:
     case WARDEN_START_RUNNER: start_child(message, &strings); break;
     case WARDEN_RUNNER_REQUEST: stop_forward_runner_request(message); break;
     case WARDEN_SIGNAL: stop_signal(message); break;

@@ -120,6 +120,8 @@ enum warden_message_kind {
     /* warden → agent */
     WARDEN_CONNECTED, /* struct warden_notify + the child's connection to WARDEN_CHANNEL_SOCKET and
                          the child's end of its original channel. Ordered like WARDEN_NOTIFY */
+    /* agent → warden */
+    WARDEN_START_JOB, /* as WARDEN_START, but subprocesses get time to finish: see warden_rest_ms */
 };
 
 /* A runner (agent/runner/) stands between the warden and a program. Instead of the program's
@@ -350,7 +352,8 @@ struct warden_exited {
 /* For processes left by a clean exit, if shutdown_ms is unlimited. */
 #define REST_MAX_MS 30000
 
-/* The stop timeout for the processes that remain after the main process has exited on its own. */
+/* The stop timeout for the processes that remain after the main process has exited on its own.
+ * Those of a job first get the same time to finish without a signal. */
 static inline int64_t warden_rest_ms(int64_t shutdown_ms, int code)
 {
     if (code != 0 && (shutdown_ms < 0 || shutdown_ms > REST_AFTER_CRASH_MS))

@@ -75,6 +75,7 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     const struct warden_identity *identity = NULL;
     switch (header->kind) {
     case WARDEN_START:
+    case WARDEN_START_JOB:
     case WARDEN_START_RUNNER:
         if (size < sizeof(struct warden_start)) return "too short";
         size_wanted = size; /* strings follow */
@@ -106,7 +107,8 @@ const char *request_check(void *message, size_t size, struct request_strings *st
     }
     if (size != size_wanted) return "wrong size for the message kind";
     if (identity != NULL && !request_name_is_good(identity->name)) return "invalid name";
-    if (header->kind == WARDEN_START || header->kind == WARDEN_START_RUNNER)
+    if (header->kind == WARDEN_START || header->kind == WARDEN_START_JOB ||
+        header->kind == WARDEN_START_RUNNER)
         return check_start(message, size, strings);
     if (header->kind == WARDEN_LEASE &&
         ((const struct warden_lease *)message)->note_size > WARDEN_NOTE_SIZE)

@@ -102,6 +102,12 @@ void stop_rest(struct process *process)
         process_kill(process); /* what it had forked meanwhile too */
         return;
     }
+    int64_t rest_ms = warden_rest_ms(process->shutdown_ms, process->end->code);
+    uint64_t finish_by_ms = process->end->ended_ms + (uint64_t)rest_ms;
+    if (process->is_job && process->end->sent_signal == 0 && clock_boot_ms() < finish_by_ms) {
+        loop_wake_at(finish_by_ms); /* stop_on_tick calls this again */
+        return;
+    }
     name_left(process);
     if (process->end->left > 0)
         log_info("%s: the main process exited and left %u other process(es) running: %s",
@@ -110,7 +116,7 @@ void stop_rest(struct process *process)
         signal_rest(process);
         return;
     }
-    stop_within(process, warden_rest_ms(process->shutdown_ms, process->end->code));
+    stop_within(process, rest_ms);
 }
 
 /* ---- on request ---- */
@@ -216,6 +222,7 @@ void stop_on_tick(uint64_t now_ms)
         if (!process_is_live(process)) continue;
         if (process->ends_with_lease) fence_enforce(process, now_ms);
         if (process->kill_sent) continue;
+        if (process->state == PROCESS_EXITED && process->end->sent_signal == 0) stop_rest(process);
         if (process->end->sent_signal != 0 && process->end->kill_ms != NEVER_MS)
             on_limit(process, now_ms);
     }

@@ -3,6 +3,7 @@
 #include "cli/command.h"
 #include "cli/foreground.h"
 #include "cli/notify/delivery.h"
+#include "cli/notify/notification.h"
 #include "cli/notify/notifier.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
@@ -16,11 +17,13 @@
 #define POLL_MAX_MS 5000
 #define REQUEST_LIMIT_MS 5000 /* longer than an election */
 #define LEARN_SERVERS_MS 60000
-#define REFRESH_MS 600000 /* of the name, which expires a day after the last refresh */
+#define FAILURES_REPORTED 3 /* failed deliveries in a row that make a problem */
+#define REFRESH_MS 600000   /* of the name, which expires a day after the last refresh */
 
 static struct {
     char *webhook_file, *state;
     int64_t report_after_ms, resolve_after_ms, timeout_ms;
+    bool test;
 } options = {.report_after_ms = 30000, .resolve_after_ms = 60000, .timeout_ms = 10000};
 
 static const struct cli_option notify_options[] = {
@@ -35,6 +38,7 @@ static const struct cli_option notify_options[] = {
     {"state", 0, OPTION_TEXT(&options.state, "NAME"),
      "Store the list of reported problems under this registered name. Required unless "
      "'brood notify' runs as a child (default: $BROOD_NAME-state)"},
+    {"test", 0, OPTION_FLAG(&options.test), "Send one test message and exit"},
     {0},
 };
 
@@ -43,10 +47,12 @@ struct follower {
     struct notifier *notifier;
     struct delivery *delivery;
     const char *state_name, *state_path;
-    cJSON *stored;     /* the `meta` stored in the cluster; NULL: unknown */
-    bool loaded;       /* the predecessor's state has been read */
-    char *store_error; /* why writes have been failing; NULL if the last one succeeded */
-    bool is_blind;     /* the last attempt to read the problems failed */
+    cJSON *stored;        /* the record as it is stored in the cluster; NULL: unknown */
+    bool loaded;          /* the predecessor's state has been read */
+    char *store_error;    /* why writes have been failing; NULL if the last one succeeded */
+    bool is_blind;        /* the last attempt to read the problems failed */
+    unsigned failures;    /* of deliveries, since the last success */
+    char *delivery_error; /* set after FAILURES_REPORTED of them */
     int64_t refresh_at_ms, learn_at_ms;
 };
 
@@ -93,16 +99,18 @@ static void store_state(struct follower *follower)
 {
     if (!follower->loaded) return;
     g_autoptr(cJSON) body = cJSON_CreateObject();
-    cJSON *meta = json_put(body, "meta", notifier_save(follower->notifier));
-    if (cJSON_Compare(meta, follower->stored, true) && monotonic_ms() < follower->refresh_at_ms)
-        return;
+    json_put(body, "meta", notifier_save(follower->notifier));
+    if (follower->delivery_error != NULL)
+        cJSON_AddStringToObject(body, "notifier_error", follower->delivery_error);
     cJSON_AddStringToObject(body, "address", STATE_ADDRESS);
     cJSON_AddNumberToObject(body, "ttl_ms", LIMIT_NAME_TTL_MAX_MS);
+    if (cJSON_Compare(body, follower->stored, true) && monotonic_ms() < follower->refresh_at_ms)
+        return;
     g_autofree char *text = cJSON_PrintUnformatted(body);
     g_auto(api_response) response = {0};
     g_clear_pointer(&follower->stored, cJSON_Delete);
     if (send_request(follower, "PUT", follower->state_path, text, &response)) {
-        follower->stored = cJSON_DetachItemViaPointer(body, meta);
+        follower->stored = g_steal_pointer(&body);
         follower->refresh_at_ms = monotonic_ms() + REFRESH_MS;
         g_clear_pointer(&follower->store_error, g_free);
     } else if (follower->store_error == NULL) {
@@ -170,6 +178,11 @@ static bool deliver_next(struct follower *follower)
     const char *title = json_string(message, "title");
     if (succeeded) g_message("sent \"%s\"", title);
     else g_warning("cannot send \"%s\": %s; retrying", title, error->message);
+    follower->failures = succeeded ? 0 : follower->failures + 1;
+    g_clear_pointer(&follower->delivery_error, g_free);
+    if (!succeeded && follower->failures >= FAILURES_REPORTED) /* an invalid byte becomes three */
+        follower->delivery_error = g_utf8_make_valid(
+            error->message, (gssize)strnlen(error->message, LIMIT_TEXT_BYTES / 3));
     return succeeded;
 }
 
@@ -209,10 +222,26 @@ static struct delivery *open_delivery(const struct invocation *call, GError **er
     return delivery;
 }
 
+static int send_test(const struct invocation *call)
+{
+    g_autoptr(GError) error = NULL;
+    struct delivery *delivery = open_delivery(call, &error);
+    if (delivery == NULL) return command_fail(EXIT_USAGE, "%s", error->message);
+    g_autoptr(cJSON) message = notification_new_test(clock_wall_ms());
+    foreground_begin(api_loop(call->api));
+    bool sent = delivery_send(delivery, message, options.timeout_ms, &error);
+    foreground_end();
+    delivery_close(delivery);
+    return sent ? EXIT_DONE : command_fail(EXIT_FAILED, "%s", error->message);
+}
+
 static int run_notify(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
     struct fault fault;
+    if (options.timeout_ms == 0)
+        return command_fail(EXIT_USAGE, "--timeout must be greater than 0");
+    if (options.test) return send_test(call);
     const char *child = g_getenv("BROOD_NAME");
     if (options.state == NULL && child == NULL)
         return command_fail(EXIT_USAGE, "--state is required unless 'brood notify' runs as a "
@@ -220,8 +249,6 @@ static int run_notify(const struct invocation *call)
     g_autofree char *name =
         options.state != NULL ? g_strdup(options.state) : g_strconcat(child, "-state", NULL);
     if (!name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "--state: %s", fault.detail);
-    if (options.timeout_ms == 0)
-        return command_fail(EXIT_USAGE, "--timeout must be greater than 0");
     g_autofree char *path = api_path("/v1/names/", name, "");
     struct follower follower = {.api = call->api,
                                 .delivery = open_delivery(call, &error),
@@ -238,6 +265,7 @@ static int run_notify(const struct invocation *call)
     notifier_free(follower.notifier);
     cJSON_Delete(follower.stored);
     g_free(follower.store_error);
+    g_free(follower.delivery_error);
     return EXIT_DONE;
 }
 

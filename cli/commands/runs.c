@@ -78,9 +78,9 @@ const struct command dismiss_command = {
     .name = "dismiss",
     .summary = "Acknowledge the failure of a job",
     .usage = "NAME",
-    .description = "A failed run is reported as a problem until a later run succeeds. This\n"
+    .description = "A failed run or an overdue job is a problem until a later run succeeds. This\n"
                    "command clears the problem without another run. 'brood runs' still lists the\n"
-                   "run.",
+                   "runs.",
     .arguments = {1, 1},
     .run = run_dismiss,
 };

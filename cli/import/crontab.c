@@ -64,9 +64,10 @@ static void convert_command(struct draft *child, const char *shell, const char *
     }
     draft_set(child, "command", command, place);
     if (text_matches(script, "&\\s*$"))
-        draft_lose(child, LOSS_LOST, "&",
-                   "background processes are stopped when the job exits; run the command in the "
-                   "foreground");
+        draft_lose(
+            child, LOSS_LOST, "&",
+            "background processes are stopped soon after the job exits, and the run fails; run "
+            "the command in the foreground");
 }
 
 static void convert_environment(const struct crontab *crontab, struct draft *child,

@@ -119,3 +119,14 @@ cJSON *notification_new(const struct notification_change *changes, size_t count)
     cJSON_AddStringToObject(message, "text", text->str);
     return message;
 }
+
+cJSON *notification_new_test(uint64_t wall_ms)
+{
+    g_autofree char *id = g_strdup_printf("test/%" G_GUINT64_FORMAT, wall_ms);
+    cJSON *message = cJSON_CreateObject();
+    cJSON_AddStringToObject(message, "id", id);
+    cJSON_AddStringToObject(message, "status", "test");
+    cJSON_AddStringToObject(message, "title", "Test message");
+    cJSON_AddStringToObject(message, "text", "Test message from 'brood notify --test'");
+    return message;
+}

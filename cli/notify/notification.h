@@ -15,5 +15,7 @@ struct notification_change {
 /* A message about one change, or a summary of several, as in docs/guides/monitoring.md. The caller
  * owns it. */
 cJSON *notification_new(const struct notification_change *changes, size_t count);
+/* The message of `brood notify --test`. `wall_ms` makes its id unique. The caller owns it. */
+cJSON *notification_new_test(uint64_t wall_ms);
 
 #endif

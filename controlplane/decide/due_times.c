@@ -101,6 +101,11 @@ static void evaluate(struct round *round, const struct child_record *child,
                      Brood__AdvanceSchedules__Item *item)
 {
     const Brood__ScheduleRecord *record = child->rare->schedule;
+    if (record->next_due_at > round->at_ms) { /* only the start deadline of a run has passed */
+        item->next_due_at = record->next_due_at;
+        item->utc_offset_s = record->utc_offset_s;
+        return;
+    }
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     struct calendar calendar = {0};
     item->due_at = record->next_due_at; /* handled even if the time zone cannot be loaded */

@@ -227,11 +227,10 @@ static bool note_outcomes(struct state *state, const struct child_record *child,
         return false;
     if (hook_error(status) != NULL)
         state_note_child(state, child, "hook_failed", hook_error(status));
-    const char *left = status->runner != NULL ? status->runner->left : NULL;
-    if (left != NULL && status->state == BROOD__CHILD_STATE__STOPPED &&
-        status->stop_trouble == NULL) {
-        g_autofree char *text = g_strconcat(
-            "subprocesses outlived the main process and were sent the stop signal: ", left, NULL);
+    if (status->leftovers != NULL) {
+        g_autofree char *text =
+            g_strconcat("subprocesses outlived the main process and were sent the stop signal: ",
+                        status->leftovers, NULL);
         state_note_child(state, child, "leftovers_stopped", text);
     }
     if (status->stop_trouble == NULL) return false;

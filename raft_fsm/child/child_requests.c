@@ -11,6 +11,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
 
 /* A NULL `to` stands for any node but the child's own. */
@@ -258,7 +259,8 @@ bool child_request_apply(struct state *state, const struct child_record *old,
     case BROOD__CHILD_REQUEST__KIND__RESUME: event = schedule_resume(state, next); break;
     case BROOD__CHILD_REQUEST__KIND__DISMISS:
         next->rare->failed_run = 0;
-        event = old->rare->failed_run != 0 ? "dismiss" : NULL;
+        if (schedule_is_overdue(old)) next->rare->schedule->unmet = 0;
+        event = old->rare->failed_run != 0 || schedule_is_overdue(old) ? "dismiss" : NULL;
         break;
     default: break;
     }

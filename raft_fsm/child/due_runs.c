@@ -48,12 +48,24 @@ static const char *overlap_refusal(const struct child_record *child,
     return child_queued_run(child) != NULL ? "another run was already queued" : NULL;
 }
 
+/* How long after its due time a run may start. `missed: skip` does not shorten the wait for the
+ * previous run, which the overlap policy asks for. */
+static uint64_t lateness_allowed_ms(const Brood__Schedule *schedule, bool is_queued)
+{
+    uint64_t limit_ms = (uint64_t)schedule->missed_deadline_ms;
+    bool is_strict = schedule->missed == BROOD__MISSED__POLICY__SKIP && !is_queued;
+    return is_strict ? MIN(limit_ms, LATENESS_TOLERATED_MS) : limit_ms;
+}
+
 /* The overlap policy must allow it. */
 static void begin(struct state *state, struct child_record *next, const Brood__Schedule *schedule,
                   uint64_t due_at_ms)
 {
     bool replaces = schedule->overlap == OVERLAP(REPLACE) && child_current_run(next) != NULL;
-    run_begin(state, next, due_at_ms);
+    Brood__Run *run = run_begin(state, next, due_at_ms);
+    if (due_at_ms != 0)
+        MESSAGE_SET(run, start_by_at,
+                    due_at_ms + lateness_allowed_ms(schedule, next->node != NULL));
     if (replaces) run_replace(state, next, "it was replaced by the next run");
 }
 
@@ -72,15 +84,6 @@ static void handle_older(struct state *state, struct child_record *next,
         omission.reason = suspension_of(next);
     }
     omit(state, next, &omission);
-}
-
-static bool is_too_late(const struct state *state, const Brood__Schedule *schedule,
-                        uint64_t due_at_ms)
-{
-    uint64_t limit_ms = (uint64_t)schedule->missed_deadline_ms;
-    if (schedule->missed == BROOD__MISSED__POLICY__SKIP)
-        limit_ms = MIN(limit_ms, LATENESS_TOLERATED_MS);
-    return state->stamp_ms > due_at_ms + limit_ms;
 }
 
 /* Possible only after rewind_to_present. */
@@ -103,13 +106,12 @@ static void handle_newest(struct state *state, struct child_record *next, uint64
                  "this run was already started earlier, when the leader's clock was ahead");
     } else if (suspension != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), suspension);
-    } else if (is_too_late(state, spec->schedule, due_at_ms)) {
+    } else if (state->stamp_ms > due_at_ms + lateness_allowed_ms(spec->schedule, false)) {
         omit_one(state, next, due_at_ms, RUN(MISSED),
                  "the leader did not start the run before its deadline");
     } else if (overlap != NULL) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED), overlap);
     } else {
-        next->rare->schedule->started += 1;
         begin(state, next, spec->schedule, due_at_ms);
     }
 }
@@ -118,6 +120,16 @@ static void mark_handled(Brood__ScheduleRecord *record, uint64_t due_at_ms)
 {
     record->last_due_at = due_at_ms;
     record->handled_until_at = due_at_ms;
+}
+
+/* No success is expected of a suspended job, or while a run is within the time that its spec
+ * allows. The agent ends the run after that. */
+static bool expects_success(const struct child_record *child)
+{
+    if (suspension_of(child) != NULL) return false;
+    if (child->state != BROOD__CHILD_STATE__RUNNING) return true;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+    return spec->time_limit_ms == 0;
 }
 
 void schedule_advance(struct state *state, const struct child_record *child,
@@ -138,6 +150,7 @@ void schedule_advance(struct state *state, const struct child_record *child,
     record->utc_offset_s = item->utc_offset_s;
     string_set(&record->error, item->error);
     record->retry_at = item->error != NULL ? state->stamp_ms + ERROR_RETRY_MS : 0;
+    if (expects_success(next)) record->unmet += item->older_count + (item->due_at != 0);
     child_store(state, next, item->older_count > 0 || item->due_at != 0 ? "due" : "schedule");
 }
 

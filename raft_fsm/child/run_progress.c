@@ -79,12 +79,24 @@ void runs_clear(struct child_record *next)
     rare->failed_run = rare->succeeded_at_ms = rare->succeeded_steady_ms = 0;
 }
 
+/* A due time that has led to a run is counted when that run first stops waiting. */
+static void count_due_time(const struct child_record *next, const Brood__Run *run,
+                           Brood__Run__State outcome)
+{
+    Brood__ScheduleRecord *schedule = next->rare->schedule;
+    if (schedule == NULL || !run->has_start_by_at || run->has_epoch) return;
+    if (outcome == RUN(RUNNING)) schedule->started += 1;
+    else if (outcome == RUN(MISSED)) schedule->missed += 1;
+    else schedule->skipped += 1;
+}
+
 static void end_run(const struct state *state, struct child_record *next, Brood__Run *run,
                     Brood__Run__State outcome, const char *reason)
 {
     /* started_at also comes from the node's clock, and the node's report may have been delayed. */
     bool has_exited = run->state == RUN(RUNNING) && run->exit != NULL;
     MESSAGE_SET(run, ended_at, has_exited ? run->exit->at : state->stamp_ms);
+    count_due_time(next, run, outcome);
     run->state = outcome;
     set_reason(run, reason);
     run->has_failure =
@@ -92,6 +104,7 @@ static void end_run(const struct state *state, struct child_record *next, Brood_
     run->failure = run->has_failure ? next->failure : BROOD__CHILD_STATUS__FAILURE__NONE;
     if (outcome == RUN(FAILED) && spec_is_job(next->spec)) next->rare->failed_run = run->number;
     if (outcome != RUN(SUCCEEDED)) return;
+    if (next->rare->schedule != NULL) next->rare->schedule->unmet = 0;
     next->rare->failed_run = 0;
     next->rare->succeeded_at_ms = run->ended_at;
     next->rare->succeeded_steady_ms = state->steady_ms;
@@ -115,12 +128,12 @@ static void make_pending(struct child_record *next)
     next->rare->stopped_by_supervisor = false;
 }
 
-void run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms)
+Brood__Run *run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms)
 {
     g_assert(next->spec->restart != BROOD__RESTART_POLICY__PERMANENT);
     g_assert(next->desired == BROOD__DESIRED__DESIRED_RUNNING && child_queued_run(next) == NULL);
     if (child_current_run(next) == NULL && next->node == NULL) make_pending(next);
-    add_run(state, next, due_at_ms);
+    return add_run(state, next, due_at_ms);
 }
 
 void run_omit(struct state *state, struct child_record *next, const struct omission *omission)
@@ -156,6 +169,25 @@ void runs_cancel_waiting(struct state *state, struct child_record *next, const c
         end_run(state, next, run, RUN(STOPPED), reason);
         announce(state, next, run);
     }
+}
+
+bool runs_expire(struct state *state, const struct child_record *child)
+{
+    struct child_record *next = NULL;
+    for (size_t i = 0; child->spec->scheduled && i < child->rare->n_runs; i++) {
+        if (!run_is_too_late(child->rare->runs[i], state->stamp_ms)) continue;
+        if (next == NULL) next = child_copy(child);
+        Brood__Run *run = next->rare->runs[i];
+        const char *cause = child->node != NULL ? "the previous run had not ended" : child->reason;
+        g_autofree char *reason = g_strconcat("it could not start before its deadline",
+                                              cause[0] != '\0' ? ": " : "", cause, NULL);
+        MESSAGE_SET(run, due_count, 1);
+        MESSAGE_SET(run, last_due_at, run->due_at);
+        end_run(state, next, run, RUN(MISSED), reason);
+        announce(state, next, run);
+    }
+    if (next != NULL) child_store(state, next, "due");
+    return next != NULL;
 }
 
 #define REASON_WITHDRAWN "it was cancelled, because its release was rolled back or aborted"
@@ -258,6 +290,7 @@ void run_note_status(struct child_record *next, const Brood__ChildStatus *status
 
 static void begin_attempt(const struct child_record *next, Brood__Run *run)
 {
+    count_due_time(next, run, RUN(RUNNING));
     run->state = RUN(RUNNING);
     run->attempts += 1;
     set_reason(run, "");
@@ -324,6 +357,8 @@ void run_end_attempt(struct state *state, const struct child_record *old, struct
         }
     } else if (may_retry(old, next, next->spec, run)) {
         await_retry(state, next, run);
+        run->has_start_by_at = false;
+        run->start_by_at = 0;
         run->state = RUN(PENDING);
         set_reason(run, next->reason);
         return;

@@ -9,8 +9,8 @@
 
 /* Adds a run, and makes the child pending. If a run is in progress, the new one is queued behind
  * it; none may be queued yet. `due_at_ms` is 0 if no schedule has caused it. The child must not be
- * permanent, and must be desired to run. */
-void run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms);
+ * permanent, and must be desired to run. Returns the run, which `next` owns. */
+Brood__Run *run_begin(struct state *state, struct child_record *next, uint64_t due_at_ms);
 /* Consecutive due times for which nothing is started. */
 struct omission {
     Brood__Run__State state; /* RUN(SKIPPED) or RUN(MISSED) */
@@ -27,6 +27,9 @@ void run_omit(struct state *state, struct child_record *next, const struct omiss
 void run_replace(struct state *state, struct child_record *next, const char *reason);
 /* Ends the runs of a scheduled job that wait for a node, a retry or their turn, as stopped. */
 void runs_cancel_waiting(struct state *state, struct child_record *next, const char *reason);
+/* Ends the runs that have not started by their deadline, as missed. If there are any, stores the
+ * child and returns true. */
+bool runs_expire(struct state *state, const struct child_record *child);
 /* The release that began the job's current run was rolled back or aborted. An attempt that has a
  * node may finish, but no other begins. Stores the child. */
 void run_withdraw(struct state *state, const struct child_record *job);

@@ -6,6 +6,7 @@
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
+#include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/data_locations.h"
@@ -123,7 +124,9 @@ void apply_assign(struct state *state, const Brood__Assign *command, struct appl
             child->rare->ended_at_ms != 0 || child->rare->turn == TURN(WAITS)) {
             continue; /* decided on stale state; the leader decides again */
         }
-        if (item->node != NULL) {
+        if (runs_expire(state, child)) {
+            result->changed = true;
+        } else if (item->node != NULL) {
             if (!may_assign(state, child, item) || !state_may_place(state, child, NULL, 0))
                 continue;
             struct child_record *next = child_copy(child);

@@ -1,5 +1,6 @@
 /* schedules.c — the leader's report that due times have passed. */
 #include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/commands/handlers.h"
 
 /* Whether the item's due times ascend, beginning after those that have been handled. */
@@ -26,6 +27,7 @@ void apply_advance_schedules(struct state *state, const Brood__AdvanceSchedules 
         if (child->rare->schedule->version != item->version ||
             !is_in_order(child->rare->schedule, item))
             continue;
+        if (runs_expire(state, child)) child = state_child(state, item->name);
         schedule_advance(state, child, item);
         result->changed = true;
     }

@@ -7,6 +7,7 @@
 struct external_names {
     GTree *by_name;    /* name → struct name_refresh */
     GTree *by_refresh; /* the same, by (index, name) */
+    GTree *failing;    /* name → struct name_record, for those that have a notifier_error */
 };
 
 static int compare_refresh(const void *a, const void *b, void *data)
@@ -29,12 +30,14 @@ struct external_names *external_names_new(void)
     struct external_names *names = g_new0(struct external_names, 1);
     names->by_name = g_tree_new_full(compare_keys, NULL, NULL, slot_free);
     names->by_refresh = g_tree_new_full(compare_refresh, NULL, NULL, NULL);
+    names->failing = g_tree_new_full(compare_keys, NULL, NULL, NULL);
     return names;
 }
 
 void external_names_free(struct external_names *names)
 {
     if (names == NULL) return;
+    g_tree_unref(names->failing);
     g_tree_unref(names->by_refresh);
     g_tree_unref(names->by_name);
     g_free(names);
@@ -45,6 +48,7 @@ void external_names_remove(struct external_names *names, const char *name)
     struct name_refresh *slot = g_tree_lookup(names->by_name, name);
     if (slot == NULL) return;
     g_tree_remove(names->by_refresh, slot);
+    g_tree_remove(names->failing, name);
     g_tree_remove(names->by_name, name);
 }
 
@@ -55,6 +59,7 @@ void external_names_put(struct external_names *names, struct name_record *record
     slot->record = record;
     slot->index = refreshed_index;
     external_names_remove(names, record->name);
+    if (record->spec->notifier_error != NULL) g_tree_insert(names->failing, record->name, record);
     g_tree_insert(names->by_name, record->name, slot);
     g_tree_insert(names->by_refresh, slot, slot);
 }
@@ -87,6 +92,11 @@ const struct name_record *state_name_after(const struct state *state, const char
     struct record_walk walk = walk_tree(state->external->by_name, after, walk_next_value);
     const struct name_refresh *slot = walk.next(&walk);
     return slot != NULL ? slot->record : NULL;
+}
+
+struct record_walk walk_failing_notifiers(const struct state *state)
+{
+    return walk_tree(state->external->failing, NULL, walk_next_value);
 }
 
 size_t state_name_count(const struct state *state)

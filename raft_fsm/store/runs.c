@@ -11,6 +11,11 @@ bool run_is_omission(const Brood__Run *run)
     return run->state == RUN(SKIPPED) || run->state == RUN(MISSED);
 }
 
+bool run_is_too_late(const Brood__Run *run, uint64_t at_ms)
+{
+    return run->state == RUN(PENDING) && run->has_start_by_at && run->start_by_at < at_ms;
+}
+
 Brood__Run *child_open_run(const struct child_record *child, unsigned position)
 {
     for (size_t i = 0; i < child->rare->n_runs; i++)

@@ -16,6 +16,8 @@
 bool run_is_open(const Brood__Run *run);
 /* Whether it was skipped or missed. */
 bool run_is_omission(const Brood__Run *run);
+/* Whether it is waiting to start, and its deadline is before the date `at_ms`. */
+bool run_is_too_late(const Brood__Run *run, uint64_t at_ms);
 /* The current run (position 0) or the queued one (1), or NULL. It may be edited if the record has
  * not been stored yet. */
 Brood__Run *child_open_run(const struct child_record *child, unsigned position);

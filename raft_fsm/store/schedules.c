@@ -1,11 +1,22 @@
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
 uint64_t schedule_wake_at_ms(const struct child_record *child)
 {
     const Brood__ScheduleRecord *record = child->rare->schedule;
-    return record->error != NULL ? record->retry_at : record->next_due_at;
+    uint64_t wake_ms = record->error != NULL ? record->retry_at : record->next_due_at;
+    EACH_REPEATED (const Brood__Run, run, child->rare, runs)
+        if (run_is_too_late(run, wake_ms)) wake_ms = run->start_by_at + 1;
+    return wake_ms;
+}
+
+bool schedule_is_overdue(const struct child_record *child)
+{
+    const Brood__ScheduleRecord *record = child->rare->schedule;
+    return record != NULL && record->unmet > SCHEDULE_UNMET_MAX && !record->paused &&
+           child->desired == BROOD__DESIRED__DESIRED_RUNNING;
 }
 
 bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms)

@@ -12,7 +12,13 @@
 
 #include "raft_fsm/store/state.h"
 
-/* When the leader must next examine the schedule of this child, which has one. 0: at once. */
+/* Whether more than SCHEDULE_UNMET_MAX due times have come since the job last succeeded, so that
+ * this many have passed without a success. False if it has no schedule, or is paused or stopped. */
+#define SCHEDULE_UNMET_MAX 3
+bool schedule_is_overdue(const struct child_record *child);
+
+/* When the leader must next examine the schedule of this child, which has one: for a due time,
+ * or for a run that has missed its start deadline. 0: at once. */
 uint64_t schedule_wake_at_ms(const struct child_record *child);
 /* The earliest such time of all children; UINT64_MAX if none has a schedule. O(log n). */
 uint64_t state_schedules_wake_at_ms(const struct state *state);

@@ -1,6 +1,7 @@
 #include "tests/simulation/scheduled_jobs.h"
 #include "lib/base/utc.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
@@ -14,7 +15,8 @@ static const struct {
     uint64_t period_ms;
 } jobs[] = {
     {SCHEDULED_PREFIX "skip", "\"every_ms\":2000", 2000},
-    {SCHEDULED_PREFIX "queue", "\"every_ms\":3000,\"overlap\":\"queue\"", 3000},
+    {SCHEDULED_PREFIX "queue",
+     "\"every_ms\":3000,\"overlap\":\"queue\",\"missed_deadline_ms\":4000", 3000},
     {SCHEDULED_PREFIX "replace", "\"every_ms\":3000,\"overlap\":\"replace\"", 3000},
     /* Longer than most recoveries, so that its newest due time may have run in the lost history. */
     {SCHEDULED_PREFIX "rare", "\"every_ms\":20000", 20000},
@@ -142,6 +144,8 @@ static void check_counts(const struct state *state, size_t i, bool is_resume)
     if (child == NULL) return;
     const Brood__ScheduleRecord *record = child->rare->schedule;
     uint64_t counted = record->started + record->skipped + record->missed;
+    EACH_REPEATED (const Brood__Run, run, child->rare, runs)
+        counted += run_is_open(run) && run->has_due_at && !run->has_epoch;
     uint64_t periods = record->handled_until_at / jobs[i].period_ms;
     bool is_set_back = record->handled_until_at < scheduled.counts[i].handled_until_at;
     scheduled.counts[i].handled_until_at = record->handled_until_at;
@@ -156,6 +160,15 @@ static void check_counts(const struct state *state, size_t i, bool is_resume)
                    child->name, periods - scheduled.counts[i].periods_before, counted);
 }
 
+static void check_deadline(const struct state *state, const char *name, uint64_t at_ms)
+{
+    const struct child_record *child = state_child(state, name);
+    const Brood__Run *run = child != NULL ? child_current_run(child) : NULL;
+    if (run != NULL && run->has_start_by_at && run->epoch == state_revision(state) &&
+        at_ms > run->start_by_at)
+        world_fail("%s is placed after its start deadline", name);
+}
+
 void scheduled_jobs_applied(const struct state *state, const Brood__Command *command)
 {
     if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) {
@@ -163,6 +176,9 @@ void scheduled_jobs_applied(const struct state *state, const Brood__Command *com
         scheduled.era_index = state_era(state).index;
         utc_format(command->at_ms, scheduled.recovered_at);
         memset(scheduled.counts, 0, sizeof scheduled.counts);
+    } else if (command->kind_case == BROOD__COMMAND__KIND_ASSIGN) {
+        EACH_REPEATED (const Brood__Assign__Item, item, command->assign, items)
+            check_deadline(state, item->name, command->at_ms);
     } else if (command->kind_case == BROOD__COMMAND__KIND_ADVANCE_SCHEDULES) {
         for (size_t i = 0; i < command->advance_schedules->n_items; i++)
             if (command->advance_schedules->items[i]->older_count > 0)

@@ -158,9 +158,7 @@ uint64_t child_stable_ms(const struct child *child)
 
 bool child_is_checked(const struct child *child)
 {
-    /* A stopped child can have a report without a runner: see report_leftovers. */
-    bool has_runner =
-        child->status != NULL && child->status->runner != NULL && child->state != CHILD_STOPPED;
+    bool has_runner = child->status != NULL && child->status->runner != NULL;
     return child->assignment != NULL &&
            (child_checks_readiness(child) || child->assignment->spec->health != NULL ||
             child->unready_why != NULL || has_runner);
@@ -241,6 +239,7 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     g_clear_pointer(&child->why, g_free);
     forget_checks(child);
     g_clear_pointer(&status->stop_trouble, g_free);
+    g_clear_pointer(&status->leftovers, g_free);
     g_clear_pointer(&status->runner, message_free);
     g_clear_pointer(&status->reload_trouble, g_free);
     status->has_reloaded_index = FALSE;
@@ -306,28 +305,21 @@ void child_note_left(struct child *child, const struct child_exit *exit)
     child->left = g_strdup(exit->left_names);
 }
 
-/* The final status names leftover processes in the runner's report, even without a runner. */
-static void report_leftovers(Brood__ChildStatus *status, const struct child_exit *exit)
-{
-    if (status->runner == NULL && exit->left == 0) return;
-    if (status->runner == NULL) status->runner = message_new(&brood__runner_report__descriptor);
-    char *names = exit->left > 0 ? g_utf8_make_valid(exit->left_names, -1) : NULL;
-    g_free(status->runner->left); /* only now, because `exit` may borrow it */
-    status->runner->left = names;
-}
-
 /* Adds to the reason that it daemonised, or had to be killed. */
 static void note_stop(struct child *child, const struct child_exit *exit)
 {
     bool by_itself = child_wants_up(child) && !exit->fenced && !exit->stopped &&
-                     child->failing == BROOD__CHILD_STATUS__FAILURE__NONE;
+                     child->failing == BROOD__CHILD_STATUS__FAILURE__NONE &&
+                     child->failure != BROOD__CHILD_STATUS__FAILURE__UNFINISHED;
     g_autofree char *background = by_itself ? stop_reason_of_background(exit) : NULL;
     if (background != NULL) append_why(child, background);
     g_clear_pointer(&child->left, g_free);
+    g_clear_pointer(&child->status->leftovers, g_free);
     g_free(child->status->stop_trouble);
     child->status->stop_trouble = stop_reason_of_kill(exit);
     if (child->status->stop_trouble != NULL) append_why(child, child->status->stop_trouble);
-    else if (!child_wants_up(child)) report_leftovers(child->status, exit);
+    else if (!child_wants_up(child) && exit->left > 0)
+        child->status->leftovers = g_utf8_make_valid(exit->left_names, -1);
 }
 
 void child_note_exit(struct child *child, const struct child_exit *exit, uint64_t wall_ms)

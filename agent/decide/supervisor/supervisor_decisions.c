@@ -130,7 +130,7 @@ enum life_event supervisor_decide_end(struct supervisor *supervisor, struct chil
     if (exit->fenced || child->conflict) return LIFE_END_FENCED;
     if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);
-    if (!exit->stopped) return decide_by_policy(supervisor, child, exit);
+    if (!exit->stopped) return decide_by_policy(supervisor, child, &of_program);
     child_set_why(child, "stopped by the node's warden"); /* in a shutdown, without the agent */
     return decide_interrupted(supervisor, child);
 }

@@ -268,6 +268,73 @@ START_TEST(one_due_time_queues_behind_a_run_or_replaces_it)
 }
 END_TEST
 
+START_TEST(a_run_that_gets_no_node_by_its_deadline_is_missed)
+{
+    apply_job("/bin/a", "'cron':'@hourly','missed':'skip'");
+    now_ms = MIDNIGHT + HOUR;
+    submit(proposal());
+    now_ms += MINUTE;
+    ck_assert_ptr_null(proposal());
+    now_ms += 1;
+    if (_i == 0) submit(proposal());
+    else round_at(now_ms); /* a new leader may place it before it examines the schedules */
+    ck_is_idle();
+    ck_assert_int_eq(child_run(job(), 1)->state, RUN(MISSED));
+    ck_outcomes(0, 0, 1);
+    lead_at(MIDNIGHT + 2 * HOUR);
+    ck_runs_for(now_ms);
+}
+END_TEST
+
+START_TEST(a_queued_run_waits_for_the_whole_deadline)
+{
+    apply_job("/bin/a",
+              "'cron':'@daily','missed':'skip','overlap':'queue','missed_deadline_ms':3600000");
+    lead_at(MIDNIGHT + DAY);
+    lead_at(MIDNIGHT + 2 * DAY);
+    ck_assert_uint_eq(lead_at(now_ms + HOUR), 0);
+    lead_at(now_ms + 1);
+    ck_runs_for(MIDNIGHT + DAY);
+    ck_outcomes(1, 0, 1);
+}
+END_TEST
+
+START_TEST(a_job_is_overdue_after_three_due_times_without_a_success)
+{
+    bool hangs = _i == 0;
+    apply_job("/bin/a", EVERY_MINUTE);
+    request(REQUEST(PAUSE));
+    lead_at(MIDNIGHT + HOUR);
+    request(REQUEST(RESUME));
+    for (unsigned due = 1; due <= 4; due++) {
+        lead_at(now_ms + MINUTE);
+        if (!hangs) end_run(BROOD__CHILD_STATE__FAILED);
+        ck_assert_int_eq(schedule_is_overdue(job()), due == 4);
+    }
+    request(REQUEST(PAUSE));
+    ck_assert(!schedule_is_overdue(job()));
+    request(REQUEST(RESUME));
+    ck_assert(schedule_is_overdue(job()));
+    if (hangs) end_run(BROOD__CHILD_STATE__COMPLETED);
+    else request(REQUEST(DISMISS));
+    ck_assert(!schedule_is_overdue(job()));
+}
+END_TEST
+
+START_TEST(a_run_within_its_time_limit_is_not_overdue_unless_it_is_replaced)
+{
+    submit(apply_manifest("{'children':[{'name':'job','command':['/bin/a'],'time_limit_ms':3600000,"
+                          "'schedule':{" EVERY_MINUTE ",'overlap':'%s'}}]}",
+                          _i == 0 ? "skip" : "replace"));
+    for (unsigned minutes = 1; minutes <= 5; minutes++) {
+        lead_at(MIDNIGHT + minutes * MINUTE);
+        if (job()->want_down) end_run(BROOD__CHILD_STATE__STOPPED);
+        submit(report(state, "job", BROOD__CHILD_STATE__RUNNING, false));
+    }
+    ck_assert_int_eq(schedule_is_overdue(job()), _i == 1);
+}
+END_TEST
+
 START_TEST(a_paused_job_skips_due_times_but_can_be_triggered)
 {
     apply_job("/bin/a", EVERY_MINUTE);
@@ -329,6 +396,17 @@ static void apply_retrying(const char *program)
                      FAULT_NONE);
     lead_at(now_ms);
 }
+
+START_TEST(a_retry_has_no_start_deadline)
+{
+    apply_retrying("/bin/a");
+    lead_at(MIDNIGHT + MINUTE);
+    lead_at(now_ms + 2 * DAY);
+    end_run(BROOD__CHILD_STATE__FAILED);
+    lead_at(now_ms + HOUR);
+    ck_runs_for(MIDNIGHT + MINUTE);
+}
+END_TEST
 
 START_TEST(a_run_is_not_retried_with_another_program)
 {
@@ -442,7 +520,7 @@ START_TEST(nothing_runs_that_was_due_before_a_recovery)
     submit(put_settings("{'confirm_nodes':true}"));
     lead_at(now_ms);
     ck_is_idle();
-    ck_outcomes(2, 0, 3);
+    ck_outcomes(0, 2, 3);
     lead_at(MIDNIGHT + 6 * MINUTE);
     ck_runs_for(MIDNIGHT + 6 * MINUTE);
 }
@@ -488,6 +566,12 @@ TCase *schedule_tests(void)
                         G_N_ELEMENTS(outages));
     tcase_add_test(tests, an_overlapping_due_time_is_skipped_by_default);
     tcase_add_loop_test(tests, one_due_time_queues_behind_a_run_or_replaces_it, 0, 2);
+    tcase_add_loop_test(tests, a_run_that_gets_no_node_by_its_deadline_is_missed, 0, 2);
+    tcase_add_test(tests, a_queued_run_waits_for_the_whole_deadline);
+    tcase_add_test(tests, a_retry_has_no_start_deadline);
+    tcase_add_loop_test(tests, a_job_is_overdue_after_three_due_times_without_a_success, 0, 2);
+    tcase_add_loop_test(tests, a_run_within_its_time_limit_is_not_overdue_unless_it_is_replaced, 0,
+                        2);
     tcase_add_test(tests, a_paused_job_skips_due_times_but_can_be_triggered);
     tcase_add_loop_test(tests, a_start_does_not_repeat_the_run_that_was_stopped, 0, 2);
     tcase_add_test(tests, a_new_command_waits_for_the_next_due_time);

@@ -88,3 +88,19 @@ def test_a_drain_waits_for_a_job_until_its_deadline(cluster):
     done = cluster.run("drain", "n1", "--deadline", "1500ms")
     expect(done.returncode == 1 and "'job' was stopped" in done.stderr, f"at the deadline: {done}")
     expect_equal([run["state"] for run in runs_of(cluster, "job")], ["failed", "succeeded"], "runs")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_job_succeeds_only_if_its_subprocesses_finish(cluster):
+    def run(name, script, **fields):
+        job = {"command": ["/bin/sh", "-c", script], "restart": "temporary", **fields}
+        cluster.put(job | {"name": name}, wait=None)
+        return cluster.wait_state(name, "completed", "failed")["run"]
+
+    for mode in "main", "all":  # without and with a runner
+        result = pathlib.Path(cluster.directory, mode)
+        outlives = f"(while kill -0 $$; do sleep 0.05; done; sleep 0.1; : >{result}) &"
+        slow = run(f"slow-{mode}", outlives, stop_mode=mode, shutdown_ms=600_000)
+        expect(slow["state"] == "succeeded" and result.exists(), slow)
+        cut = run(f"cut-{mode}", "sleep 1000 &", stop_mode=mode, shutdown_ms=100)
+        expect_equal((cut["state"], cut["failure"]), ("failed", "unfinished"), cut["reason"])

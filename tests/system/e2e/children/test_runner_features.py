@@ -185,9 +185,9 @@ def test_a_start_through_a_runner_that_fails_says_why(cluster):
     Child(cluster, "again").put(
         hooks={"before_start": [hook("test -e tried || { : >tried; exit 1; }")]}
     ).becomes("running")
-    Child(cluster, "away").put(**once, command=sh("sleep 1000 &"), stop_mode="all").becomes(
-        "completed", "left background processes"
-    )
+    Child(cluster, "away").put(
+        restart="transient", command=sh("sleep 1000 &"), stop_mode="all"
+    ).becomes("completed", "left background processes")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

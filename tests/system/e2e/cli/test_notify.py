@@ -173,3 +173,24 @@ def test_an_outage_is_reported_to_a_program_even_after_it_has_hung(cluster):
         "the messages",
     )
     expect_equal(notifier.stop(), 0, "the exit code after SIGTERM")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_notifier_that_cannot_deliver_an_overdue_job_is_a_problem(cluster):
+    receiver = Receiver(cluster, refusals=float("inf"))
+    cluster.environment["WEBHOOK_URL"] = receiver.url
+    done = cluster.run("notify", "--test")
+    expect(done.returncode == 1 and "status 500" in done.stderr, done)
+    hung = {"name": "hung", "command": ["/bin/sleep", "1000"], "schedule": {"every_ms": 1000}}
+    cluster.put(hung, wait=None)
+    arguments = [cluster.brood, "-s", cluster.url(), "notify", "--state=chat", "--report-after=1s"]
+    notifier = cluster.programs["notify"] = Program(cluster, "notify", arguments)
+    notifier.environment = cluster.environment
+    notifier.start()
+    detail = wait_until("it is a problem", lambda: cluster.problems().get("notifier_failing"))
+    expect("status 500" in detail and SECRET not in detail, detail)
+    receiver.refusals = 0
+    receiver.wait("child/hung/job_overdue", "problem")
+    wait_until("the problem has ended", lambda: "notifier_failing" not in cluster.problems())
+    expect_equal(cluster.run("notify", "--test").returncode, 0, "the exit code of --test")
+    expect("test" in [each["status"] for each in receiver.messages], receiver.messages)
