@@ -42,6 +42,7 @@ class Model:
     trials: dict = dataclasses.field(default_factory=dict)
     waiting: set = dataclasses.field(default_factory=set)  # workloads whose release cannot begin
     counter_version: str = "v0"  # of the on-demand service, which is not among the workloads
+    has_interludes: bool = True  # operations may be interrupted by others, including faults
     serial: int = 0
 
     def unique(self, prefix):

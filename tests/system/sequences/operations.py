@@ -40,7 +40,7 @@ def sequence(model, rng):
 
 
 def maybe_interlude(model, rng):
-    if rng.random() < 0.4:
+    if model.has_interludes and rng.random() < 0.4:
         yield from rng.choice(INTERLUDES)(model, rng)
 
 
