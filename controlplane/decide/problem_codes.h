@@ -31,6 +31,7 @@ ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
     "restored it")
 ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood dismiss {}")
+ROW(JOB_OVERDUE, ERROR, CHILD, "A scheduled job is overdue", "brood runs {}")
 ROW(SCHEDULE_ERROR, ERROR, CLUSTER, "Due times cannot be computed",
     "install tzdata on every server; run 'brood show JOB' to see the error")
 ROW(SERVER_CLOCK_SKEW, ERROR, SERVER, "The clocks of the servers differ",
@@ -44,6 +45,9 @@ ROW(UNEXPECTED_PROCESS, ERROR, NODE, "A process is missing from the recovered st
     "apply its manifest, or stop it")
 ROW(SPEC_DIFFERS, ERROR, CHILD, "A process does not match its recovered spec",
     "apply its current manifest; the process keeps running if it matches")
+ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
+    "try its webhook or program with 'brood notify --test'; if the notifier no longer exists, run "
+    "'brood unregister {}'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood dismiss {}")
 ROW(PROMOTION_AWAITED, INFO, DEPLOYMENT, "A deployment awaits promotion", "brood deployments")
 ROW(DEPLOYMENT_WAITING, INFO, DEPLOYMENT, "An operator has paused a deployment",

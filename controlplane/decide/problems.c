@@ -11,6 +11,7 @@
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/schedules.h"
 
 #include <string.h>
 
@@ -23,7 +24,7 @@
 #define REPEAT_WINDOW_MS (15 * 60 * UINT64_C(1000))
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
-enum phase { NODES, STRAYS, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
+enum phase { NODES, STRAYS, NOTIFIERS, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
 
 struct problem_search {
     const Brood__Token *token;
@@ -81,6 +82,14 @@ static void judge_strays(struct problem_search *search)
         problem_advise(problem, "%sbrood nodes stop-stray %s",
                        is_known ? "" : "apply its manifest, or run: ", stray->name);
     }
+}
+
+static void judge_notifiers(struct problem_search *search)
+{
+    EACH_FAILING_NOTIFIER (record, search->state)
+        if (access_registered(search->token, READ, record->name, NULL))
+            problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",
+                          record->spec->notifier_error);
 }
 
 /* A pause is intended if an operator has requested it, or if canaries await their promotion. */
@@ -326,6 +335,12 @@ static bool judge_child(const struct child_record *child, struct problem_search 
     }
     problem_add_child(cause, child->name);
     if (code != PROBLEM_CODE_COUNT) add_child(search, child, code);
+    if (schedule_is_overdue(child))
+        problem_raise_child(search->list, PROBLEM_JOB_OVERDUE, child,
+                            "no run has succeeded for %" G_GUINT64_FORMAT " due times%s",
+                            child->rare->schedule->unmet,
+                            child_current_run(child) != NULL ? "; the current run has not ended"
+                                                             : "");
     if (child_runs_lost_spec(child) && child_is_in_doubt(child))
         problem_raise_child(search->list, PROBLEM_SPEC_DIFFERS, child,
                             "runs on '%s' with a spec that differs from the recovered one",
@@ -368,6 +383,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
                 if (!judge_node(node, search)) break;
             break;
         case STRAYS: judge_strays(search); break;
+        case NOTIFIERS: judge_notifiers(search); break;
         case DEPLOYMENTS:
             EACH_ACTIVE_DEPLOYMENT (deployment, state)
                 judge_deployment(deployment, search);

@@ -251,6 +251,7 @@ static void rewind_to_present(struct state *state, struct child_record *next)
     record->handled_until_at = state->stamp_ms;
     record->discarded_due_at = MIN(record->discarded_due_at, state->stamp_ms);
     record->last_due_at = 0;
+    record->unmet = 0; /* it includes the due times that the wrong clock jumped over */
     schedule_reset(state, next);
 }
 

@@ -293,7 +293,9 @@ const struct name_record *state_name(const struct state *state, const char *name
 size_t state_name_count(const struct state *state);
 /* The first registered name that sorts after `after` (NULL: any), or NULL. */
 const struct name_record *state_name_after(const struct state *state, const char *after);
-/* The registered names (struct name_record) that have a notifier_error. */
+/* A loop (walk.h) over the registered names that have a notifier_error. */
+#define EACH_FAILING_NOTIFIER(record, state)                                                       \
+    EACH_RECORD(name_record, record, walk_failing_notifiers(state))
 struct record_walk walk_failing_notifiers(const struct state *state);
 /* A registered name with the revision of its last refresh, on which an expiry is decided. */
 struct name_refresh {

@@ -32,7 +32,7 @@ from tests.system.sequences.properties import GOALS, Observation
 from tests.system.sequences.test_sequences import judge
 
 REPORT_S = 150  # longer than brood allows any of these differences to last
-HOST_CODES = {"slow_flushes", "slow_renewals"}  # true of a busy machine
+HOST_CODES = {"slow_flushes", "slow_renewals", "server_distant"}  # true of a busy machine
 
 ORDINARY = [
     operations.release,
