@@ -4197,7 +4197,7 @@ components:
       properties:
         id: {"type": "string", "description": "Unique, and the same for as long as the problem lasts.", "example": "child/web"}
         code: {"type": "string", "description": "See docs/reference/problems.md."}
-        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment", "token"]}
+        subject_type: {"type": "string", "enum": ["cluster", "server", "node", "supervisor", "service", "child", "deployment", "token", "name"]}
         subject: {"type": "string", "description": "Its name or id; empty for the cluster and for tokens."}
         detail: {"type": "string"}
         advice: {"type": "string"}
