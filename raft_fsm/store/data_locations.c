@@ -67,11 +67,6 @@ bool data_is_in_use(const struct state *state, const char *name, const char *nod
            (child->rare->data != NULL && strcmp(child->rare->data->node, node) == 0);
 }
 
-size_t state_awaiting_data(const struct state *state)
-{
-    return state->awaiting_data;
-}
-
 char *binding_wait_reason(const struct child_record *child, const struct node_record *node,
                           const char *refusal)
 {
@@ -383,7 +378,6 @@ struct child_record *data_follow_stray(struct state *state, const char *node,
 
 const char *data_check_invariants(const struct state *state)
 {
-    size_t awaiting = 0;
     EACH_CHILD (child, walk_children(state, NULL)) {
         /* After a recovery its node may not have registered yet: see data_follow_stray. */
         bool stays = child->node != NULL && !child->want_down && child->prefetch == NULL &&
@@ -393,9 +387,6 @@ const char *data_check_invariants(const struct state *state)
             return "a bound child is not on the node that has its data";
         if (g_hash_table_contains(state->retained->by_name, child->name))
             return "an existing child is also listed as a removed child that left data";
-        awaiting += child_awaits_data(child);
     }
-    if (awaiting != state->awaiting_data)
-        return "the count of children waiting for their data is wrong";
     return NULL;
 }

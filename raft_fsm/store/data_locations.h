@@ -22,8 +22,6 @@ const char *binding_refuses(const struct child_record *child, const struct node_
 
 /* Whether it should run, and either the node of its data or a state directory is unavailable. */
 bool child_awaits_data(const struct child_record *child);
-/* The number of children for which child_awaits_data is true. */
-size_t state_awaiting_data(const struct state *state);
 /* The reason of a child whose bound node refuses it, with the command that starts it regardless.
  * `node` is NULL if that has been removed. For g_free. */
 char *binding_wait_reason(const struct child_record *child, const struct node_record *node,

@@ -133,7 +133,6 @@ struct state {
     struct blobs *blobs;
     struct retained_locations *retained; /* of the data of removed children */
     GTree *claims;                       /* see claims_new */
-    size_t awaiting_data;                /* see child_awaits_data */
     GTree *schedules;                    /* see schedules_new */
     size_t schedule_errors;              /* see state_schedule_errors */
     struct waiting_moves *waiting_moves;

@@ -65,8 +65,6 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
-    if (child_awaits_data(child))
-        state->awaiting_data = one_more ? state->awaiting_data + 1 : state->awaiting_data - 1;
     if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
     if (supervisor->record->step != SIBLINGS_IDLE)

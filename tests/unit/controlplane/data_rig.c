@@ -65,7 +65,7 @@ void ck_waits(const char *words)
 {
     ck_assert_str_eq(place(), "nowhere");
     ck_assert_msg(strstr(db()->reason, words) != NULL, "'%s' is not in: %s", words, db()->reason);
-    ck_assert_uint_eq(state_awaiting_data(state), 1);
+    ck_assert_uint_eq(count_awaiting_data(), 1);
 }
 
 void restore_from_snapshot(void)
@@ -81,4 +81,12 @@ Brood__Command *manifest(const char *name, const char *count, const char *fields
     return apply_manifest(
         "{'supervisor':'s','children':[{'name':'%s','command':['/bin/db'],%s%s}]}", name, count,
         fields);
+}
+
+size_t count_awaiting_data(void)
+{
+    size_t count = 0;
+    EACH_CHILD (child, walk_children(state, NULL))
+        count += child_awaits_data(child);
+    return count;
 }

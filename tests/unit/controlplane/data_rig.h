@@ -23,5 +23,7 @@ void start_on_n1(const char *fields);
 void ck_waits(const char *words);
 void restore_from_snapshot(void);
 Brood__Command *manifest(const char *name, const char *count, const char *fields);
+/* The number of children that wait for their data. */
+size_t count_awaiting_data(void);
 
 #endif

@@ -63,10 +63,10 @@ START_TEST(a_bound_child_waits_for_its_lost_node)
     must(assign(state, "db", "n2"));
     ck_assert_ptr_null(db()->node);
     restore_from_snapshot();
-    ck_assert_uint_eq(state_awaiting_data(state), 1);
+    ck_assert_uint_eq(count_awaiting_data(), 1);
     must(register_node("n1", "n1", "another boot"));
     ck_assert_str_eq(place(), "n1");
-    ck_assert_uint_eq(state_awaiting_data(state), 0);
+    ck_assert_uint_eq(count_awaiting_data(), 0);
 }
 END_TEST
 
@@ -396,7 +396,7 @@ START_TEST(marks_reach_the_next_epoch_until_it_is_rebound)
     Brood__Command *missing = with_mark(report(state, "db", CHILD(STARTING), false));
     MESSAGE_SET(status_of(missing), failure, FAILURE(DATA_MISSING));
     must(missing);
-    ck_assert_uint_eq(state_awaiting_data(state), 1);
+    ck_assert_uint_eq(count_awaiting_data(), 1);
     must(move("n1", true));
     ck_assert(db()->want_down);
     must(with_mark(report(state, "db", CHILD(STOPPED), true)));

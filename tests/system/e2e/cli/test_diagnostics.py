@@ -84,6 +84,22 @@ def test_status_says_what_is_wrong_and_what_to_do(cluster):
     expect(took < 2 + 8 * cluster.slow, f"it was given 2 s and took {took:.1f} s")
 
 
+@pytest.mark.cluster(servers=1, agents=0)
+def test_status_groups_replicas_and_shortens_a_long_list(cluster):
+    program = {"command": ["/bin/true"]}
+    children = [program | {"name": f"a{number}"} for number in range(7)]
+    manifest = {"children": [*children, program | {"name": "web", "count": 20}]}
+    cluster.api("POST", "/v1/apply", manifest, status=(200, 201, 202))
+
+    def is_summarized():
+        said = cluster.run("status").stdout
+        parts = ("service web: web-0: pending", "; and 17 more", "and 3 more of this kind")
+        expect(all(part in said for part in parts), said)
+        return True
+
+    wait_until("status summarizes the children that wait", is_summarized, every=0.2)
+
+
 @pytest.mark.cluster(servers=1, agents=1)
 def test_cli_errors_suggest_the_correct_command_or_field(cluster):
     def says(code, words, *arguments, stdin=None, environment=None):
