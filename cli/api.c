@@ -305,12 +305,6 @@ static struct client_call *attempt_begin(struct api *api, const char *server,
     return call_send(api->client, &call);
 }
 
-static void attempt_await(struct api *api, const struct attempt *attempt)
-{
-    while (!attempt->done)
-        uv_run(&api->loop, UV_RUN_ONCE);
-}
-
 /* A server that hangs still accepts connections, so only its silence shows it. A write is never
  * abandoned, because that would make its outcome unknown. */
 static bool may_abandon(const struct api *api, const struct api_request *request,
@@ -334,7 +328,8 @@ static void api_try(struct api *api, const struct api_request *request, int64_t 
         uv_timer_stop(&api->timer);
         if (!attempt->done && client_call_status(call) == 0) client_cancel(call);
     }
-    attempt_await(api, attempt);
+    while (!attempt->done)
+        uv_run(&api->loop, UV_RUN_ONCE);
 }
 
 /* ---------------------------------------------------------------- several tries */

@@ -3488,7 +3488,7 @@ paths:
       operationId: getMetrics
       tags: ["health"]
       summary: "Get metrics in the Prometheus text format"
-      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and deployments; see docs/guides/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready, brood_service_replicas_outdated and brood_service_mixed. Each job with a schedule has the metrics brood_job_* of docs/guides/schedules.md."
+      description: "Only the leader has the metrics about problems, children, nodes, services, jobs and deployments; see docs/guides/monitoring.md. Each service has brood_service_replicas_wanted, brood_service_replicas_ready and brood_service_replicas_outdated. Each job with a schedule has the metrics brood_job_* of docs/guides/schedules.md."
       parameters:
         - name: children
           in: query

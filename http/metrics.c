@@ -4,7 +4,6 @@
 #include "controlplane/decide/token_review.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
-#include "http/api/peer_limits.h"
 #include "http/api/problems.h"
 #include "http/api/services.h"
 #include "http/auth/audit.h"
@@ -164,13 +163,10 @@ static void append_tokens(GString *out, struct request *request)
 {
     uint64_t now_ms = clock_wall_ms();
     const struct state *state = request_read_lock(request);
-    g_autoptr(GPtrArray) expiring = tokens_expiring_soon(state, now_ms);
     g_autoptr(GPtrArray) to_replace = tokens_to_replace(state, now_ms);
     const Brood__Token *first = to_replace->len > 0 ? to_replace->pdata[0] : NULL;
     uint64_t first_expiry_ms = first != NULL ? first->expires_at : 0;
     request_read_unlock(request);
-    append_value(out, "brood_tokens_expiring", "gauge",
-                 "Long-lived tokens that expire soon and have no replacement.", expiring->len);
     if (first_expiry_ms == 0) return;
     append_value(out, "brood_token_expiry_timestamp_seconds", "gauge",
                  "Earliest expiry time of the long-lived tokens that have no replacement.",
@@ -197,19 +193,6 @@ static void append_problems(GString *out, struct request *request)
             "severity=\"%s\"} 1\n",
             problem->id, problem->code, problem->subject_type, problem->subject,
             json_enum_name(&brood__cluster_problem__severity__descriptor, (int)problem->severity));
-    }
-}
-
-static void append_servers(GString *out, struct request *request)
-{
-    struct server_peer peers[PEERS_MAX];
-    size_t count = server_status_peers(request->thread->plane->status, peers, PEERS_MAX);
-
-    append_head(out, "brood_server_up", "gauge",
-                "1 when a server responds to the leader (leader only).");
-    for (size_t i = 0; i < count; i++) {
-        g_string_append_printf(out, "brood_server_up{id=\"%" G_GUINT64_FORMAT "\"} %d\n",
-                               peers[i].id, peers[i].reachable);
     }
 }
 
@@ -250,9 +233,6 @@ static void append_raft(GString *out, const struct server_status *status)
     append_value(out, "brood_leader", "gauge", "1 when this server is the leader.", status->leads);
     append_value(out, "brood_has_leader", "gauge", "1 when a leader is known.",
                  status->leader_id != 0);
-    append_value(out, "brood_moves_held", "gauge",
-                 "1 when moves are held, because more than half of the nodes were lost at once.",
-                 status->leads && status->moves_held_ms > 0);
     append_value(out, "brood_failed", "gauge", "1 when the disk has failed.", status->failed);
     append_value(out, "brood_disk_free_bytes", "gauge", "Free space on the data directory's disk.",
                  status->disk.free_bytes);
@@ -359,8 +339,6 @@ static const struct {
     {"brood_service_replicas_wanted", "Replicas that a service should run; 0 while it is stopped."},
     {"brood_service_replicas_ready", "Replicas of a service that are ready."},
     {"brood_service_replicas_outdated", "Replicas that have an earlier revision of their service."},
-    {"brood_service_mixed", "1 when a service has outdated or surplus replicas, and no deployment "
-                            "is updating the service."},
 };
 
 /* `data` has a GString for each gauge, because a metric's lines must be contiguous. */
@@ -369,7 +347,7 @@ static bool write_service(const Brood__Service *service, void *data)
     GString **lines = data;
     uint32_t wanted = strcmp(service->desired, "running") == 0 ? service->count : 0;
     const uint32_t values[G_N_ELEMENTS(service_gauges)] = {wanted, service->ready,
-                                                           service->outdated, service->mixed != 0};
+                                                           service->outdated};
     for (size_t i = 0; i < G_N_ELEMENTS(service_gauges); i++) {
         g_string_append_printf(lines[i], "%s{name=\"%s\",supervisor=\"%s\"} %u\n",
                                service_gauges[i].name, service->name, service->spec->supervisor,
@@ -547,7 +525,6 @@ void metrics_get(struct request *request)
         append_schedules(out, request);
         append_tokens(out, request);
         if (with_children) append_children(out, request);
-        append_servers(out, request);
     }
     append_raft(out, status);
     append_value(out, "brood_queue_length", "gauge",

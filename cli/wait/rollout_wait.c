@@ -35,12 +35,6 @@ char *rollout_progress(const cJSON *deployment)
                            total);
 }
 
-char *rollout_next_commands(const cJSON *deployment)
-{
-    return advice_for_paused_deployment(json_string_or_empty(deployment, "id"),
-                                        json_true(deployment, "awaits_promotion"));
-}
-
 /* "NAME: STATE: REASON", without a part that is empty. */
 static char *describe(const char *name, const char *state, const cJSON *object)
 {
@@ -231,7 +225,8 @@ static int conclude(struct api *api, const char *id, const cJSON *deployment,
         return wait_report(verdict);
     }
     g_autofree char *failures = rollout_failures(deployment);
-    g_autofree char *next = rollout_next_commands(deployment);
+    g_autofree char *next = advice_for_paused_deployment(json_string_or_empty(deployment, "id"),
+                                                         json_true(deployment, "awaits_promotion"));
     bool goes_on = json_is(deployment, "outcome", "pending");
     fflush(stdout);
     fputs(failures, stderr);

@@ -9,8 +9,6 @@ const char *rollout_state(const cJSON *deployment);
 /* Pure. "1/3": its steps that are done. While it rolls itself back, "undo 0/1" counts the steps
  * that have to be reversed. For g_free. */
 char *rollout_progress(const cJSON *deployment);
-/* Pure. The commands that resume or end a paused deployment. For g_free. */
-char *rollout_next_commands(const cJSON *deployment);
 /* Pure. Each failing child with its reason and its last lines, fit for a terminal. For g_free. */
 char *rollout_failures(const cJSON *deployment);
 

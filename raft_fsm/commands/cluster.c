@@ -179,7 +179,7 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
     if (!lease_settings_check(state, command, &result->fault)) return false;
     if (command->stop_stray != NULL && state_stray(state, command->stop_stray) == NULL)
         return fault_set(&result->fault, FAULT_CONFLICT, "/stop_stray",
-                         "there is no stray process named '%.64s'", command->stop_stray);
+                         "there is no unexpected process named '%.64s'", command->stop_stray);
     if (!command->has_format || command->format == state->format) return true;
     if (command->format < state->format) {
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",

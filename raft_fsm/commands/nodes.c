@@ -294,10 +294,10 @@ static bool check_no_strays(const struct state *state, const char *node, struct 
     g_autoptr(GPtrArray) strays = state_strays(state, NULL, node);
     EACH_POINTER (const Brood__Stray, stray, strays) {
         if (stray->fate != FATE(KILL))
-            return fault_set(
-                fault, FAULT_CONFLICT, "",
-                "cannot drain node '%s' while it runs the stray process '%s'; see 'brood status'",
-                node, stray->name);
+            return fault_set(fault, FAULT_CONFLICT, "",
+                             "cannot drain node '%s' while it runs the unexpected process '%s'; "
+                             "see 'brood status'",
+                             node, stray->name);
     }
     return true;
 }

@@ -3,6 +3,7 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/rollout_wait.h"
+#include "lib/model/advice.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 
@@ -56,8 +57,7 @@ END_TEST
 
 START_TEST(canaries_that_await_promotion_are_neither_success_nor_failure)
 {
-    g_autoptr(cJSON) paused = parse("{'id':'d-4','state':'paused','awaits_promotion':true}");
-    g_autofree char *next = rollout_next_commands(paused);
+    g_autofree char *next = advice_for_paused_deployment("d-4", true);
     ck_assert_str_eq(next, "brood promote d-4, or brood rollback d-4");
     ck_assert_int_eq(exit_code_worse(EXIT_DONE, EXIT_AWAITS_PROMOTION), EXIT_AWAITS_PROMOTION);
     ck_assert_int_eq(exit_code_worse(EXIT_AWAITS_PROMOTION, EXIT_ROLLED_BACK), EXIT_ROLLED_BACK);

@@ -150,7 +150,7 @@ def test_when_most_nodes_vanish_at_once_nothing_is_moved_and_an_alarm_is_raised(
         said = wait_until("moves are held", alarm, every=0.05)
         remark(said)
         expect(
-            "brood_moves_held 1" in cluster.get("/metrics").text,
+            'brood_problems{code="moves_held"} 1' in cluster.get("/metrics").text,
             "the metrics do not say that moves are held",
         )
         assert_stays(

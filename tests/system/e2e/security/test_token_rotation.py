@@ -118,11 +118,11 @@ def test_tokens_that_a_restore_revives_or_that_expire_soon_raise_warnings(cluste
     output(cluster, "token", "confirm")
     expect_equal(warning(cluster, "tokens_unconfirmed"), "", "after the confirmation")
 
-    expect_equal(server.metrics("brood_tokens_expiring"), (0,), "30 days ahead")
+    expect_equal(warning(cluster, "tokens_expiring"), "", "30 days ahead")
     shifted(cluster, 25 * 86400)
     wait_until("it warns", lambda: "monthly" in warning(cluster, "tokens_expiring"))
     expect("soon: 1." in warning(cluster, "tokens_expiring", reader), "a reader gets a count")
-    expect_equal(server.metrics("brood_tokens_expiring"), (1,), "5 days ahead")
+    expect('code="tokens_expiring"' in cluster.get("/metrics").text, "5 days ahead")
     new_token(cluster, "monthly", "read all", ttl_ms=30 * DAY_MS)
     expect_equal(warning(cluster, "tokens_expiring"), "", "with a successor")
 
