@@ -95,6 +95,12 @@ static bool accept_missing_blob(GError **error)
     return true;
 }
 
+/* This is not an error, because the cluster may delete such a blob while the backup is saved. */
+static void warn_skipped(const char *sum, const char *cause)
+{
+    fprintf(stderr, "brood: warning: skipped blob %s, which no spec uses: %s\n", sum, cause);
+}
+
 static int run_snapshot_inspect(const struct invocation *call)
 {
     g_autoptr(GError) error = NULL;
@@ -166,7 +172,7 @@ static bool check_and_keep(struct saving *saving, struct api *api, const char *p
         describe(map, &contents, &saving->error);
     if (description == NULL) return false;
     g_autofree char *blobs = g_strconcat(path, BACKUP_BLOBS_SUFFIX, NULL);
-    struct blob_source source = {.download = download_blob, .data = api};
+    struct blob_source source = {.download = download_blob, .skipped = warn_skipped, .data = api};
     if (!backup_blobs_copy(blobs, description, &source, &saving->error) &&
         !accept_missing_blob(&saving->error))
         return false;
@@ -289,7 +295,7 @@ static bool make_server(const struct snapshot_file_contents *contents, const cha
                                         .records = contents->records,
                                         .size = contents->size};
     g_autofree char *store = g_build_filename(options.data_dir, "blobs", NULL);
-    struct blob_source source = {.folder = blobs};
+    struct blob_source source = {.folder = blobs, .skipped = warn_skipped};
     return identity_file_begin(&identity, error) &&
            (backup_blobs_copy(store, contents->description, &source, error) ||
             accept_missing_blob(error)) &&

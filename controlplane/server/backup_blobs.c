@@ -78,8 +78,11 @@ bool backup_blobs_copy(const char *folder, const Brood__SnapshotDescription *sna
     bool complete = true;
     for (size_t i = 0; i < snapshot->n_blobs; i++) {
         const Brood__Blob *blob = snapshot->blobs[i];
-        if (complete && blob->used) complete = copy_blob(folder, blob->sha256, source, error);
-        else copy_blob(folder, blob->sha256, source, NULL);
+        g_autoptr(GError) cause = NULL;
+        if (copy_blob(folder, blob->sha256, source, &cause)) continue;
+        if (!blob->used && source->skipped != NULL) source->skipped(blob->sha256, cause->message);
+        if (blob->used && complete) g_propagate_error(error, g_steal_pointer(&cause));
+        complete = complete && !blob->used;
     }
     return new_file_sync_folder(folder, complete ? error : NULL) && complete;
 }

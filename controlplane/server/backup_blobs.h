@@ -19,6 +19,8 @@ struct blob_source {
     const char *earlier;
     /* Optional: called before each blob and each piece of `folder`. False skips the blob. */
     bool (*may_continue)(void *data, GError **error);
+    /* Optional: called for each unused blob that cannot be copied. */
+    void (*skipped)(const char *sum, const char *cause);
     void *data;
 };
 

@@ -301,6 +301,9 @@ def test_a_saved_backup_has_its_blobs_and_an_incomplete_one_is_refused(cluster):
     listed = {each["sha256"]: each["used"] for each in save(cluster, "kept")["blobs"]}
     expect_equal(listed, {blob: True, spare: False}, "the listed blobs")
     expect_equal(set(os.listdir(blobs)), {blob, spare}, "the saved blobs")
+    os.unlink(f"{server.directory}/blobs/{spare}")
+    warned = cluster.run("snapshot", "save", path_of(cluster, "warned"))
+    expect(warned.returncode == 0 and f"skipped blob {spare}" in warned.stderr, f"unused: {warned}")
     cluster.api("DELETE", f"/v1/blobs/{spare}", None, (204,))
     (blobs / blob).write_bytes(b"damaged")
     save(cluster, "kept")
