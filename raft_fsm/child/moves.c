@@ -164,6 +164,11 @@ void moves_advance(struct state *state)
     budget_open(&budget, state, NULL, NULL);
     EACH_POINTER (const struct child_record, child, children) {
         const struct node_record *node = state_node(state, child->node);
+        if (!child->rare->move_waits) { /* a per-node member that waits for its removal */
+            if (budget_peek(&budget, child, budget_limit(state, child)) == NULL)
+                per_node_touch(state, node->name);
+            continue;
+        }
         /* A restart of its siblings, or the shutdown of its node, stops it in its own way. */
         if (child->rare->turn == TURN(WAITS) || node->leaving) continue;
         struct clearance clearance = ask_to_move(&budget, child, orders_get(orders, state, node));

@@ -62,8 +62,8 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child, claims_of(child), one_more);
     schedules_count(state, child, one_more);
-    if (child->rare->move_waits && one_more) waiting_moves_add(state->waiting_moves, child);
-    else if (child->rare->move_waits) waiting_moves_remove(state->waiting_moves, child);
+    if (child_waits_to_leave(child) && one_more) waiting_moves_add(state->waiting_moves, child);
+    else if (child_waits_to_leave(child)) waiting_moves_remove(state->waiting_moves, child);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;

@@ -13,7 +13,7 @@
 /* A service, a group and a node of the same name share their entry, which at worst causes a review
  * that changes nothing. */
 struct waiting_moves {
-    GTree *all;           /* name → record */
+    GTree *all;           /* name → record, of those with move_waits */
     GHashTable *by_peers; /* service or group → a tree like `all`; its order is never used */
     GTree *touched;       /* keys of by_peers or of `all`, copied; empty between two commands */
 };
@@ -50,10 +50,16 @@ static GPtrArray *peer_sets(const struct child_record *child)
     return sets;
 }
 
+bool child_waits_to_leave(const struct child_record *child)
+{
+    return child->rare->move_waits || (child->rare->misplaced != NULL &&
+                                       child->rare->pinned_node != NULL && child_is_member(child));
+}
+
 void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child)
 {
     g_autoptr(GPtrArray) sets = peer_sets(child);
-    g_tree_insert(moves->all, child->name, (void *)child);
+    if (child->rare->move_waits) g_tree_insert(moves->all, child->name, (void *)child);
     for (guint i = 0; i < sets->len; i++) {
         GTree *waiting = g_hash_table_lookup(moves->by_peers, sets->pdata[i]);
         if (waiting == NULL) {
@@ -106,7 +112,7 @@ static bool is_same_in_order(const struct child_record *a, const struct child_re
 void waiting_moves_note_child(struct waiting_moves *moves, const struct child_record *old,
                               const struct child_record *next)
 {
-    if (g_tree_nnodes(moves->all) == 0) return;
+    if (g_tree_nnodes(moves->all) == 0 && g_hash_table_size(moves->by_peers) == 0) return;
     if (old != NULL && old->node != NULL && (next == NULL || !is_same_in_order(old, next)))
         waiting_moves_touch(moves, old->node);
     if (old != NULL && next != NULL) {

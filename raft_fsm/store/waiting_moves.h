@@ -19,7 +19,10 @@ uint64_t drain_due_ms(const struct node_record *node, const struct child_record 
 struct waiting_moves;
 struct waiting_moves *waiting_moves_new(void);
 void waiting_moves_free(struct waiting_moves *moves);
-/* For a record with move_waits, which is borrowed until it is removed again. */
+/* Whether the child belongs in the index. Besides waiting moves, that is a per-node member on a
+ * node that its constraints exclude: its removal waits for the same budget. */
+bool child_waits_to_leave(const struct child_record *child);
+/* For such a record, which is borrowed until it is removed again. */
 void waiting_moves_add(struct waiting_moves *moves, const struct child_record *child);
 void waiting_moves_remove(struct waiting_moves *moves, const struct child_record *child);
 

@@ -221,6 +221,36 @@ START_TEST(a_per_node_member_ends_with_the_removal_of_its_node_or_binding)
 }
 END_TEST
 
+static void set_zone(const char *node, const char *zone)
+{
+    Brood__Command *command = NODE(node, PATCH);
+    command->node_change->patch = message_new(&brood__node_patch__descriptor);
+    Brood__StringEntry *label = message_new(&brood__string_entry__descriptor);
+    label->key = g_strdup("zone");
+    label->value = g_strdup(zone);
+    MESSAGE_APPEND(command->node_change->patch, labels, label);
+    DO(command);
+}
+
+START_TEST(a_member_whose_node_lost_a_label_is_removed_as_soon_as_the_budget_allows)
+{
+    deploy_db(1);
+    for (int i = 0; i < 3; i++)
+        set_zone(nodes[i], "a");
+    deploy(
+        apply_manifest("{'update':{},'children':[{'name':'db','count':'per_node','command':['2'],"
+                       "'placement':{'bind_to_data':true,'require':['zone == a']}}]}"));
+    crash(db[0]);
+    set_zone("n2", "b");
+    ck_others_serve();
+    if (_i == 2) set_zone("n2", "a");
+    if (_i == 1) crash(db[1]); /* it no longer serves, so nothing is lost */
+    else DO(report(state, db[0], BROOD__CHILD_STATE__RUNNING, false));
+    ck_assert_int_eq(member(1)->removing, _i != 2);
+    ck_assert(child_serves(member(2)));
+}
+END_TEST
+
 Suite *suite_members(void)
 {
     Suite *suite = suite_create("members");
@@ -245,6 +275,8 @@ Suite *suite_members(void)
                         2);
     tcase_add_loop_test(tests, a_member_that_is_cut_off_can_be_stopped_only_if_no_other_is_missing,
                         0, 2);
+    tcase_add_loop_test(
+        tests, a_member_whose_node_lost_a_label_is_removed_as_soon_as_the_budget_allows, 0, 3);
     suite_add_tcase(suite, tests);
     return suite;
 }
