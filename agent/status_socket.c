@@ -1,5 +1,6 @@
 #include "agent/status_socket.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -117,17 +118,12 @@ struct status_socket *status_socket_open(uv_loop_t *loop, const char *data_dir,
     return fail(error, "listen on", data_dir, STATUS_SOCKET_NAME);
 }
 
-static void on_listener_closed(uv_handle_t *listener)
-{
-    g_free(listener->data);
-}
-
 void status_socket_close(struct status_socket *self)
 {
     if (self == NULL) return;
     while (self->connections.length > 0)
         connection_close(g_queue_peek_head(&self->connections));
-    uv_close((uv_handle_t *)&self->listener, on_listener_closed);
+    HANDLES_CLOSE(g_free, self, &self->listener);
 }
 
 /* ---------------------------------------------------------------- the client */

@@ -1,6 +1,7 @@
 #include "cli/foreground.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/handles.h"
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -30,9 +31,7 @@ void foreground_begin(uv_loop_t *loop)
 
 void foreground_end(void)
 {
-    uv_close((uv_handle_t *)&limit, NULL);
-    uv_close((uv_handle_t *)&terminate, NULL);
-    uv_close((uv_handle_t *)&interrupt, NULL);
+    HANDLES_CLOSE(NULL, NULL, &limit, &terminate, &interrupt);
 }
 
 bool foreground_is_stopping(void)
@@ -78,11 +77,6 @@ static void on_program_end(uv_process_t *process, int64_t status, int signal)
     run->ended = true;
     run->status = (int)status;
     run->signal = signal;
-}
-
-static void on_program_closed(uv_handle_t *process)
-{
-    g_free(process->data);
 }
 
 /* A file rather than a pipe, so that a program that does not read it blocks nothing. -1: error. */
@@ -133,6 +127,6 @@ bool foreground_run(const struct foreground_program *program, GError **error)
     bool succeeded = code == 0 ? await_program(program, run, error)
                                : error_set(error, ERROR_FAILED, "cannot run '%s': %s", spawn.file,
                                            uv_strerror(code));
-    uv_close((uv_handle_t *)&run->process, on_program_closed);
+    HANDLES_CLOSE(g_free, run, &run->process);
     return succeeded;
 }

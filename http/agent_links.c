@@ -1,4 +1,5 @@
 #include "http/agent_links.h"
+#include "lib/base/handles.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/tls/verify.h"
 #include <errno.h>
@@ -53,11 +54,6 @@ static void finish(struct agent_message *message, const struct link_frame *resul
     message->done(message, result, error);
 }
 
-static void on_timer_closed(uv_handle_t *timer)
-{
-    g_free(timer->data);
-}
-
 static void end_link(struct agent_link *link, enum frame_kind result, const char *error)
 {
     g_hash_table_remove(g_steal_pointer(&link->links)->all, link);
@@ -74,7 +70,7 @@ static void end_link(struct agent_link *link, enum frame_kind result, const char
     tls_credentials_unref(link->identity.credentials);
     g_free(link->identity.address);
     g_free(link->identity.key);
-    uv_close((uv_handle_t *)&link->timer, on_timer_closed);
+    HANDLES_CLOSE(g_free, link, &link->timer);
 }
 
 static void on_broken(const char *reason, void *data)

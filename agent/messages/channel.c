@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
+#include "lib/base/handles.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -36,9 +37,7 @@ struct channels {
     bool (*gate_is_open)(const char *name, void *data);
     void *gate_data;
     size_t waiting_bytes;
-    unsigned handles; /* open ones: the timer, `flush`, and one for each connection */
-    bool holding;     /* see channels_hold */
-    bool closing;
+    bool holding; /* see channels_hold */
 };
 
 struct connection {
@@ -175,29 +174,22 @@ static void on_timer(void *data)
 
 /* ---------------------------------------------------------------- the end of a connection */
 
-static void channels_free(struct channels *channels)
+static void channels_free(void *data)
 {
+    struct channels *channels = data;
     g_hash_table_destroy(channels->connections);
     g_hash_table_destroy(channels->paused);
     g_sequence_free(channels->due);
     g_free(channels);
 }
 
-static void release_handle(struct channels *channels)
-{
-    channels->handles -= 1;
-    if (channels->closing && channels->handles == 0) channels_free(channels);
-}
-
 static void on_connection_closed(uv_handle_t *handle)
 {
     struct connection *connection = handle->data;
-    struct channels *channels = connection->channels;
     close(connection->fd);
     channel_reader_close(&connection->reader);
     g_free(connection->name);
     g_free(connection);
-    release_handle(channels);
 }
 
 static void connection_close(struct connection *connection)
@@ -588,7 +580,6 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
         g_free(connection);
         return;
     }
-    channels->handles += 1;
     connection->poll.data = connection;
     connection->channels = channels;
     connection->name = g_strdup(name);
@@ -673,31 +664,18 @@ struct channels *channels_open(uv_loop_t *loop)
     channels->paused = g_hash_table_new(NULL, NULL);
     channels->due = g_sequence_new(NULL);
     channels->last_id = clock_boot_ms() << IDS_PER_MS_BITS;
-    channels->handles = 2;
     uv_idle_init(loop, &channels->flush);
     channels->flush.data = channels;
     deadline_open(&channels->timer, loop, on_timer, channels);
     return channels;
 }
 
-static void on_timer_closed(uv_handle_t *handle)
-{
-    release_handle(((struct deadline *)handle->data)->data);
-}
-
-static void on_flush_closed(uv_handle_t *handle)
-{
-    release_handle(handle->data);
-}
-
 void channels_close(struct channels *channels)
 {
     if (channels == NULL) return;
-    channels->closing = true;
     g_autoptr(GList) connections = g_hash_table_get_values(channels->connections);
     for (GList *link = connections; link != NULL; link = link->next)
         connection_close(link->data);
     deadline_set(&channels->timer, UINT64_MAX);
-    uv_close((uv_handle_t *)&channels->flush, on_flush_closed);
-    uv_close((uv_handle_t *)&channels->timer.timer, on_timer_closed);
+    HANDLES_CLOSE(channels_free, channels, &channels->flush, &channels->timer.timer);
 }

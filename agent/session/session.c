@@ -3,6 +3,7 @@
 #include "agent/session/request_slot.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/model/spec/spec.h"
@@ -754,18 +755,12 @@ uint64_t session_newest_index(const struct session *session)
     return session->min_index;
 }
 
-static void last_closed(uv_handle_t *handle)
-{
-    const struct deadline *last = handle->data;
-    session_free(last->data);
-}
-
 /* libuv calls close callbacks in no fixed order, so the handle that frees the session closes
  * last. */
 static void client_closed(void *data)
 {
     struct session *session = data;
-    uv_close((uv_handle_t *)&session->leave_limit.timer, last_closed);
+    HANDLES_CLOSE(session_free, session, &session->leave_limit.timer);
 }
 
 void session_send(struct session *session, struct call_request request)

@@ -3,6 +3,7 @@
 #include "cli/discovery/host_cache.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/model/limits.h"
 
 #define QUERY_WAIT_MS 3000 /* resolvers give up after five seconds */
@@ -15,7 +16,6 @@ struct dns_server {
     uv_udp_t udp;
     uv_tcp_t listener;
     uv_timer_t tick;
-    unsigned open_handles;
     struct view *view;
     struct host_cache *hosts;
     int64_t ttl_ms;
@@ -274,7 +274,6 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     uv_tcp_init(servers.loop, &server->listener);
     uv_timer_init(servers.loop, &server->tick);
     server->udp.data = server->listener.data = server->tick.data = server;
-    server->open_handles = 3;
     uv_timer_start(&server->tick, on_tick, TICK_MS, TICK_MS);
     servers.idle_ms = VIEW_IDLE_MS;
     servers.keeps_directory = true;
@@ -289,12 +288,6 @@ struct dns_server *dns_server_open(struct view_options servers, const char *list
     return NULL;
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    struct dns_server *server = handle->data;
-    if (--server->open_handles == 0) g_free(server);
-}
-
 void dns_server_close(struct dns_server *server)
 {
     view_close(server->view);
@@ -302,7 +295,5 @@ void dns_server_close(struct dns_server *server)
     g_queue_clear_full(&server->waiting, waiting_free);
     while (server->connections.length > 0)
         connection_close(g_queue_peek_head(&server->connections));
-    uv_close((uv_handle_t *)&server->udp, on_closed);
-    uv_close((uv_handle_t *)&server->listener, on_closed);
-    uv_close((uv_handle_t *)&server->tick, on_closed);
+    HANDLES_CLOSE(g_free, server, &server->udp, &server->listener, &server->tick);
 }

@@ -1,4 +1,5 @@
 #include "cli/discovery/host_cache.h"
+#include "lib/base/handles.h"
 #include "lib/base/threads/resolver.h"
 #include <arpa/inet.h>
 #include <string.h>
@@ -76,14 +77,9 @@ struct host_cache *host_cache_open(uv_loop_t *loop, void (*updated)(void *data),
     return cache;
 }
 
-static void on_closed(uv_handle_t *timer)
-{
-    g_free(timer->data);
-}
-
 void host_cache_close(struct host_cache *cache)
 {
     g_strfreev(cache->addresses);
     g_hash_table_destroy(cache->warned);
-    uv_close((uv_handle_t *)&cache->poll, on_closed);
+    HANDLES_CLOSE(g_free, cache, &cache->poll);
 }

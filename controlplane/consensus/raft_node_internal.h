@@ -98,7 +98,7 @@ struct raft_node {
     bool started; /* libraft has its configuration */
     bool closing, raft_closed;
     int overdue_code; /* exit code if closing times out */
-    int handles;      /* that are still to be closed */
+    bool handles_closed;
     void (*closed)(void *data);
     void *closed_data;
 };

@@ -6,6 +6,7 @@
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/base/log/log.h"
 
 #include <raft/uv.h>
@@ -283,7 +284,6 @@ static void node_open_handles(struct raft_node *node)
     uv_prepare_start(&node->prepare, node_prepared);
     uv_check_start(&node->check, node_checked);
     raft_node_open_leader_timer(node);
-    node->handles = 7;
 }
 
 static void node_release(struct raft_node *node)
@@ -335,7 +335,7 @@ free_node:
 /* Completes the close once libraft, the handles and the disk test have all finished. */
 void raft_node_maybe_closed(struct raft_node *node)
 {
-    if (!node->raft_closed || node->handles > 0 || node->trying) return;
+    if (!node->raft_closed || !node->handles_closed || node->trying) return;
     if (node->batch != NULL) {
         bool lost = !node->batch->done;
         g_clear_pointer(&node->batch, g_free);
@@ -344,10 +344,10 @@ void raft_node_maybe_closed(struct raft_node *node)
     node->closed(node->closed_data);
 }
 
-static void node_handle_closed(uv_handle_t *handle)
+static void node_handles_closed(void *data)
 {
-    struct raft_node *node = handle->data;
-    node->handles--;
+    struct raft_node *node = data;
+    node->handles_closed = true;
     raft_node_maybe_closed(node);
 }
 
@@ -355,13 +355,9 @@ static void node_raft_closed(struct raft *raft)
 {
     struct raft_node *node = node_of(raft);
     node->raft_closed = true;
-    uv_close((uv_handle_t *)&node->prepare, node_handle_closed);
-    uv_close((uv_handle_t *)&node->check, node_handle_closed);
-    uv_close((uv_handle_t *)&node->trial_timer, node_handle_closed);
-    uv_close((uv_handle_t *)&node->leader_timer.timer, node_handle_closed);
-    uv_close((uv_handle_t *)&node->watchdog, node_handle_closed);
-    uv_close((uv_handle_t *)&node->election_timer, node_handle_closed);
-    uv_close((uv_handle_t *)&node->idle_timer, node_handle_closed);
+    HANDLES_CLOSE(node_handles_closed, node, &node->prepare, &node->check, &node->trial_timer,
+                  &node->leader_timer.timer, &node->watchdog, &node->election_timer,
+                  &node->idle_timer);
 }
 
 /* Exiting is safe: every acknowledged entry is already on the disks of a quorum. */

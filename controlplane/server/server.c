@@ -3,6 +3,7 @@
 #include "controlplane/consensus/raft_node.h"
 #include "controlplane/disk_watch.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/base/heap_trim.h"
 #include "lib/base/log/trace.h"
 #include <signal.h>
@@ -299,13 +300,9 @@ void server_close(struct server *server)
         raft_node_close(server->node, on_node_closed, server);
         uv_run(&server->loop, UV_RUN_DEFAULT);
     }
-    uv_close((uv_handle_t *)&server->terminate, NULL);
-    uv_close((uv_handle_t *)&server->interrupt, NULL);
-    uv_close((uv_handle_t *)&server->hangup, NULL);
+    HANDLES_CLOSE(NULL, NULL, &server->terminate, &server->interrupt, &server->hangup);
     signal(SIGHUP, SIG_IGN); /* libuv restores the default, which kills */
-    uv_close((uv_handle_t *)&server->quiesce, NULL);
-    uv_close((uv_handle_t *)&server->transfer, NULL);
-    uv_close((uv_handle_t *)&server->removed, NULL);
+    HANDLES_CLOSE(NULL, NULL, &server->quiesce, &server->transfer, &server->removed);
     backups_close(server->backups);
     heap_trim_close(&server->trim);
     disk_watch_close(server->disk);

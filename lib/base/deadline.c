@@ -1,5 +1,6 @@
 #include "lib/base/deadline.h"
 #include "lib/base/clock.h"
+#include "lib/base/handles.h"
 #include <glib.h>
 
 #define STEP_MS 1000
@@ -55,13 +56,7 @@ void deadline_close(struct deadline *deadline)
         uv_close((uv_handle_t *)&deadline->timer, NULL);
 }
 
-static void free_data(uv_handle_t *timer)
-{
-    const struct deadline *deadline = timer->data;
-    g_free(deadline->data);
-}
-
 void deadline_close_and_free(struct deadline *deadline)
 {
-    uv_close((uv_handle_t *)&deadline->timer, free_data);
+    HANDLES_CLOSE(g_free, deadline->data, &deadline->timer);
 }

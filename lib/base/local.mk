@@ -11,6 +11,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/each.h \
 	lib/base/error.c lib/base/error.h \
 	lib/base/fail_errno.c lib/base/fail_errno.h \
+	lib/base/handles.c lib/base/handles.h \
 	lib/base/hash.h \
 	lib/base/heap_trim.c lib/base/heap_trim.h \
 	lib/base/hex.h \

@@ -2,6 +2,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/client/curl_tls.h"
@@ -78,7 +79,6 @@ struct client {
     GQueue work;      /* calls that client_settle must process */
     GPtrArray *spare; /* CURL handles */
     unsigned inside;
-    unsigned handles; /* of libuv, not yet closed */
     bool closing, closed_parts;
     void (*closed)(void *data);
     void *closed_data;
@@ -355,10 +355,9 @@ static int close_socket(void *data, curl_socket_t fd)
 
 /* ---------------------------------------------------------------- libcurl on the loop */
 
-static void client_handle_closed(struct client *client)
+static void client_free(void *memory)
 {
-    client->handles -= 1;
-    if (client->handles > 0 || !client->closed_parts) return;
+    struct client *client = memory;
     void (*closed)(void *) = client->closed;
     void *data = client->closed_data;
     g_ptr_array_unref(client->spare);
@@ -367,19 +366,6 @@ static void client_handle_closed(struct client *client)
     g_hash_table_unref(client->ends_of_fd);
     g_free(client);
     if (closed != NULL) closed(data);
-}
-
-static void watch_closed(uv_handle_t *handle)
-{
-    struct watch *watch = handle->data;
-    struct client *client = watch->client;
-    g_free(watch);
-    client_handle_closed(client);
-}
-
-static void timer_closed(uv_handle_t *handle)
-{
-    client_handle_closed(handle->data);
 }
 
 /* Finishes every transfer that has ended. */
@@ -445,7 +431,7 @@ static int set_watch(CURL *easy, curl_socket_t fd, int what, void *data, void *s
     struct watch *watch = socket_data;
     if (what == CURL_POLL_REMOVE) {
         if (watch != NULL) {
-            uv_close((uv_handle_t *)&watch->poll, watch_closed);
+            HANDLES_CLOSE(g_free, watch, &watch->poll);
             curl_multi_assign(client->multi, fd, NULL);
         }
         return 0;
@@ -458,7 +444,6 @@ static int set_watch(CURL *easy, curl_socket_t fd, int what, void *data, void *s
         watch->client = client;
         watch->fd = fd;
         watch->poll.data = watch;
-        client->handles += 1;
         curl_multi_assign(client->multi, fd, watch);
     }
     int events = (what & CURL_POLL_IN ? UV_READABLE : 0) | (what & CURL_POLL_OUT ? UV_WRITABLE : 0);
@@ -474,10 +459,8 @@ static void client_close_parts(struct client *client)
     g_assert(g_queue_is_empty(&client->calls));
     g_ptr_array_set_size(client->spare, 0);
     curl_multi_cleanup(client->multi);
-    uv_close((uv_handle_t *)&client->timer, timer_closed);
-    uv_close((uv_handle_t *)&client->resolving, timer_closed);
-    uv_close((uv_handle_t *)&client->pacing, timer_closed);
-    uv_close((uv_handle_t *)&client->soon, timer_closed);
+    HANDLES_CLOSE(client_free, client, &client->timer, &client->resolving, &client->pacing,
+                  &client->soon);
 }
 
 static void on_resolving(uv_timer_t *timer)
@@ -575,7 +558,6 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     uv_timer_init(loop, &client->resolving);
     uv_timer_init(loop, &client->pacing);
     client->timer.data = client->pacing.data = client->resolving.data = client->soon.data = client;
-    client->handles = 4;
     curl_multi_setopt(multi, CURLMOPT_SOCKETFUNCTION, set_watch);
     curl_multi_setopt(multi, CURLMOPT_SOCKETDATA, client);
     curl_multi_setopt(multi, CURLMOPT_TIMERFUNCTION, set_timer);

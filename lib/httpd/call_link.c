@@ -1,4 +1,5 @@
 #include "lib/httpd/call_link.h"
+#include "lib/base/handles.h"
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <string.h>
@@ -174,10 +175,9 @@ struct link *link_open(uv_loop_t *loop, int fd, gnutls_session_t tls, const char
     return link;
 }
 
-static void on_closed(uv_handle_t *handle)
+static void link_free(void *data)
 {
-    struct link *link = g_steal_pointer(&handle->data);
-    if (link->poll.data != NULL || link->soon.data != NULL) return;
+    struct link *link = data;
     g_string_free(link->input, TRUE);
     g_string_free(link->output, TRUE);
     g_free(link);
@@ -188,7 +188,6 @@ void link_close(struct link *link)
     if (link == NULL) return;
     if (link->phase == LINK_OPEN) write_output(link);
     link->phase = LINK_CLOSED;
-    uv_close((uv_handle_t *)&link->poll, on_closed);
-    uv_close((uv_handle_t *)&link->soon, on_closed);
+    HANDLES_CLOSE(link_free, link, &link->poll, &link->soon);
     close(link->fd);
 }

@@ -1,6 +1,7 @@
 #include "lib/httpd/driver.h"
 
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/httpd/connections.h"
 #include "lib/httpd/tls_port.h"
 
@@ -26,7 +27,6 @@ struct http_driver {
     uv_timer_t timeout; /* its next timeout */
     uv_idle_t next_run; /* not a timer of 0, which starves the loop in libuv 1.44 */
     uv_timer_t tick;
-    unsigned open_handles;
     bool running, woken, may_linger;
 };
 
@@ -205,7 +205,6 @@ static int open_handles(struct http_driver *driver, uv_loop_t *loop)
     uv_idle_init(loop, &driver->next_run);
     uv_timer_init(loop, &driver->tick);
     driver->poll.data = driver->timeout.data = driver->next_run.data = driver->tick.data = driver;
-    driver->open_handles = 4;
     uv_poll_start(&driver->poll, UV_READABLE, on_readable);
     uv_timer_start(&driver->tick, on_tick, driver->options.tick_ms, driver->options.tick_ms);
     return 0;
@@ -235,8 +234,9 @@ static bool start(struct http_driver *driver, uv_loop_t *loop, GError **error)
     return code == 0 || fail(error, uv_strerror(code));
 }
 
-static void free_driver(struct http_driver *driver)
+static void free_driver(void *data)
 {
+    struct http_driver *driver = data;
     connections_clear(&driver->connections);
     tls_port_free(driver->tls);
     g_free(driver->key);
@@ -260,12 +260,6 @@ const char *http_driver_key(const struct http_driver *driver)
     return driver->key;
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    struct http_driver *driver = handle->data;
-    if (--driver->open_handles == 0) free_driver(driver);
-}
-
 void http_driver_close(struct http_driver *driver)
 {
     int listen_fd = MHD_quiesce_daemon(driver->daemon);
@@ -274,9 +268,8 @@ void http_driver_close(struct http_driver *driver)
     tls_port_stop(driver->tls);
     for (int i = 0; i < RUNS_AT_CLOSE; i++)
         MHD_run(driver->daemon);
-    uv_close((uv_handle_t *)&driver->poll, on_closed); /* before the daemon closes its descriptor */
-    uv_close((uv_handle_t *)&driver->timeout, on_closed);
-    uv_close((uv_handle_t *)&driver->next_run, on_closed);
-    uv_close((uv_handle_t *)&driver->tick, on_closed);
+    /* Before the daemon closes the polled descriptor. */
+    HANDLES_CLOSE(free_driver, driver, &driver->poll, &driver->timeout, &driver->next_run,
+                  &driver->tick);
     MHD_stop_daemon(driver->daemon);
 }
