@@ -141,13 +141,6 @@ static struct deployment *deployment_copy(const struct deployment *old,
     return copy;
 }
 
-struct deployment *deployment_ref(const struct deployment *deployment)
-{
-    struct deployment *mutable = (struct deployment *)deployment;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void deployment_unref(struct deployment *deployment)
 {
     if (deployment == NULL || !g_atomic_int_dec_and_test(&deployment->references)) return;

@@ -35,7 +35,7 @@ void change_set_update(struct change *change, const Brood__UpdatePolicy *update)
  * Invalidates pointers to other steps. */
 struct step *change_add_step(struct change *change, const struct step *step);
 struct step *change_step(const struct change *change, size_t position);
-struct deployment *deployment_ref(const struct deployment *deployment);
+DEFINE_RECORD_REF(deployment_ref, struct deployment)
 /* Accepts NULL. */
 void deployment_unref(struct deployment *deployment);
 

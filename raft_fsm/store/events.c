@@ -34,13 +34,6 @@ struct event *event_new(const struct event *draft, struct string_cache *strings)
     return event;
 }
 
-struct event *event_ref(const struct event *event)
-{
-    struct event *mutable = (struct event *)event;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void event_unref(struct event *event)
 {
     if (event == NULL || !g_atomic_int_dec_and_test(&event->references)) return;

@@ -6,6 +6,7 @@
 
 #include "lib/base/shared_string.h"
 #include "lib/model/schema/storage.pb-c.h"
+#include "raft_fsm/store/record_ref.h"
 #include <glib.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -36,7 +37,7 @@ struct event {
  * identity is recorded only if all three of its strings are set. */
 struct event *event_new(const struct event *draft, struct string_cache *strings);
 struct event *event_from_message(const Brood__Event *message, struct string_cache *strings);
-struct event *event_ref(const struct event *event);
+DEFINE_RECORD_REF(event_ref, struct event)
 void event_unref(struct event *event);
 /* Fills a message whose strings belong to `event`. */
 void event_to_message(const struct event *event, Brood__Event *message);

@@ -188,13 +188,6 @@ static void child_clear_ports(struct child_record *child)
     child->port_count = 0;
 }
 
-struct child_record *child_ref(const struct child_record *child)
-{
-    struct child_record *mutable = (struct child_record *)child;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void child_unref(struct child_record *child)
 {
     if (child == NULL || !g_atomic_int_dec_and_test(&child->references)) return;
@@ -534,13 +527,6 @@ bool child_is_ordered_by(const struct child_record *child,
            !child->is_worker;
 }
 
-struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor)
-{
-    struct supervisor_record *mutable = (struct supervisor_record *)supervisor;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void supervisor_unref(struct supervisor_record *supervisor)
 {
     if (supervisor == NULL || !g_atomic_int_dec_and_test(&supervisor->references)) return;
@@ -643,13 +629,6 @@ bool node_is_avoided(const struct node_record *node)
     return node->condition != MACHINE(NONE);
 }
 
-struct node_record *node_ref(const struct node_record *node)
-{
-    struct node_record *mutable = (struct node_record *)node;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void node_unref(struct node_record *node)
 {
     if (node == NULL || !g_atomic_int_dec_and_test(&node->references)) return;
@@ -669,13 +648,6 @@ struct name_record *name_record_new(const char *name, Brood__NameSpec *spec)
     record->name = g_strdup(name);
     record->spec = spec;
     return record;
-}
-
-struct name_record *name_ref(const struct name_record *record)
-{
-    struct name_record *mutable = (struct name_record *)record;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
 }
 
 void name_unref(struct name_record *record)

@@ -37,13 +37,6 @@ struct service_record *service_copy(const struct service_record *service)
     return copy;
 }
 
-struct service_record *service_ref(const struct service_record *service)
-{
-    struct service_record *mutable = (struct service_record *)service;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void service_unref(struct service_record *service)
 {
     if (service == NULL || !g_atomic_int_dec_and_test(&service->references)) return;

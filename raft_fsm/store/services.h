@@ -23,7 +23,7 @@ struct service_record {
     bool stopped; /* by an operator, so that new replicas are stopped too */
     uint64_t create_index, modify_index;
 };
-struct service_record *service_ref(const struct service_record *service);
+DEFINE_RECORD_REF(service_ref, struct service_record)
 /* Accepts NULL. */
 void service_unref(struct service_record *service);
 

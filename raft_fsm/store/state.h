@@ -11,6 +11,7 @@
 #include "lib/model/machine.h"
 #include "lib/model/schema/storage.pb-c.h"
 #include "raft_fsm/store/events.h"
+#include "raft_fsm/store/record_ref.h"
 #include "raft_fsm/store/walk.h"
 #include <glib.h>
 #include <stdbool.h>
@@ -47,7 +48,7 @@ struct spec {
     bool has_secrets : 1, has_plain_secrets : 1; /* plain: not sealed */
     uint8_t packed[];
 };
-struct spec *spec_ref(const struct spec *spec);
+DEFINE_RECORD_REF(spec_ref, struct spec)
 void spec_unref(struct spec *spec);
 typedef struct spec spec_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(spec_scope, spec_unref)
@@ -148,7 +149,7 @@ struct child_record {
 
     char *name; /* right behind the record, so a search by name reads one cache line */
 };
-struct child_record *child_ref(const struct child_record *child);
+DEFINE_RECORD_REF(child_ref, struct child_record)
 void child_unref(struct child_record *child);
 typedef struct child_record child_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
@@ -221,7 +222,7 @@ struct node_record {
     uint64_t registered_ms, departed_ms; /* steady time; the second is 0 unless it is gone */
     uint64_t create_index, modify_index;
 };
-struct node_record *node_ref(const struct node_record *node);
+DEFINE_RECORD_REF(node_ref, struct node_record)
 void node_unref(struct node_record *node);
 /* Whether it is lost or has left, and so holds no lease. */
 bool node_is_gone(const struct node_record *node);
@@ -251,7 +252,7 @@ struct supervisor_record {
     uint64_t restart_begun_ms;
     uint64_t restart_not_before_ms; /* no start before this steady time; 0: at once */
 };
-struct supervisor_record *supervisor_ref(const struct supervisor_record *supervisor);
+DEFINE_RECORD_REF(supervisor_ref, struct supervisor_record)
 void supervisor_unref(struct supervisor_record *supervisor);
 
 /* A name for something that brood does not run. */
@@ -261,7 +262,7 @@ struct name_record {
     Brood__NameSpec *spec; /* canonical */
     uint64_t create_index, modify_index;
 };
-struct name_record *name_ref(const struct name_record *record);
+DEFINE_RECORD_REF(name_ref, struct name_record)
 void name_unref(struct name_record *record);
 
 struct state;

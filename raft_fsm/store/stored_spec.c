@@ -109,13 +109,6 @@ bool spec_equal(const struct spec *a, const struct spec *b)
     return a == b || (a->size == b->size && memcmp(a->packed, b->packed, a->size) == 0);
 }
 
-struct spec *spec_ref(const struct spec *spec)
-{
-    struct spec *mutable = (struct spec *)spec;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void spec_unref(struct spec *spec)
 {
     if (spec == NULL || !g_atomic_int_dec_and_test(&spec->references)) return;

@@ -5,13 +5,6 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/state_internal.h"
 
-struct token_record *token_ref(const struct token_record *record)
-{
-    struct token_record *mutable = (struct token_record *)record;
-    g_atomic_int_inc(&mutable->references);
-    return mutable;
-}
-
 void token_unref(struct token_record *record)
 {
     if (record == NULL || !g_atomic_int_dec_and_test(&record->references)) return;

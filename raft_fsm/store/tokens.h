@@ -14,7 +14,7 @@ struct token_record {
     Brood__Token *token;
     char hash[TOKEN_HASH_SIZE]; /* "": it only records that a node was revoked */
 };
-struct token_record *token_ref(const struct token_record *record);
+DEFINE_RECORD_REF(token_ref, struct token_record)
 void token_unref(struct token_record *record); /* accepts NULL */
 /* The revision that created a user or join token; 0 for that of a node. */
 uint64_t token_revision(const Brood__Token *token);
