@@ -100,41 +100,12 @@ static void loaded_clear(struct loaded *loaded)
     raft_free(loaded->snapshot);
 }
 
-static bool fail_raft(GError **error, int status, const char *path, const char *detail)
+static int load_all(uv_loop_t *loop, struct raft_io *io, void *data)
 {
-    return error_set(error, ERROR_FAILED, "cannot load the log in '%s': %s%s%s", path,
-                     raft_strerror(status), detail[0] != '\0' ? ": " : "", detail);
-}
-
-static void io_closed(struct raft_io *io)
-{
-    (void)io;
-}
-
-static bool load_copy(const char *path, const struct raft_directory_mark *mark,
-                      struct loaded *loaded, GError **error)
-{
-    uv_loop_t loop;
-    int status = uv_loop_init(&loop);
-    if (status != 0)
-        return error_set(error, ERROR_FAILED, "cannot create an event loop: %s",
-                         uv_strerror(status));
-    struct raft_uv_transport transport = raft_alone_transport();
-    struct raft_io io = {0};
-    status = raft_uv_init(&io, &loop, path, &transport);
-    if (status == 0) {
-        raft_uv_set_auto_recovery(&io, false); /* as the server loads it */
-        status = io.init(&io, mark->id, mark->address);
-        if (status == 0) {
-            status = io.load(&io, &loaded->term, &loaded->voted_for, &loaded->snapshot,
-                             &loaded->first, &loaded->entries, &loaded->count);
-            io.close(&io, io_closed);
-            uv_run(&loop, UV_RUN_DEFAULT);
-        }
-        raft_uv_close(&io);
-    }
-    uv_loop_close(&loop);
-    return status == 0 || fail_raft(error, status, path, io.errmsg);
+    struct loaded *loaded = data;
+    (void)loop;
+    return io->load(io, &loaded->term, &loaded->voted_for, &loaded->snapshot, &loaded->first,
+                    &loaded->entries, &loaded->count);
 }
 
 static bool load(const char *data_dir, const struct raft_directory_mark *mark,
@@ -143,7 +114,8 @@ static bool load(const char *data_dir, const struct raft_directory_mark *mark,
     g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
     g_autofree char *copy = g_dir_make_tmp("brood-check-XXXXXX", error);
     if (copy == NULL) return false;
-    bool done = copy_files(files, copy, error) && load_copy(copy, mark, loaded, error);
+    bool done = copy_files(files, copy, error) &&
+                raft_storage_use(copy, mark, load_all, loaded, "load the log in", error);
     g_autoptr(GError) left = NULL;
     if (!folder_remove(copy, &left)) g_warning("%s", left->message);
     return done;

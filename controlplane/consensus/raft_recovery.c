@@ -2,7 +2,6 @@
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 
-#include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_files.h"
 #include "controlplane/consensus/raft_node.h"
 #include "lib/base/error.h"
@@ -44,6 +43,38 @@ struct raft_uv_transport raft_alone_transport(void)
 {
     return (struct raft_uv_transport){
         .init = alone_init, .listen = alone_listen, .connect = alone_connect, .close = alone_close};
+}
+
+static void io_closed(struct raft_io *io)
+{
+    (void)io;
+}
+
+bool raft_storage_use(const char *files, const struct raft_directory_mark *mark,
+                      raft_storage_user *use, void *data, const char *action, GError **error)
+{
+    uv_loop_t loop;
+    int status = uv_loop_init(&loop);
+    if (status != 0)
+        return error_set(error, ERROR_FAILED, "cannot create an event loop: %s",
+                         uv_strerror(status));
+    struct raft_uv_transport transport = raft_alone_transport();
+    struct raft_io io = {0};
+    status = raft_uv_init(&io, &loop, files, &transport);
+    if (status == 0) {
+        raft_uv_set_auto_recovery(&io, false); /* as the server loads it */
+        status = io.init(&io, mark->id, mark->address);
+        if (status == 0) {
+            status = use(&loop, &io, data);
+            io.close(&io, io_closed);
+            uv_run(&loop, UV_RUN_DEFAULT);
+        }
+        raft_uv_close(&io);
+    }
+    uv_loop_close(&loop);
+    return status == 0 ||
+           error_set(error, ERROR_FAILED, "cannot %s '%s': %s%s%s", action, files,
+                     raft_strerror(status), io.errmsg[0] != '\0' ? ": " : "", io.errmsg);
 }
 
 /* ---- the log: this server is the only member */
@@ -241,8 +272,6 @@ bool raft_node_recover(const char *data_dir, const char *raft, const char *http,
 #define FIRST_INDEX 1
 
 struct writing {
-    struct raft_io io;
-    struct raft_io_snapshot_put request;
     int status;
     bool over;
 };
@@ -252,11 +281,6 @@ static void on_put(struct raft_io_snapshot_put *request, int status)
     struct writing *writing = request->data;
     writing->status = status;
     writing->over = true;
-}
-
-static void io_closed(struct raft_io *io)
-{
-    (void)io;
 }
 
 /* libraft must load a directory before it can write to it, even an empty one. */
@@ -274,9 +298,11 @@ static int load_nothing(struct raft_io *io)
 }
 
 /* Writes the snapshot as if it resulted from the first log entry of a single server. */
-static int put_snapshot(uv_loop_t *loop, struct writing *writing,
-                        const struct raft_node_restore *restore)
+static int put_snapshot(uv_loop_t *loop, struct raft_io *io, void *data)
 {
+    const struct raft_node_restore *restore = data;
+    struct writing writing = {.over = false};
+    struct raft_io_snapshot_put request = {.data = &writing};
     struct raft_buffer buffer = {.base = (void *)restore->records, .len = restore->size};
     struct raft_snapshot snapshot = {.index = FIRST_INDEX,
                                      .term = FIRST_TERM,
@@ -286,35 +312,12 @@ static int put_snapshot(uv_loop_t *loop, struct writing *writing,
     raft_configuration_init(&snapshot.configuration);
     int status =
         raft_configuration_add(&snapshot.configuration, restore->id, restore->raft, RAFT_VOTER);
-    writing->request.data = writing;
-    if (status == 0)
-        status = writing->io.snapshot_put(&writing->io, 1, &writing->request, &snapshot, on_put);
-    while (status == 0 && !writing->over)
+    if (status == 0) status = load_nothing(io);
+    if (status == 0) status = io->snapshot_put(io, 1, &request, &snapshot, on_put);
+    while (status == 0 && !writing.over)
         uv_run(loop, UV_RUN_ONCE);
     raft_configuration_close(&snapshot.configuration);
-    return status != 0 ? status : writing->status;
-}
-
-static bool write_snapshot(uv_loop_t *loop, const char *files,
-                           const struct raft_node_restore *restore, GError **error)
-{
-    struct raft_uv_transport transport = raft_alone_transport();
-    struct writing writing = {.over = false};
-    int status = raft_uv_init(&writing.io, loop, files, &transport);
-    if (status == 0) {
-        raft_uv_set_auto_recovery(&writing.io, false);
-        status = writing.io.init(&writing.io, restore->id, restore->raft);
-        if (status == 0) status = load_nothing(&writing.io);
-        if (status == 0) status = put_snapshot(loop, &writing, restore);
-        writing.io.close(&writing.io, io_closed);
-        uv_run(loop, UV_RUN_DEFAULT);
-    }
-    if (status != 0) {
-        error_set(error, ERROR_FAILED, "cannot write the state to '%s': %s: %s", files,
-                  raft_strerror(status), writing.io.errmsg);
-    }
-    raft_uv_close(&writing.io);
-    return status == 0;
+    return status != 0 ? status : writing.status;
 }
 
 bool raft_node_restore(const char *data_dir, const struct raft_node_restore *restore,
@@ -324,14 +327,11 @@ bool raft_node_restore(const char *data_dir, const struct raft_node_restore *res
                                        .id = restore->id,
                                        .has_term = true,
                                        .recovering = true};
-    uv_loop_t loop;
     g_strlcpy(mark.address, restore->raft, sizeof mark.address);
     g_autofree char *files = raft_directory_files(data_dir, error);
     if (files == NULL) return false;
-    uv_loop_init(&loop);
-    bool written = write_snapshot(&loop, files, restore, error);
-    uv_run(&loop, UV_RUN_DEFAULT);
-    uv_loop_close(&loop);
+    bool written =
+        raft_storage_use(files, &mark, put_snapshot, (void *)restore, "write the state to", error);
     /* The mark lets `server recover` finish this: without the state it would begin an empty
      * cluster. */
     return written && raft_directory_write_mark(data_dir, &mark, error) &&

@@ -3,12 +3,18 @@
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_RECOVERY_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_RECOVERY_H
 
-#include <glib.h>
+#include "controlplane/consensus/raft_directory.h"
 #include <raft/uv.h>
 #include <stdbool.h>
 
 /* A transport that neither listens nor connects. Keep it until libraft's close callback. */
 struct raft_uv_transport raft_alone_transport(void);
+
+/* Opens libraft's storage in the directory `files` without a server, and calls `use`, which returns
+ * libraft's status. On failure, the error reads "cannot ACTION 'FILES': …". Blocks. */
+typedef int raft_storage_user(uv_loop_t *loop, struct raft_io *io, void *data);
+bool raft_storage_use(const char *files, const struct raft_directory_mark *mark,
+                      raft_storage_user *use, void *data, const char *action, GError **error);
 
 /* Makes the server of this directory the only member of its cluster: every entry in its log counts
  * as committed from now on, and what other servers had committed beyond that is lost. Then it
