@@ -1,4 +1,5 @@
 #include "agent/checks/notify_socket.h"
+#include "agent/warden/kernel/notify_bind.h"
 #include "lib/base/message.h"
 #include <errno.h>
 #include <glib.h>
@@ -18,32 +19,6 @@ struct notify {
     void *data;
 };
 
-/* Peeks at the next datagram. Returns its size, or -1. `sender` is 0 if the kernel does not
- * identify the sender. */
-static ssize_t peek(const struct notify *notify, char *bytes, size_t size, pid_t *sender)
-{
-    union {
-        struct cmsghdr header;
-        char space[CMSG_SPACE(sizeof(struct ucred))]; /* no room for descriptors: they are closed */
-    } control;
-    struct iovec part = {.iov_base = bytes, .iov_len = size};
-    struct msghdr message = {.msg_iov = &part,
-                             .msg_iovlen = 1,
-                             .msg_control = &control,
-                             .msg_controllen = sizeof control};
-    ssize_t got = recvmsg(notify->socket, &message, MSG_DONTWAIT | MSG_PEEK | MSG_CMSG_CLOEXEC);
-    *sender = 0;
-    if (got < 0) return -1;
-    struct cmsghdr *first = CMSG_FIRSTHDR(&message);
-    if (first != NULL && first->cmsg_level == SOL_SOCKET && first->cmsg_type == SCM_CREDENTIALS &&
-        first->cmsg_len >= CMSG_LEN(sizeof(struct ucred))) {
-        struct ucred credentials;
-        memcpy(&credentials, CMSG_DATA(first), sizeof credentials);
-        *sender = credentials.pid;
-    }
-    return got;
-}
-
 static void drop(const struct notify *notify)
 {
     char byte;
@@ -62,7 +37,7 @@ static bool receive_one(struct notify *notify)
 {
     char bytes[NOTIFY_MESSAGE_SIZE_MAX];
     pid_t sender;
-    ssize_t size = peek(notify, bytes, sizeof bytes, &sender);
+    ssize_t size = notify_receive(notify->socket, bytes, sizeof bytes, MSG_PEEK, &sender);
     if (size < 0) return errno == EINTR;
     if (notify->on_report != NULL && sender == notify->process_owner.pid) {
         message_autofree Brood__RunnerReport *report =

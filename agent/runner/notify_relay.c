@@ -5,7 +5,6 @@
 #include "agent/runner/runner.h"
 #include "agent/warden/kernel/notify_bind.h"
 #include "lib/base/message.h"
-#include <sys/socket.h>
 #include <unistd.h>
 
 #define DATAGRAMS_PER_TURN 1024 /* more than a socket queues, but a flood cannot delay a stop */
@@ -16,27 +15,6 @@ bool notify_relay_open(struct runner *runner)
     g_hash_table_replace(runner->context.variables, g_strdup("NOTIFY_SOCKET"), path);
     runner->relay = notify_bind(path);
     return runner->relay >= 0;
-}
-
-/* The size of the next datagram, or -1. `sender` is 0 if the kernel does not name it. */
-static ssize_t receive(int socket, char bytes[NOTIFY_MESSAGE_SIZE_MAX], pid_t *sender)
-{
-    union {
-        struct cmsghdr header;
-        char space[CMSG_SPACE(sizeof(struct ucred))]; /* no room for descriptors: they are closed */
-    } control;
-    struct iovec part = {.iov_base = bytes, .iov_len = NOTIFY_MESSAGE_SIZE_MAX};
-    struct msghdr message = {.msg_iov = &part,
-                             .msg_iovlen = 1,
-                             .msg_control = &control,
-                             .msg_controllen = sizeof control};
-    struct ucred credentials = {.pid = 0};
-    ssize_t size = recvmsg(socket, &message, MSG_CMSG_CLOEXEC);
-    const struct cmsghdr *first = size < 0 ? NULL : CMSG_FIRSTHDR(&message);
-    if (first != NULL && first->cmsg_level == SOL_SOCKET && first->cmsg_type == SCM_CREDENTIALS)
-        memcpy(&credentials, CMSG_DATA(first), sizeof credentials);
-    *sender = credentials.pid;
-    return size;
 }
 
 static bool is_descendant(pid_t pid)
@@ -73,7 +51,7 @@ void notify_relay_run(struct runner *runner, pid_t main_pid)
     char bytes[NOTIFY_MESSAGE_SIZE_MAX];
     for (unsigned i = 0; runner->relay >= 0 && i < DATAGRAMS_PER_TURN; i++) {
         pid_t sender;
-        ssize_t size = receive(runner->relay, bytes, &sender);
+        ssize_t size = notify_receive(runner->relay, bytes, sizeof bytes, 0, &sender);
         if (size < 0) break;
         if (sender == 0 || (sender != main_pid && !is_descendant(sender))) continue;
         runner->unforwarded.main_pid = 0;

@@ -28,6 +28,27 @@ int notify_bind(const char *path)
     return descriptor;
 }
 
+ssize_t notify_receive(int descriptor, char *bytes, size_t size_max, int flags, pid_t *sender)
+{
+    union {
+        struct cmsghdr header;
+        char space[CMSG_SPACE(sizeof(struct ucred))]; /* no room for descriptors: they are closed */
+    } control;
+    struct iovec part = {.iov_base = bytes, .iov_len = size_max};
+    struct msghdr message = {.msg_iov = &part,
+                             .msg_iovlen = 1,
+                             .msg_control = &control,
+                             .msg_controllen = sizeof control};
+    struct ucred credentials = {.pid = 0};
+    ssize_t size = recvmsg(descriptor, &message, flags | MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    const struct cmsghdr *first = size < 0 ? NULL : CMSG_FIRSTHDR(&message);
+    if (first != NULL && first->cmsg_level == SOL_SOCKET && first->cmsg_type == SCM_CREDENTIALS &&
+        first->cmsg_len >= CMSG_LEN(sizeof credentials))
+        memcpy(&credentials, CMSG_DATA(first), sizeof credentials);
+    *sender = credentials.pid;
+    return size;
+}
+
 void notify_unlink(int descriptor)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
