@@ -8,26 +8,13 @@
 /* Decodes in place; the result is never longer. False: a bad escape, a NUL, or no UTF-8. */
 static bool decode(char *text, bool plus_is_space)
 {
-    char *out = text;
-    bool ascii = true;
-    for (const char *in = text; *in != '\0'; in++) {
-        if (*in == '+' && plus_is_space) {
-            *out++ = ' ';
-        } else if (*in != '%') {
-            ascii = ascii && (unsigned char)*in < 0x80;
-            *out++ = *in;
-        } else {
-            int high = g_ascii_xdigit_value(in[1]);
-            int low = high < 0 ? -1 : g_ascii_xdigit_value(in[2]);
-            if (low < 0 || (high == 0 && low == 0)) return false;
-            *out = (char)(high * 16 + low);
-            ascii = ascii && high < 8;
-            out++;
-            in += 2;
-        }
+    if (plus_is_space) g_strdelimit(text, "+", ' ');
+    if (strchr(text, '%') != NULL) {
+        g_autofree char *decoded = g_uri_unescape_string(text, NULL);
+        if (decoded == NULL) return false;
+        memcpy(text, decoded, strlen(decoded) + 1);
     }
-    *out = '\0';
-    return ascii || g_utf8_validate(text, out - text, NULL);
+    return g_utf8_validate(text, -1, NULL);
 }
 
 static bool parse_path(char *path, struct target *target, struct fault *fault)

@@ -199,20 +199,11 @@ static void name_place(struct peer_connection *connection)
 {
     struct sockaddr_storage address;
     int size = sizeof address;
-    char host[64] = "unknown";
-    uint16_t port = 0;
-    if (uv_tcp_getpeername(connection->tcp, (struct sockaddr *)&address, &size) == 0) {
-        if (address.ss_family == AF_INET6) {
-            const struct sockaddr_in6 *six = (const struct sockaddr_in6 *)(const void *)&address;
-            uv_ip6_name(six, host, sizeof host);
-            port = ntohs(six->sin6_port);
-        } else {
-            const struct sockaddr_in *four = (const struct sockaddr_in *)(const void *)&address;
-            uv_ip4_name(four, host, sizeof host);
-            port = ntohs(four->sin_port);
-        }
-    }
-    g_snprintf(connection->place, sizeof connection->place, "%s port %u", host, port);
+    char host[64] = "unknown", port[ADDRESS_PORT_SIZE] = "0";
+    if (uv_tcp_getpeername(connection->tcp, (struct sockaddr *)&address, &size) == 0)
+        getnameinfo((struct sockaddr *)&address, (socklen_t)size, host, sizeof host, port,
+                    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV);
+    g_snprintf(connection->place, sizeof connection->place, "%s port %s", host, port);
 }
 
 static void on_connection(uv_stream_t *listener, int status)
