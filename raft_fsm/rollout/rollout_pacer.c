@@ -195,7 +195,10 @@ static enum absence judge_absence(const struct child_record *peer, void *data)
     bool returns = deployment_is_rollback(pacer->deployment);
     if (g_hash_table_contains(pacer->stranded, its) || is_stranded(pacer->state, peer))
         return returns ? ABSENCE_EXCUSED : ABSENCE_STRANDED;
-    return peer->no_node_fits && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
+    /* A new spec clears no_node_fits, but the peer is not known to fit until it has a node. */
+    bool is_retried = its != NULL && its->action != STEP_ACTION(CREATE) &&
+                      its->state == STEP(STARTING) && peer->state == BROOD__CHILD_STATE__PENDING;
+    return (peer->no_node_fits || is_retried) && !returns ? ABSENCE_UNPLACED : ABSENCE_COUNTS;
 }
 
 /* ----------------------------------------------------------- surge replicas */

@@ -166,6 +166,21 @@ START_TEST(a_release_spares_the_last_replica_that_serves_and_a_rollback_does_not
 }
 END_TEST
 
+START_TEST(a_replica_without_a_node_protects_the_last_one_whatever_the_limit)
+{
+    deploy(web_with(2, "'count':2"));
+    DO(CHILD("web-1", RESTART));
+    DO(report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true));
+    DO(assign(state, "web-1", NULL));
+    DO(apply_manifest("{'supervisor':'shop','update':{'max_parallel':%d},'children':"
+                      "[{'name':'web','command':['3'],'count':2}]}",
+                      _i));
+    ck_assert(child_serves(state_child(state, "web-0")));
+    DO(assign(state, "web-1", NULL));
+    ck_assert(child_serves(state_child(state, "web-0")));
+}
+END_TEST
+
 START_TEST(a_lower_count_removes_a_replica_that_a_rollback_has_spared)
 {
     DO(web_with(2, "'count':2"));
@@ -427,6 +442,8 @@ Suite *suite_service_revisions(void)
                         2);
     tcase_add_test(tests, a_replica_that_a_rollback_no_longer_deletes_counts_for_the_budget);
     tcase_add_loop_test(tests, a_refused_undo_does_not_name_the_supervisor, 0, 2);
+    tcase_add_loop_test(tests, a_replica_without_a_node_protects_the_last_one_whatever_the_limit, 1,
+                        3);
     suite_add_tcase(suite, tests);
     return suite;
 }
