@@ -50,6 +50,7 @@ struct leader_loop {
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
         terms_in_flight, schedules_in_flight;
     uint64_t evaluated_ms;  /* the last search for bad nodes */
+    uint64_t swept_ms;      /* the last sweep of unused records */
     uint64_t held_until_ms; /* moves, as last published */
 };
 
@@ -296,6 +297,7 @@ static void become_leader(struct leader_loop *loop)
     g_message("this server is now the leader");
     loop->leads = loop->rebuild = true;
     loop->term = raft_node_term(loop->node);
+    loop->swept_ms = clock_boot_ms();
     loop->event_position = events_end_position(state_events(state));
     loop->era = (struct era_watch){.number = 0};
     loop->terms = (struct terms_planner){.idle = false};
@@ -494,17 +496,22 @@ static void find_bad_nodes(struct leader_loop *loop, const struct state *state, 
     bad_nodes_evaluate(state, loop->leases, shared_state_steady_ms(loop->state), commands);
 }
 
-/* Time enters the state only with commands. So an idle leader proposes one that has no other
- * effect, periodically and after its clock was set back. */
+/* Sweeps unused records. Time enters the state only with commands, so this one is also proposed
+ * after a long idle period, and after the clock was set back. */
 static void record_time(struct leader_loop *loop, const struct state *state, uint64_t steady_ms)
 {
+    struct cluster_settings settings = state_settings(state);
+    uint64_t retention_ms = (uint64_t)MIN(settings.retention_ms, settings.node_retention_ms);
     uint64_t last_ms = state_steady_ms(state);
     if (steady_ms < last_ms + STEADY_RECORD_MS &&
+        clock_boot_ms() < loop->swept_ms + MIN(retention_ms, STEADY_RECORD_MS) &&
         clock_wall_ms() + SCHEDULE_AHEAD_MS >= state_date_of(state, last_ms))
         return;
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_FORGET;
     command->forget = message_new(&brood__forget__descriptor);
+    MESSAGE_SET(command->forget, unused, true);
+    loop->swept_ms = clock_boot_ms();
     propose(loop, command, &loop->in_flight);
 }
 

@@ -1321,7 +1321,7 @@ paths:
       operationId: deleteService
       tags: ["services"]
       summary: "Remove a service and its replicas"
-      description: "For 24 hours, `POST /v1/services/{name}/rollback` restores a deployed workload with its secrets."
+      description: "For the cluster's `retention_ms`, `POST /v1/services/{name}/rollback` restores a deployed workload with its secrets."
       parameters:
         - {"name": "purge", "in": "query", "description": "Also erase its specs and secrets from the stored deployments, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}

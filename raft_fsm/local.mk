@@ -26,6 +26,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/workers.c raft_fsm/child/workers.h \
 	raft_fsm/commands/assignments.c \
 	raft_fsm/commands/blobs.c \
+	raft_fsm/commands/capacity.c raft_fsm/commands/capacity.h \
 	raft_fsm/commands/children.c \
 	raft_fsm/commands/cluster.c \
 	raft_fsm/commands/command_table.c raft_fsm/commands/command_table.h \
@@ -43,6 +44,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/rebalance.c \
 	raft_fsm/commands/reseal.c \
 	raft_fsm/commands/result.c raft_fsm/commands/result.h \
+	raft_fsm/commands/retention.c \
 	raft_fsm/commands/same_node_as.c \
 	raft_fsm/commands/schedules.c \
 	raft_fsm/commands/secrets.c \

@@ -275,7 +275,7 @@ const struct command remove_command = {
     .usage = "NAME... [OPTION...]",
     .description =
         "Stops children, or all replicas of a service, then removes them. If a manifest\n"
-        "has deployed NAME, 'brood rollback NAME' restores it within 24 hours.",
+        "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.",
     .arguments = {1, UNLIMITED},
     .options = {remove_options, action_options},
     .run = run_action,

@@ -14,10 +14,15 @@
 #define DAY_MS (24 * HOUR_MS)
 
 static struct {
-    int64_t lease_ms, max_outage_ms, maintenance_ms; /* -1: not given */
+    int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms,
+        node_retention_ms; /* -1: not given */
     int64_t timeout_ms;
-} options = {
-    .lease_ms = -1, .max_outage_ms = -1, .maintenance_ms = -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
+} options = {.retention_ms = -1,
+             .node_retention_ms = -1,
+             .lease_ms = -1,
+             .max_outage_ms = -1,
+             .maintenance_ms = -1,
+             .timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option wait_options[] = {
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
@@ -91,21 +96,26 @@ static const struct cli_option set_options[] = {
     {"lease", 0, OPTION_DURATION(&options.lease_ms), "Node lease duration, from 2s to 5m"},
     {"max-outage", 0, OPTION_DURATION(&options.max_outage_ms),
      "How long children survive an outage of the servers, up to 7d; 0 disables witnesses"},
+    {"retention", 0, OPTION_DURATION(&options.retention_ms),
+     "How long expired tokens, empty supervisors and removed specs are kept"},
+    {"node-retention", 0, OPTION_DURATION(&options.node_retention_ms),
+     "How long a lost or stopped node without children or data is kept"},
     {0},
 };
 
 static void print_settings(const Brood__Cluster *cluster)
 {
     g_autofree char *outage = human_format_duration(cluster->max_outage_ms);
-    printf("lease %gs, max outage %s: in effect on all live nodes\n",
-           (double)cluster->lease_ms / 1000, outage);
+    g_autofree char *records = human_format_duration(cluster->retention_ms);
+    g_autofree char *nodes = human_format_duration(cluster->node_retention_ms);
+    printf(
+        "lease %gs, max outage %s, retention %s, node retention %s: in effect on all live nodes\n",
+        (double)cluster->lease_ms / 1000, outage, records, nodes);
 }
 
 static int run_cluster_set(const struct invocation *call)
 {
     Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
-    if (options.lease_ms < 0 && options.max_outage_ms < 0)
-        return command_fail(EXIT_USAGE, "--lease or --max-outage is required");
     if (options.lease_ms >= 0 &&
         (options.lease_ms < LIMIT_LEASE_MIN_MS || options.lease_ms > LIMIT_LEASE_MAX_MS)) {
         return command_fail(EXIT_USAGE, "--lease must be between %ds and %dm",
@@ -116,14 +126,19 @@ static int run_cluster_set(const struct invocation *call)
                             LIMIT_OUTAGE_MAX_MS / DAY_MS);
     if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
     if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
+    if (options.retention_ms >= 0) MESSAGE_SET(&patch, retention_ms, options.retention_ms);
+    if (options.node_retention_ms >= 0)
+        MESSAGE_SET(&patch, node_retention_ms, options.node_retention_ms);
+    if (brood__cluster_patch__get_packed_size(&patch) == 0)
+        return command_fail(EXIT_USAGE, "at least one setting is required, such as --lease");
     return change(call->api, &patch, print_settings);
 }
 
 const struct command cluster_set_command = {
     .name = "cluster set",
-    .summary = "Change the lease duration or the maximum outage",
-    .usage = "[--lease DURATION] [--max-outage DURATION] [OPTION...]",
-    .description = "Changes the lease settings of a running cluster, and waits until every live\n"
+    .summary = "Change the lease, the maximum outage or the retention",
+    .usage = "[OPTION...]",
+    .description = "Changes the settings of a running cluster, and waits until every live\n"
                    "node has applied them. On timeout, it lists the nodes that have not, and\n"
                    "exits with code 7.\n\n"
                    "  brood cluster set --lease 20s",

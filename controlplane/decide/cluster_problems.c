@@ -7,6 +7,7 @@
 #include "lib/base/utc.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/lease_terms.h"
+#include "raft_fsm/commands/capacity.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
@@ -339,6 +340,8 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
                       "moved",
                       until);
     }
+    g_autofree char *shortage = capacity_describe_shortage(state);
+    if (shortage != NULL) problem_raise(list, PROBLEM_LIMIT_NEAR, NULL, "%s are in use", shortage);
     if (state_server_count(state) == 2)
         problem_raise(list, PROBLEM_TWO_SERVERS, NULL,
                       "two servers are less reliable than one: the quorum is lost if either fails");

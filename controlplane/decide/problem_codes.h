@@ -71,6 +71,8 @@ ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
 ROW(BACKUP_FAILED, ERROR, SERVER, "A backup has failed",
     "check the --snapshot-dir directory and its disk; if a blob is missing or damaged, push it "
     "again")
+ROW(LIMIT_NEAR, WARNING, CLUSTER, "A cluster-wide limit is at least 80 % used",
+    "remove what is no longer needed, or shorten the retention with 'brood cluster set'")
 ROW(TWO_SERVERS, WARNING, CLUSTER, "There are only two servers", "add a third server")
 ROW(SLOW_FLUSHES, WARNING, SERVER, "A server's disk is slow",
     "move the data directory to a faster disk")

@@ -79,6 +79,8 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, settling, state_era(state).settling);
     MESSAGE_SET(cluster, index, request->shown_index);
     MESSAGE_SET(cluster, next_server_id, state_next_server_id(state));
+    MESSAGE_SET(cluster, retention_ms, settings.retention_ms);
+    MESSAGE_SET(cluster, node_retention_ms, settings.node_retention_ms);
     MESSAGE_SET(cluster, rebalance, settings.rebalance);
     MESSAGE_SET(cluster, rebalancing, state_rebalance_index(state) != 0);
     MESSAGE_SET(cluster, format, settings.format);

@@ -27,7 +27,7 @@ struct stream {
     struct http_thread *thread;
     bool sse, follow, over;
     bool incomplete; /* events left the ring before they were sent */
-    bool resumes;    /* the client has given `index` */
+    bool resumes;    /* the client has given `index`, or the stream has begun */
     unsigned topics;
     const char *name;
     uint64_t index; /* everything up to it has been sent */
@@ -49,6 +49,16 @@ static bool collect_events(struct request *request, struct stream *stream, GPtrA
     bool whole = request->caller.denial == NULL && events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
+    /* Not with `follow`, because a client could not resume after an event that has left the ring.
+     */
+    if (stream->name != NULL && !stream->resumes && !stream->follow) {
+        g_autoptr(GPtrArray) own = state_child_events(state, stream->name);
+        EACH_POINTER (const struct event, event, own)
+            if (event->index <= stream->index && waiter_interest_matches(&interest, event, NULL) &&
+                access_event(state, request->caller.rules, event))
+                g_ptr_array_add(events, event_ref(event));
+    }
+    stream->resumes = true;
     for (uint64_t position = events_after(ring, stream->index); whole && position < end;
          position++) {
         const struct event *event = events_at(ring, position);
@@ -261,13 +271,11 @@ void children_events(struct request *request)
         return;
     if (reading_refuses_lost(request, after, "/after")) return;
     const struct state *state = request_read_lock(request);
-    const struct events *ring = state_events(state);
     bool known = state_child(state, name) != NULL;
-    for (uint64_t end = events_end_position(ring), first = events_after(ring, after);
-         end > first && events->len < limit; end--) {
-        const struct event *event = events_at(ring, end - 1);
-        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0 &&
-            access_event(state, request->caller.rules, event))
+    g_autoptr(GPtrArray) all = state_child_events(state, name);
+    for (guint end = all->len; end > 0 && events->len < limit; end--) {
+        const struct event *event = all->pdata[end - 1];
+        if (event->index > after && access_event(state, request->caller.rules, event))
             g_ptr_array_add(events, event_ref(event));
     }
     request_read_unlock(request);

@@ -20,16 +20,13 @@ static bool is_about(const struct event *event, const char *name)
 const char *log_place_of(const struct state *state, const char *name, uint64_t epoch)
 {
     const struct child_record *child = state_child(state, name);
-    const struct events *ring = state_events(state);
-    uint64_t position = events_end_position(ring);
-
     if (child != NULL && (epoch == 0 || epoch == child->epoch)) return node_of_child(child);
     for (size_t i = 0; child != NULL && i < child->rare->n_runs; i++)
         if (child->rare->runs[i]->epoch == epoch) return child->rare->runs[i]->node;
-    while (position > events_first_position(ring)) {
-        const struct event *event = events_at(ring, --position);
-        if (event->epoch == epoch && is_about(event, name) && node_of_event(event) != NULL)
-            return node_of_event(event);
+    g_autoptr(GPtrArray) events = state_child_events(state, name);
+    for (guint end = events->len; end > 0; end--) {
+        const struct event *event = events->pdata[end - 1];
+        if (event->epoch == epoch && node_of_event(event) != NULL) return node_of_event(event);
     }
     return node_of_child(child);
 }

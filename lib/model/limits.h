@@ -46,6 +46,8 @@
 #define LIMIT_TRIED_NODES 3          /* nodes that try a child that cannot be started */
 #define LIMIT_WAIT_MS 600000         /* a blocking query */
 #define LIMIT_EVENTS 8192            /* kept for clients that resume */
+#define LIMIT_CHILD_EVENTS 10        /* older ones that are kept for a child */
+#define LIMIT_EVENT_CHILDREN 10000   /* children that have such events: about 2 KiB each */
 #define LIMIT_SERVERS 9              /* of the control plane: each write waits for a majority */
 #define LIMIT_AGENT_HANGS_MS 60000   /* its main loop; then its warden starts another one */
 #define LIMIT_AGENT_STARTS 16        /* earlier starts that an agent lists when it registers */
@@ -56,8 +58,6 @@
 /* Ended deployments, with the specs that a rollback needs; the oldest go first. */
 #define LIMIT_DEPLOYMENTS 1000
 #define LIMIT_DEPLOYMENTS_BYTES (4u * 1024 * 1024)
-/* How long the spec of a removed workload is kept, so that the removal can be undone. */
-#define LIMIT_UNDO_REMOVAL_MS (24u * 3600 * 1000)
 #define LIMIT_ROLLOUTS 256 /* under way: each holds up to a log entry's worth of specs */
 #define LIMIT_FAILING 10   /* children that a deployment names: each costs a request to a node */
 #define LIMIT_AFTER 32     /* entries of a manifest that one of them waits for */
@@ -84,6 +84,7 @@
 #define LIMIT_TOKEN_MAX_BYTES 256
 #define LIMIT_TOKEN_TTL_MS (INT64_C(36500) * 86400000)
 #define LIMIT_JOIN_TTL_MS 86400000 /* join tokens are often left in provisioning scripts */
+#define LIMIT_BACKDATED_MS 300000  /* how long before its issue a certificate may become valid */
 #define LIMIT_ADDRESS_BYTES 255
 #define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
 #define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first response */

@@ -4,7 +4,7 @@
 
 #include "lib/tls/verify.h"
 
-#define TLS_BACKDATED_S 300 /* so that it is valid on a machine whose clock is behind */
+#define TLS_BACKDATED_S 300 /* for machines whose clock is behind; see also LIMIT_BACKDATED_MS */
 
 /* Begins zeroed, and is cleared by the caller after an error too. */
 typedef struct tls_pair {

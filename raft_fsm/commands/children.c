@@ -231,6 +231,7 @@ void apply_child_request(struct state *state, const Brood__ChildRequest *command
 
 void apply_forget(struct state *state, const Brood__Forget *command, struct apply_result *result)
 {
+    if (command->unused) retention_sweep(state);
     for (size_t i = 0; i < command->n_items; i++) {
         const struct child_record *child = state_child(state, command->items[i]->name);
         if (child == NULL || child->rare->ended_at_ms == 0 || child->node != NULL ||

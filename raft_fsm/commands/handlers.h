@@ -53,6 +53,12 @@ void era_apply_requests(struct state *state, const Brood__PutCluster *command);
 /* ---- tokens.c */
 /* Called when the node is removed. The record of an earlier revocation is kept. */
 void node_remove_token(struct state *state, const char *node);
+/* Removes the tokens that expired at least retention_ms ago. */
+void tokens_remove_expired(struct state *state);
+
+/* ---- retention.c */
+/* Removes the nodes, supervisors and tokens whose retention time has passed. Cost: O(state). */
+void retention_sweep(struct state *state);
 
 /* ---- rebalance.c */
 /* A node has joined or returned. Starts a rebalance if the cluster's policy says so, or if all
@@ -76,7 +82,7 @@ void command_note_secrets_keys(struct state *state, const Brood__Command *comman
 
 /* ---- lease_settings.c */
 
-/* The part of PutCluster that concerns leases. */
+/* The part of PutCluster that concerns leases and retention. */
 bool lease_settings_check(const struct state *state, const Brood__PutCluster *command,
                           struct fault *fault);
 void lease_settings_apply(struct state *state, const Brood__PutCluster *command);

@@ -1,5 +1,5 @@
-/* lease_settings.c — the cluster's lease settings, the maintenance window, and the lease terms that
- * the leader derives from them (docs/guides/outages.md). */
+/* lease_settings.c — the cluster's lease and retention settings, the maintenance window, and the
+ * lease terms that the leader derives from them (docs/guides/outages.md). */
 #include "lib/base/message.h"
 #include "lib/model/lease_terms.h"
 #include "raft_fsm/commands/handlers.h"
@@ -24,7 +24,11 @@ bool lease_settings_check(const struct state *state, const Brood__PutCluster *co
         !check_range(command->has_max_outage_ms, command->max_outage_ms, 0, LIMIT_OUTAGE_MAX_MS,
                      "/max_outage_ms", fault) ||
         !check_range(command->has_maintenance_ms, command->maintenance_ms, 0, LIMIT_MAINTENANCE_MS,
-                     "/maintenance_ms", fault))
+                     "/maintenance_ms", fault) ||
+        !check_range(command->has_retention_ms, command->retention_ms, LIMIT_RETENTION_MIN_MS,
+                     LIMIT_RETENTION_MAX_MS, "/retention_ms", fault) ||
+        !check_range(command->has_node_retention_ms, command->node_retention_ms,
+                     LIMIT_RETENTION_MIN_MS, LIMIT_RETENTION_MAX_MS, "/node_retention_ms", fault))
         return false;
     if (command->terms == NULL) return true;
     if (command->terms->version != state->terms->version || state->era.settling)
@@ -73,6 +77,11 @@ void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
     if (command->has_kill_budget_ms) state->kill_budget_ms = command->kill_budget_ms;
     if (command->has_max_outage_ms)
         set_duration(state, &state->max_outage_ms, command->max_outage_ms, "max_outage_ms");
+    if (command->has_retention_ms)
+        set_duration(state, &state->retention_ms, command->retention_ms, "retention_ms");
+    if (command->has_node_retention_ms)
+        set_duration(state, &state->node_retention_ms, command->node_retention_ms,
+                     "node_retention_ms");
     if (command->has_maintenance_ms) set_maintenance(state, command->maintenance_ms);
     if (command->terms != NULL) {
         store_terms(state, command->terms);

@@ -8,6 +8,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/tokens.h"
 #include <string.h>
 
 #define REASON_CLAIMS "its agent's label and weight settings are ignored; use 'brood nodes set'"
@@ -75,21 +76,17 @@ bool check_register_node(const struct state *state, const Brood__RegisterNode *c
                          struct apply_result *result)
 {
     const struct node_record *node = state_node(state, command->name);
-    if (node == NULL) {
-        if (state_node_count(state) >= LIMIT_NODES) {
-            return fault_set(&result->fault, FAULT_LIMIT, "",
-                             "the cluster has reached the limit of %d nodes", LIMIT_NODES);
-        }
-        return true;
-    }
+    if (node == NULL)
+        return state_node_count(state) < LIMIT_NODES ||
+               fault_set(&result->fault, FAULT_LIMIT, "",
+                         "the cluster has reached the limit of %d nodes", LIMIT_NODES);
     enum relation relation = relation_of(state, node, command);
     if (relation == RELATION_SUCCESSOR) return true;
     const char *path = relation == RELATION_NONE ? "/id" : "/instance";
     g_autofree char *in_use =
         g_strdup_printf("another agent is using this node name (node '%s', id %s, at %s)",
                         node->name, node->registration->id, node->registration->address);
-    if (node->state != BROOD__NODE_STATE__NODE_LOST &&
-        node->state != BROOD__NODE_STATE__NODE_LEFT) {
+    if (!node_is_gone(node)) {
         g_autofree char *advice = g_strdup_printf(
             " If no other machine runs that agent, run 'brood nodes confirm-dead %s'.", node->name);
         return fault_set(
@@ -164,6 +161,18 @@ static bool caller_has_credentials(const struct state *state)
     return caller != NULL && (caller->token != NULL || caller->has_certified_at);
 }
 
+/* A compromised node can invent an agent id, but cannot obtain a join token. A new certificate
+ * counts only if it was issued after the node's departure, because an earlier one may be a renewal.
+ */
+static bool has_new_credentials(const struct state *state, const struct node_record *old)
+{
+    const Brood__Caller *caller = state->caller;
+    if (caller->token != NULL)
+        return state_token(state, caller->token)->stored_ms > old->registered_ms;
+    return caller->certified_at > old->certified_at &&
+           caller->certified_at + LIMIT_BACKDATED_MS > state_date_of(state, old->departed_ms);
+}
+
 /* Labels and weight decide which children, and so which secrets, a node is given. */
 static void reject_claims(struct state *state, const struct node_record *old,
                           struct node_record *next)
@@ -221,24 +230,19 @@ static void note_dead_children(struct state *state, const char *node,
     }
 }
 
-/* Whether the agent may have taken over the node's name in the history that a recovery lost. */
-static bool was_reinstalled_unseen(const struct state *state, const struct node_record *old,
-                                   const Brood__RegisterNode *command)
-{
-    return !state_knows_all_nodes(state) &&
-           g_strcmp0(old->registration->id, command->registration->id) != 0;
-}
-
 void apply_register_node(struct state *state, const Brood__RegisterNode *command,
                          struct apply_result *result)
 {
     if (!check_register_node(state, command, result)) return;
     const struct node_record *old = state_node(state, command->name);
+    /* Another agent id means another machine, which inherits nothing. */
+    bool is_new = old == NULL || relation_of(state, old, command) == RELATION_NONE;
     bool awaited = old != NULL && state_node_is_awaited(state, old);
     /* A node may have been compromised since it joined. So it may choose its labels only once, and
      * its report of the lost history is trusted only once after each recovery. */
     bool distrusted = old != NULL && caller_has_credentials(state);
-    bool is_first = old == NULL || awaited || was_reinstalled_unseen(state, old, command);
+    /* A new machine may have taken over the name in the lost history. */
+    bool is_first = old == NULL || awaited || (is_new && !state_knows_all_nodes(state));
     bool trusts_past = !distrusted || is_first;
     if (trusts_past) {
         era_raise_revision(state, command->registration);
@@ -250,8 +254,8 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
         old != NULL && g_strcmp0(old->registration->boot_id, command->registration->boot_id) != 0;
     if (rebooted && !awaited && !node_is_gone(old) && !old->leaving)
         deployments_note_node_loss(state, command->name);
-    struct node_record *next = old != NULL ? node_copy(old) : node_new(command->name);
-    if (old == NULL) next->create_index = state->revision;
+    struct node_record *next = is_new ? node_new(command->name) : node_copy(old);
+    if (is_new) next->create_index = state->revision;
     bool downgraded = command->registration->spec_level < next->registration->spec_level;
     bool joins = old == NULL || rebooted || node_is_gone(old);
     if (next->state == BROOD__NODE_STATE__NODE_LOST)
@@ -260,10 +264,11 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     next->state = BROOD__NODE_STATE__NODE_READY;
     next->leaving = command->registration->shutting_down;
     node_set_reason(next, "");
-    if (distrusted) reject_claims(state, old, next);
+    if (distrusted && !(is_new && has_new_credentials(state, old))) reject_claims(state, old, next);
     note_unkillable(state, command, next);
     next->session = state->revision;
     if (state->caller != NULL) next->certified_at = state->caller->certified_at;
+    next->registered_ms = state->steady_ms;
     result->created = old == NULL;
     result->changed = true;
     state_store_node(state, next, old == NULL ? "created" : "registered");

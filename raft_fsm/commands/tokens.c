@@ -24,16 +24,18 @@ static size_t token_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->tokens->by_id);
 }
 
-/* Expired tokens are kept until the space is needed, so that their holders learn why they are
- * rejected, and a leader whose clock is ahead deletes nothing. */
-static const struct token_record *longest_expired(const struct state *state)
+/* An expired token is kept for a while, so that its holder learns why it is rejected. */
+void tokens_remove_expired(struct state *state)
 {
-    const struct token_record *found = NULL;
-    EACH_TOKEN (record, state) {
-        uint64_t before_ms = found != NULL ? found->token->expires_at : state->stamp_ms;
-        if (record->token->has_expires_at && record->token->expires_at < before_ms) found = record;
+    for (const struct token_record *record = state_token_after(state, NULL), *next; record != NULL;
+         record = next) {
+        const Brood__Token *token = record->token;
+        next = state_token_after(state, token->id);
+        uint64_t lifetime_ms = token->expires_at - MIN(token->expires_at, token->created_at);
+        if (token->has_expires_at && token->expires_at <= state->stamp_ms &&
+            record->stored_ms + lifetime_ms + (uint64_t)state->retention_ms <= state->steady_ms)
+            remove_token(state, record, "expired");
     }
-    return found;
 }
 
 static bool too_many(struct fault *fault)
@@ -53,8 +55,7 @@ bool check_create_token(const struct state *state, const Brood__CreateToken *com
         return fault_set(&result->fault, FAULT_EXISTS, "/sha256",
                          "another token already has the same secret");
     bool replaces = command->token->kind == BROOD__TOKEN__KIND__NODE; /* its join token */
-    return token_count(state) < LIMIT_TOKENS || replaces || longest_expired(state) != NULL ||
-           too_many(&result->fault);
+    return token_count(state) < LIMIT_TOKENS || replaces || too_many(&result->fault);
 }
 
 static void set_expiry(const struct state *state, const Brood__TokenRequest *requested,
@@ -95,8 +96,6 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
         MESSAGE_SET(&token, revoked_at, former->token->revoked_at);
 
     if (joins && maker != NULL) remove_token(state, maker, "used");
-    if (!joins && token_count(state) >= LIMIT_TOKENS)
-        remove_token(state, longest_expired(state), "expired");
     if (token_allows_all(&token, BROOD__RULE__RIGHT__ADMIN)) state->tokens->bootstrapped = true;
     result->token = token_ref(state_store_token(state, &token, requested->sha256));
     result->created = result->changed = true;

@@ -40,15 +40,20 @@ static bool is_rollout(const struct deployment *deployment)
            !deployment_only_watches(deployment);
 }
 
+size_t rollout_count(const struct state *state)
+{
+    size_t rollouts = 0;
+    EACH_ACTIVE_DEPLOYMENT (deployment, state)
+        rollouts += is_rollout(deployment);
+    return rollouts;
+}
+
 bool check_deployment_room(const struct state *state, const struct change *replaced,
                            struct fault *fault)
 {
     if (replaced != NULL && is_rollout(replaced->deployment)) return true;
     if (g_tree_nnodes(state->deployments->active) < LIMIT_ROLLOUTS) return true;
-    size_t rollouts = 0;
-    EACH_ACTIVE_DEPLOYMENT (deployment, state)
-        rollouts += is_rollout(deployment);
-    return rollouts < LIMIT_ROLLOUTS ||
+    return rollout_count(state) < LIMIT_ROLLOUTS ||
            fault_set(fault, FAULT_LIMIT, "",
                      "the cluster has reached the limit of %d running or paused rollouts",
                      LIMIT_ROLLOUTS);

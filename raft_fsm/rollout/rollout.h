@@ -16,6 +16,8 @@ bool manifest_part_covers(const Brood__ApplyManifest__Part *part, const struct s
 /* A manifest that prunes lists everything that should exist. Returns whether it supersedes this
  * active deployment, which may be about to create more, even if the two have no name in common. */
 bool manifest_prunes_rollout(const Brood__ApplyManifest *command, const struct deployment *older);
+/* The number of deployments that count towards LIMIT_ROLLOUTS. */
+size_t rollout_count(const struct state *state);
 /* Checks the limit on active rollouts. Superseding the rollout of `replaced` (which
  * may be NULL) is always allowed. */
 bool check_deployment_room(const struct state *state, const struct change *replaced,

@@ -113,6 +113,27 @@ static void keep_node(struct snapshot *snapshot, const struct node_slot *slot)
     keep(snapshot, KIND(NODE), g_memdup2(&kept, sizeof kept), kept_node_free);
 }
 
+static void keep_supervisor(struct snapshot *snapshot, const struct supervisor_slot *slot)
+{
+    const struct supervisor_record *record = slot->record;
+    Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
+    message.window = record->window;
+    message.reason = record->reason;
+    message.plan_reason = record->restart_reason;
+    if (record->step != SIBLINGS_IDLE) {
+        MESSAGE_SET(&message, plan_starting, record->step == SIBLINGS_STARTING);
+        MESSAGE_SET(&message, plan_begun_ms, record->restart_begun_ms);
+        MESSAGE_SET(&message, plan_not_before_ms, record->restart_not_before_ms);
+    }
+    message.spec = record->spec;
+    MESSAGE_SET(&message, create_index, record->create_index);
+    MESSAGE_SET(&message, modify_index, record->modify_index);
+    MESSAGE_SET(&message, removing, record->removing);
+    MESSAGE_SET(&message, by_manifest, record->by_manifest);
+    MESSAGE_SET(&message, used_ms, slot->used_ms);
+    keep(snapshot, KIND(SUPERVISOR), message_copy(&message.base), message_free);
+}
+
 /* The first era is implicit. */
 static Brood__SnapshotEra *era_new(const struct state *state)
 {
@@ -142,6 +163,8 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     MESSAGE_SET(header, lease_ms, state->lease_ms);
     MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
     MESSAGE_SET(header, max_outage_ms, state->max_outage_ms);
+    MESSAGE_SET(header, retention_ms, state->retention_ms);
+    MESSAGE_SET(header, node_retention_ms, state->node_retention_ms);
     MESSAGE_SET(header, maintenance_ms, state->maintenance_ms);
     MESSAGE_SET(header, maintenance_until, state->maintenance_until);
     header->terms = message_copy(&state->terms->base);
@@ -181,8 +204,8 @@ struct snapshot *snapshot_take(const struct state *state)
         /* For snapshot_describe. It is not serialised, because `has_used` stays false. */
         copy->used = state_uses_blob(state, blob->sha256);
     }
-    EACH_SUPERVISOR (each, state, NULL)
-        keep(snapshot, KIND(SUPERVISOR), supervisor_ref(each), (GDestroyNotify)supervisor_unref);
+    EACH_TREE_VALUE (const struct supervisor_slot, slot, state->supervisors)
+        keep_supervisor(snapshot, slot);
     EACH_TOKEN (token, state)
         keep(snapshot, KIND(TOKEN), token_ref(token), (GDestroyNotify)token_unref);
     EACH_NODE (node, state, NULL)
@@ -202,6 +225,9 @@ struct snapshot *snapshot_take(const struct state *state)
     g_autoptr(GPtrArray) retained = data_snapshot(state);
     for (guint i = 0; i < retained->len; i++)
         keep(snapshot, KIND(DATA_LOCATION), g_steal_pointer(&retained->pdata[i]), message_free);
+    EACH_TREE_VALUE (const GPtrArray, kept, state->child_events)
+        EACH_POINTER (const struct event, event, kept)
+            keep(snapshot, KIND(CHILD_EVENT), event_ref(event), (GDestroyNotify)event_unref);
     const struct events *events = state->events;
     for (uint64_t i = events_first_position(events); i < events_end_position(events); i++)
         keep(snapshot, KIND(EVENT), event_ref(events_at(events, i)), (GDestroyNotify)event_unref);
@@ -272,25 +298,6 @@ static void append_as(GByteArray *bytes, Brood__SnapshotRecord__KindCase kind, c
     snapshot_append(bytes, &record);
 }
 
-static void append_supervisor(GByteArray *bytes, const struct supervisor_record *record)
-{
-    Brood__SnapshotSupervisor message = BROOD__SNAPSHOT_SUPERVISOR__INIT;
-    message.window = record->window;
-    message.reason = record->reason;
-    message.plan_reason = record->restart_reason;
-    if (record->step != SIBLINGS_IDLE) {
-        MESSAGE_SET(&message, plan_starting, record->step == SIBLINGS_STARTING);
-        MESSAGE_SET(&message, plan_begun_ms, record->restart_begun_ms);
-        MESSAGE_SET(&message, plan_not_before_ms, record->restart_not_before_ms);
-    }
-    message.spec = record->spec;
-    MESSAGE_SET(&message, create_index, record->create_index);
-    MESSAGE_SET(&message, modify_index, record->modify_index);
-    MESSAGE_SET(&message, removing, record->removing);
-    MESSAGE_SET(&message, by_manifest, record->by_manifest);
-    append_as(bytes, KIND(SUPERVISOR), &message);
-}
-
 static void append_node(GByteArray *bytes, const struct kept_node *kept)
 {
     const struct node_record *node = kept->record;
@@ -307,6 +314,8 @@ static void append_node(GByteArray *bytes, const struct kept_node *kept)
     if (node->certified_at != 0) MESSAGE_SET(&message, certified_at, node->certified_at);
     if (node->leaving) MESSAGE_SET(&message, leaving, true);
     MESSAGE_SET(&message, session, node->session);
+    MESSAGE_SET(&message, registered_ms, node->registered_ms);
+    MESSAGE_SET(&message, departed_ms, node->departed_ms);
     MESSAGE_SET(&message, create_index, node->create_index);
     MESSAGE_SET(&message, modify_index, node->modify_index);
     MESSAGE_SET(&message, wanted_index, kept->wanted_index);
@@ -477,17 +486,18 @@ static void append_name(GByteArray *bytes, const struct name_refresh *kept)
     append_as(bytes, KIND(NAME), &message);
 }
 
-static void append_event(GByteArray *bytes, const struct event *event)
+static void append_event(GByteArray *bytes, const struct entry *entry)
 {
     Brood__Event message;
-    event_to_message(event, &message);
-    append_as(bytes, KIND(EVENT), &message);
+    event_to_message(entry->record, &message);
+    append_as(bytes, entry->kind, &message);
 }
 
 static void append_token(GByteArray *bytes, struct token_record *record)
 {
     Brood__SnapshotToken message = BROOD__SNAPSHOT_TOKEN__INIT;
     message.token = record->token;
+    MESSAGE_SET(&message, stored_ms, record->stored_ms);
     message.sha256 = record->hash[0] != '\0' ? record->hash : NULL;
     append_as(bytes, KIND(TOKEN), &message);
 }
@@ -496,13 +506,13 @@ static void append_entry(GByteArray *bytes, const struct snapshot *snapshot,
                          const struct entry *entry)
 {
     switch (entry->kind) {
-    case KIND(SUPERVISOR): append_supervisor(bytes, entry->record); break;
     case KIND(TOKEN): append_token(bytes, entry->record); break;
     case KIND(NODE): append_node(bytes, entry->record); break;
     case KIND(SERVICE): append_service(bytes, entry->record); break;
     case KIND(DEPLOYMENT): deployment_append(bytes, entry->record, snapshot->children); break;
     case KIND(NAME): append_name(bytes, entry->record); break;
-    case KIND(EVENT): append_event(bytes, entry->record); break;
+    case KIND(CHILD_EVENT):
+    case KIND(EVENT): append_event(bytes, entry); break;
     default: append_as(bytes, entry->kind, entry->record);
     }
 }

@@ -50,6 +50,8 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->lease_ms = header->lease_ms;
     state->kill_budget_ms = header->kill_budget_ms;
     state->max_outage_ms = header->max_outage_ms;
+    state->retention_ms = header->retention_ms;
+    state->node_retention_ms = header->node_retention_ms;
     state->maintenance_ms = header->maintenance_ms;
     state->maintenance_until = header->maintenance_until;
     if (header->terms == NULL) return too_old;
@@ -89,6 +91,7 @@ static const char *restore_supervisor(struct state *state, Brood__SnapshotSuperv
     record->create_index = message->create_index;
     record->modify_index = message->modify_index;
     state_load_supervisor(state, record);
+    state_supervisor_slot(state, record->name)->used_ms = message->used_ms;
     return NULL;
 }
 
@@ -119,6 +122,8 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     node->lost_at_ms = message->lost_at_ms;
     string_set(&node->agent_labels, message->agent_labels);
     node->session = message->session;
+    node->registered_ms = message->registered_ms;
+    node->departed_ms = message->departed_ms;
     node->create_index = message->create_index;
     node->modify_index = message->modify_index;
     state_load_node(state, node, message->wanted_index);
@@ -300,7 +305,13 @@ static const char *restore_record(struct state *state, const Brood__SnapshotReco
     case BROOD__SNAPSHOT_RECORD__KIND_DEPLOYMENT:
         return deployment_restore(state, record->deployment);
     case BROOD__SNAPSHOT_RECORD__KIND_EVENT:
-        events_add(state->events, event_from_message(record->event, state->strings));
+        event_unref(events_add(state->events, event_from_message(record->event, state->strings)));
+        return NULL;
+    case BROOD__SNAPSHOT_RECORD__KIND_CHILD_EVENT:
+        if (record->child_event->name == NULL ||
+            state_child(state, record->child_event->name) == NULL)
+            return "an event is kept for a child that does not exist";
+        state_load_child_event(state, event_from_message(record->child_event, state->strings));
         return NULL;
     case BROOD__SNAPSHOT_RECORD__KIND_PROPOSER: return restore_proposer(state, record->proposer);
     case BROOD__SNAPSHOT_RECORD__KIND_IDEMPOTENCY:

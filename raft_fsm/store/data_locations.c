@@ -243,6 +243,11 @@ void retained_locations_free(struct retained_locations *retained)
     g_free(retained);
 }
 
+size_t data_retained_count(const struct state *state)
+{
+    return state->retained->order.length;
+}
+
 /* Returns the entry, for message_free. */
 static Brood__SnapshotDataLocation *take_retained(struct retained_locations *retained, GList *link)
 {

@@ -63,6 +63,7 @@ struct retained_locations;
 /* Their claims are entered in `claims`, which is borrowed. */
 struct retained_locations *retained_locations_new(GTree *claims);
 void retained_locations_free(struct retained_locations *retained);
+size_t data_retained_count(const struct state *state);
 /* The child is being removed. */
 void data_retain(struct state *state, const struct child_record *child);
 /* Drops the location of a removed child, which must have one. */

@@ -608,7 +608,7 @@ static void expire_removals(struct state *state)
 {
     for (GTreeNode *at; (at = g_tree_node_first(state->deployments->removals)) != NULL;) {
         const struct deployment *removal = g_tree_node_key(at);
-        if (removal->ended_steady_ms + LIMIT_UNDO_REMOVAL_MS > state->steady_ms) return;
+        if (removal->ended_steady_ms + (uint64_t)state->retention_ms > state->steady_ms) return;
         g_autofree char *name = g_strdup(removal->changes[0].name);
         uint64_t number = removal->head->create_index;
         bool exists = state_workload(state, name, &(struct workload){0});

@@ -130,16 +130,17 @@ void events_free(struct events *events)
     g_free(events);
 }
 
-void events_add(struct events *events, struct event *event)
+struct event *events_add(struct events *events, struct event *event)
 {
+    struct event *oldest = NULL;
     if (events->end - events->first == events->size_max) {
-        struct event *oldest = events->ring[events->first % events->size_max];
+        oldest = events->ring[events->first % events->size_max];
         events->dropped = oldest->index;
         events->first += 1;
-        event_unref(oldest);
     }
     events->ring[events->end % events->size_max] = event;
     events->end += 1;
+    return oldest;
 }
 
 uint64_t events_first_position(const struct events *events)

@@ -45,8 +45,8 @@ void event_to_message(const struct event *event, Brood__Event *message);
 struct events;
 struct events *events_new(size_t size_max);
 void events_free(struct events *events);
-/* Takes ownership of the reference. */
-void events_add(struct events *events, struct event *event);
+/* Takes ownership of the reference. Returns the event that it displaces (event_unref), or NULL. */
+struct event *events_add(struct events *events, struct event *event);
 
 /* A position counts the events added to this ring. It only grows, and is local to this server. */
 uint64_t events_first_position(const struct events *events);

@@ -74,11 +74,15 @@ struct state *state_new(void)
     state->nodes_by_session = g_tree_new(compare_sessions);
     state->supervisors = g_tree_new_full(compare_keys, NULL, NULL, supervisor_slot_free);
     state->events = events_new(LIMIT_EVENTS);
+    state->child_events =
+        g_tree_new_full(compare_keys, NULL, g_free, (GDestroyNotify)g_ptr_array_unref);
     state->strings = string_cache_new();
     state->cluster_id = g_strdup("");
     state->lease_ms = LIMIT_LEASE_DEFAULT_MS;
     state->kill_budget_ms = 500;
     state->max_outage_ms = LIMIT_OUTAGE_DEFAULT_MS;
+    state->retention_ms = LIMIT_RETENTION_DEFAULT_MS;
+    state->node_retention_ms = LIMIT_NODE_RETENTION_DEFAULT_MS;
     state->terms = message_new(&brood__lease_terms__descriptor);
     state_fill_lease_terms(state, state->terms);
     state->format = STATE_FORMAT_OLDEST;
@@ -138,6 +142,7 @@ void state_free(struct state *state)
     g_hash_table_unref(state->names);
     name_set_free(state->children);
     events_free(state->events);
+    g_tree_unref(state->child_events);
     string_cache_free(state->strings);
     g_free(state->cluster_id);
     message_free(state->terms);
@@ -175,6 +180,19 @@ uint64_t state_date_of(const struct state *state, uint64_t steady_ms)
 const struct events *state_events(const struct state *state)
 {
     return state->events;
+}
+
+GPtrArray *state_child_events(const struct state *state, const char *name)
+{
+    GPtrArray *events = g_ptr_array_new(), *kept = g_tree_lookup(state->child_events, name);
+    if (kept != NULL) g_ptr_array_extend(events, kept, NULL, NULL);
+    const struct events *ring = state->events;
+    for (uint64_t at = events_first_position(ring); at < events_end_position(ring); at++) {
+        const struct event *event = events_at(ring, at);
+        if (event->topic == BROOD__EVENT__TOPIC__CHILD && strcmp(event->name, name) == 0)
+            g_ptr_array_add(events, (void *)event);
+    }
+    return events;
 }
 
 struct child_slot *state_child_slot(const struct state *state, const char *name)
@@ -385,6 +403,8 @@ struct cluster_settings state_settings(const struct state *state)
                                      .lease_ms = state->lease_ms,
                                      .kill_budget_ms = state->kill_budget_ms,
                                      .max_outage_ms = state->max_outage_ms,
+                                     .retention_ms = state->retention_ms,
+                                     .node_retention_ms = state->node_retention_ms,
                                      .maintenance_ms = state->maintenance_ms,
                                      .maintenance_until = state->maintenance_until,
                                      .rebalance = state->rebalance,

@@ -277,6 +277,9 @@ uint64_t state_steady_ms(const struct state *state);
 /* The date of a steady time, in milliseconds since 1970, by the clock of the last command. */
 uint64_t state_date_of(const struct state *state, uint64_t steady_ms);
 const struct events *state_events(const struct state *state);
+/* The events of the children of this name, oldest first, including those that are kept beyond the
+ * ring. They are borrowed; the caller unrefs the array. Cost: O(LIMIT_EVENTS). */
+GPtrArray *state_child_events(const struct state *state, const char *name);
 
 /* Look-ups return borrowed pointers, valid until the state changes; NULL when there is none. */
 const struct child_record *state_child(const struct state *state, const char *name);
@@ -427,7 +430,7 @@ struct cluster_settings {
     /* The operator's settings. Nodes hold leases under state_lease_terms, which are derived from
      * them. */
     int64_t lease_ms, kill_budget_ms, max_outage_ms;
-    int64_t retention_ms, node_retention_ms; /* see raft_fsm/commands/retention.h */
+    int64_t retention_ms, node_retention_ms; /* see raft_fsm/commands/retention.c */
     int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
     uint64_t maintenance_until; /* its end, in milliseconds since 1970; it may have passed */
     Brood__RebalancePolicy rebalance;

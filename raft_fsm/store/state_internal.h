@@ -37,6 +37,7 @@ struct supervisor_slot {
     GHashTable *by_node;       /* shared name → how many of its children are assigned there */
     uint32_t by_state[CHILD_STATES];
     uint32_t waiting; /* children that have a turn */
+    uint64_t used_ms; /* steady time: when it was last written, or a child left it */
 };
 
 /* raft_fsm/store/groups.c: which children are in which group. */
@@ -137,6 +138,7 @@ struct state {
     size_t schedule_errors;              /* see state_schedule_errors */
     struct waiting_moves *waiting_moves;
     struct events *events;
+    GTree *child_events; /* name of a child → GPtrArray of its events that have left the ring */
     struct string_cache *strings; /* of children and events */
     struct tokens *tokens;
     char **secrets_keys;         /* see state_secrets_keys */
@@ -145,6 +147,7 @@ struct state {
     uint32_t format;
     int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
     uint64_t maintenance_until;
+    int64_t retention_ms, node_retention_ms;
     Brood__LeaseTerms *terms;
     Brood__RebalancePolicy rebalance;
     uint64_t rebalance_index; /* see state_rebalance_index */
@@ -202,6 +205,8 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
 void state_load_supervisor(struct state *state, struct supervisor_record *supervisor);
 void state_load_server(struct state *state, const Brood__ServerRecord *server);
 void state_load_removed_server(struct state *state, uint64_t id);
+/* Keeps an event that has left the ring for its child, and takes ownership of the reference. */
+void state_load_child_event(struct state *state, struct event *event);
 /* Adds the id to state_secrets_keys, unless it is there or NULL. */
 void state_note_secrets_key(struct state *state, const char *key);
 /* Adds or refreshes a key, and evicts the oldest ones. Takes ownership of the record, whose

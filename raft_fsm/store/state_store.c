@@ -1,6 +1,7 @@
 /* state_store.c — stores and removes records, keeps the secondary indexes, and adds the events. */
 #include "lib/base/message.h"
 #include "lib/base/shared_string.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -8,6 +9,30 @@
 #include "raft_fsm/store/workload.h"
 
 #include <string.h>
+
+void state_load_child_event(struct state *state, struct event *event)
+{
+    GPtrArray *kept = g_tree_lookup(state->child_events, event->name);
+    if (kept == NULL) {
+        kept = g_ptr_array_new_with_free_func((GDestroyNotify)event_unref);
+        g_tree_insert(state->child_events, g_strdup(event->name), kept);
+    }
+    if (kept->len == LIMIT_CHILD_EVENTS) g_ptr_array_remove_index(kept, 0);
+    g_ptr_array_add(kept, event);
+}
+
+/* A child's events need more memory than its record, so a large cluster spends it on failures. */
+static bool is_worth_keeping(const struct state *state, const struct event *event)
+{
+    if (event == NULL || event->topic != BROOD__EVENT__TOPIC__CHILD || event->name == NULL)
+        return false;
+    const struct child_record *child = state_child(state, event->name);
+    if (child == NULL || event->index < child->create_index) return false;
+    if (g_tree_lookup(state->child_events, child->name) != NULL) return true;
+    bool has_failed = child_restarts(child) > 0 || child->state == BROOD__CHILD_STATE__FAILED;
+    return g_tree_nnodes(state->child_events) < LIMIT_EVENT_CHILDREN &&
+           (has_failed || state_child_count(state) <= LIMIT_EVENT_CHILDREN / 2);
+}
 
 void state_emit(struct state *state, struct event *draft)
 {
@@ -18,7 +43,9 @@ void state_emit(struct state *state, struct event *draft)
         draft->from = state->caller->from;
         draft->request_id = state->caller->request_id;
     }
-    events_add(state->events, event_new(draft, state->strings));
+    struct event *displaced = events_add(state->events, event_new(draft, state->strings));
+    if (is_worth_keeping(state, displaced)) state_load_child_event(state, displaced);
+    else event_unref(displaced);
 }
 
 void state_add_event(struct state *state, Brood__Event__Topic topic, const char *type,
@@ -78,6 +105,7 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     count_child(state, supervisor, child, false);
     count_on_node(supervisor, child->node, false);
     name_set_remove(supervisor->children, slot->name);
+    supervisor->used_ms = state->steady_ms;
     groups_remove(state->groups, child);
     if (child->node != NULL) g_tree_remove(state_node_slot(state, child->node)->assigned, slot);
 }
@@ -234,6 +262,7 @@ void state_remove_child(struct state *state, const char *name)
     changes_record_child(state, old, NULL);
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);
+    g_tree_remove(state->child_events, old->name);
     name_set_remove(state->children, old->name);
     penalties_forget(state, name);
     child_unref(old);
@@ -301,6 +330,8 @@ void state_store_node(struct state *state, struct node_record *next, const char 
         place_touch(state, next->name, PLACE_TERMS);
     per_node_touch(state, next->name);
     room_touch(state);
+    if (!node_is_gone(next)) next->departed_ms = 0;
+    else if (next->departed_ms == 0) next->departed_ms = state->steady_ms;
     next->modify_index = state->revision;
     if (type != NULL) {
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, type, next->name, event_node_state(next),
@@ -344,6 +375,7 @@ void state_store_supervisor(struct state *state, struct supervisor_record *next,
     state->specs_index = state->revision;
     state_add_event(state, BROOD__EVENT__TOPIC__SUPERVISOR, type, next->name, -1, -1, NULL);
     state_load_supervisor(state, next);
+    state_supervisor_slot(state, next->name)->used_ms = state->steady_ms;
 }
 
 void state_store_supervision(struct state *state, struct supervisor_record *next, const char *type,

@@ -95,12 +95,13 @@ void state_remove_token(struct state *state, const char *id)
     g_tree_remove(state->tokens->by_id, id);
 }
 
-const struct token_record *state_store_token(struct state *state, const Brood__Token *token,
-                                             const char *hash)
+struct token_record *state_store_token(struct state *state, const Brood__Token *token,
+                                       const char *hash)
 {
     struct token_record *record = g_new(struct token_record, 1);
     g_atomic_ref_count_init(&record->references);
     record->token = message_copy(&token->base);
+    record->stored_ms = state->steady_ms;
     g_strlcpy(record->hash, hash, sizeof record->hash);
     state_remove_token(state, record->token->id);
     g_tree_insert(state->tokens->by_id, record->token->id, record);
@@ -115,7 +116,8 @@ const char *state_restore_token(struct state *state, const Brood__SnapshotToken 
     if (kept->sha256 != NULL &&
         (!token_hash_is_valid(kept->sha256) || state_token_by_hash(state, kept->sha256) != NULL))
         return "a token's hash is invalid or duplicated";
-    state_store_token(state, kept->token, kept->sha256 != NULL ? kept->sha256 : "");
+    const char *hash = kept->sha256 != NULL ? kept->sha256 : "";
+    state_store_token(state, kept->token, hash)->stored_ms = kept->stored_ms;
     return NULL;
 }
 

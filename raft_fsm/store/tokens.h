@@ -12,6 +12,7 @@
 struct token_record {
     gatomicrefcount references;
     Brood__Token *token;
+    uint64_t stored_ms;         /* steady time */
     char hash[TOKEN_HASH_SIZE]; /* "": it only records that a node was revoked */
 };
 DEFINE_RECORD_REF(token_ref, struct token_record)
@@ -51,8 +52,8 @@ struct tokens *tokens_new(void);
 void tokens_free(struct tokens *tokens);
 /* Stores a copy, replacing the token with the same id, and returns it borrowed. `hash` must be
  * unique. */
-const struct token_record *state_store_token(struct state *state, const Brood__Token *token,
-                                             const char *hash);
+struct token_record *state_store_token(struct state *state, const Brood__Token *token,
+                                       const char *hash);
 void state_remove_token(struct state *state, const char *id);
 /* These two return what is wrong, or NULL. */
 const char *state_restore_token(struct state *state, const Brood__SnapshotToken *kept);

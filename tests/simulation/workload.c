@@ -160,13 +160,7 @@ static char *describe(const Brood__Command *command)
     case BROOD__COMMAND__KIND_PUT_SUPERVISOR:
         return g_strdup_printf("put supervisor %s", command->put_supervisor->spec->name);
     case BROOD__COMMAND__KIND_PUT_CLUSTER:
-        return g_strdup_printf("set %s %" G_GINT64_FORMAT,
-                               command->put_cluster->has_lease_ms        ? "lease"
-                               : command->put_cluster->has_max_outage_ms ? "max-outage"
-                                                                         : "maintenance",
-                               command->put_cluster->lease_ms +
-                                   command->put_cluster->max_outage_ms +
-                                   command->put_cluster->maintenance_ms);
+        return json_encode_text(&command->put_cluster->base, NULL);
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_DEPLOYMENT_REQUEST:
     case BROOD__COMMAND__KIND_SERVICE_REQUEST: return g_strdup(command->idempotency_key);
@@ -276,6 +270,7 @@ Brood__Command *workload_setting(const char *setting, int64_t value_ms)
     if (strcmp(setting, "lease") == 0) MESSAGE_SET(put, lease_ms, value_ms);
     else if (strcmp(setting, "max-outage") == 0) MESSAGE_SET(put, max_outage_ms, value_ms);
     else if (strcmp(setting, "maintenance") == 0) MESSAGE_SET(put, maintenance_ms, value_ms);
+    else if (strcmp(setting, "node-retention") == 0) MESSAGE_SET(put, node_retention_ms, value_ms);
     else g_error("there is no setting '%s'", setting);
     return command;
 }

@@ -31,7 +31,7 @@ Brood__Command *workload_put(const char *name, const char *spec_json, bool creat
 Brood__Command *workload_supervisor(const char *name, const char *spec_json);
 Brood__Command *workload_child(const char *name, Brood__ChildRequest__Kind kind, const char *node);
 Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind);
-/* `setting` is "lease", "max-outage" or "maintenance". */
+/* `setting` is "lease", "max-outage", "node-retention" or "maintenance". */
 Brood__Command *workload_setting(const char *setting, int64_t value_ms);
 /* Confirms that the node's present session is dead. It is not repeated, because the node may be
  * running by then. */

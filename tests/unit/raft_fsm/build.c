@@ -179,6 +179,13 @@ Brood__Command *node_condition(const char *node, Brood__Machine__Condition condi
     return command;
 }
 
+Brood__Command *sweep_command(void)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_FORGET);
+    command->forget = message_of(&brood__forget__descriptor, "{'unused':true}");
+    return command;
+}
+
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_NODE_CHANGE);

@@ -34,6 +34,7 @@ Suite *suite_properties(void);
 Suite *suite_start_elsewhere(void);
 Suite *suite_spec_change(void);
 Suite *suite_node_returns(void);
+Suite *suite_retention(void);
 Suite *suite_defects(void);
 Suite *suite_era(void);
 Suite *suite_adoption(void);
@@ -57,6 +58,7 @@ Brood__Command *delete_supervisor(const char *name);
 Brood__Command *register_node(const char *name, const char *id, const char *boot_id);
 Brood__Command *node_change(const char *name, Brood__NodeChange__Kind kind);
 Brood__Command *node_condition(const char *node, Brood__Machine__Condition condition);
+Brood__Command *sweep_command(void);
 Brood__Command *forced_drain(const char *name);
 Brood__Command *assign(const struct state *state, const char *name, const char *node);
 Brood__Command *report(const struct state *state, const char *name, Brood__ChildState reported,

@@ -6,6 +6,7 @@ int main(void)
     SRunner *runner = srunner_create(suite_children());
     srunner_add_suite(runner, suite_nodes());
     srunner_add_suite(runner, suite_node_returns());
+    srunner_add_suite(runner, suite_retention());
     srunner_add_suite(runner, suite_era());
     srunner_add_suite(runner, suite_adoption());
     srunner_add_suite(runner, suite_lease_settings());

@@ -296,10 +296,12 @@ static void add_live(Brood__Command *command, const struct state *state, const c
 /* Some of the settings are out of range, and some of the terms were planned from older ones. */
 static Brood__Command *random_lease_command(GRand *random, const struct state *state)
 {
-    static const char *const settings[] = {"lease_ms", "max_outage_ms", "maintenance_ms"};
+    static const char *const settings[] = {"lease_ms", "max_outage_ms", "maintenance_ms",
+                                           "retention_ms", "node_retention_ms"};
     static const char *const sets[] = {NULL, "a", "abcde", "ba"};
+    if (g_rand_int_range(random, 0, 4) == 0) return sweep_command();
     if (g_rand_boolean(random)) {
-        const char *setting = settings[g_rand_int_range(random, 0, 3)];
+        const char *setting = settings[g_rand_int_range(random, 0, G_N_ELEMENTS(settings))];
         g_autofree char *text =
             g_strdup_printf("{'%s':%d}", setting, g_rand_int_range(random, -1, 8) * 5000);
         return put_settings(text);

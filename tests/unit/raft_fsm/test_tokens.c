@@ -286,7 +286,7 @@ START_TEST(a_revocation_follows_the_clock_but_covers_the_nodes_certificate)
 }
 END_TEST
 
-START_TEST(a_full_token_table_evicts_only_expired_tokens_and_still_revokes)
+START_TEST(a_full_token_table_refuses_new_tokens_and_still_revokes)
 {
     for (int i = 1; i < LIMIT_TOKENS; i++) {
         g_autofree char *text = g_strdup_printf("{'name':'n%d','kind':'join'}", i);
@@ -297,10 +297,6 @@ START_TEST(a_full_token_table_evicts_only_expired_tokens_and_still_revokes)
     }
     ck_assert_int_eq(apply_code(state, create_token("{'name':'more','kind':'join'}")), FAULT_LIMIT);
     ck_assert_int_eq(apply_code(state, revoke_token("node-stolen")), FAULT_NONE);
-    Brood__Command *later = create_token("{'name':'more','kind':'join'}");
-    MESSAGE_SET(later, at_ms, state_steady_ms(state) + TOKEN_JOIN_DEFAULT_MS + 1);
-    g_free(made(later));
-    ck_assert_ptr_nonnull(state_token(state, ci));
 }
 END_TEST
 
@@ -346,7 +342,7 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, a_join_token_can_be_used_only_once);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
     tcase_add_test(tests, a_revocation_follows_the_clock_but_covers_the_nodes_certificate);
-    tcase_add_test(tests, a_full_token_table_evicts_only_expired_tokens_and_still_revokes);
+    tcase_add_test(tests, a_full_token_table_refuses_new_tokens_and_still_revokes);
     tcase_add_loop_test(tests, a_bad_request_for_a_token_names_its_field, 0,
                         G_N_ELEMENTS(bad_requests));
     suite_add_tcase(suite, tests);

@@ -116,9 +116,9 @@ START_TEST(a_removed_workload_is_erased_after_the_time_limit)
 {
     deploy(entry(_i, 1, "", ",'secrets':{'KEY':'key'}"));
     deploy(WEB("'remove'"));
-    advance_clock(LIMIT_UNDO_REMOVAL_MS / 2);
+    advance_clock(LIMIT_RETENTION_DEFAULT_MS / 2);
     ck_assert(stores_secrets());
-    advance_clock(LIMIT_UNDO_REMOVAL_MS / 2);
+    advance_clock(LIMIT_RETENTION_DEFAULT_MS / 2);
     ck_assert(!stores_secrets());
     REFUSED(WEB("'rollback'"), NOT_FOUND);
 }
