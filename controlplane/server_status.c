@@ -103,6 +103,10 @@ static size_t read_peers(const struct raft_node *node, struct server_peer *peers
         else if (!peer.reachable) *missed = raft_node_commit_raft_index(node);
         peers[i].catching_up =
             peer.role == RAFT_NODE_VOTER && raft_node_last_raft_index(node) < *missed + peer.behind;
+        uint64_t stored = raft_node_last_raft_index(node) - peer.behind;
+        if (peer.behind == 0 || stored != peers[i].stored || peer.id != peers[i].id)
+            peers[i].advanced_ms = clock_boot_ms();
+        peers[i].stored = stored;
         peers[i].id = peer.id;
         peers[i].reachable = peer.reachable;
         g_strlcpy(peers[i].raft, peer.address, sizeof peers[i].raft);

@@ -51,6 +51,8 @@ struct server_peer {
     bool catching_up;           /* a voter that has not stored `missed_raft_index` yet; likewise */
     uint64_t missed_raft_index; /* the commit index when this leader last could not reach it */
     char refusal[256];          /* why it and this server refuse each other; "": they do not */
+    uint64_t stored;            /* the Raft index of its last entry */
+    uint64_t advanced_ms;       /* when it last stored an entry or lacked none, by clock_boot_ms */
 };
 
 struct status_board;

@@ -1555,6 +1555,7 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"name": "async", "in": "query", "description": "Respond with 202 instead of waiting", "schema": {"type": "boolean"}}
+        - {"name": "undelivered", "in": "query", "description": "Set by a server whose message has woken the worker several times without being read. Raises the warning `child_incident`", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -3492,7 +3493,7 @@ paths:
       parameters:
         - name: children
           in: query
-          description: "Add the per-child metrics brood_child_up (1 or 0; omitted for jobs, and for stopped and completed children), brood_job_failed (1 while a job has a `failed_run`) and brood_child_restarts_total"
+          description: "Add the per-child metrics brood_child_up (1 or 0; omitted for jobs, and for stopped, completed and unknown children), brood_job_failed (1 while a job has a `failed_run`) and brood_child_restarts_total"
           schema: {"type": "boolean"}
       responses:
         "200":

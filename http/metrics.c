@@ -457,11 +457,12 @@ static void append_schedules(GString *out, struct request *request)
 /* Children per hold of the read lock. */
 #define WRITTEN_AT_ONCE 1000
 
-/* Jobs, stopped children and completed children are neither up nor down. */
+/* Jobs, and children that are stopped, completed or unknown, are neither up nor down. */
 static bool is_wanted(const struct child_record *child)
 {
     return child->desired == BROOD__DESIRED__DESIRED_RUNNING && !child->removing &&
-           child->state != BROOD__CHILD_STATE__COMPLETED && !spec_is_job(child->spec);
+           child->state != BROOD__CHILD_STATE__COMPLETED &&
+           child->state != BROOD__CHILD_STATE__UNKNOWN && !spec_is_job(child->spec);
 }
 
 static void append_children(GString *out, struct request *request)

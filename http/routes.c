@@ -110,7 +110,7 @@ const struct route routes[] = {
     ROUTE(POST, SERVICE "/rollback", DEPLOY, CHILD, services_rollback, WAITS(ROLLED_BACK)),
 
     ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .servers_too = true, .goal = GOAL_READY,
-          .parameters = {"timeout_ms", "async"}),
+          .parameters = {"timeout_ms", "async", "undelivered"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, workers_delete, WAITS(REMOVED)),
     ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_call, DELIVERS,
              .parameters = {"timeout_ms"}),

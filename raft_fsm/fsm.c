@@ -11,6 +11,7 @@
 #include "raft_fsm/rollout/engines.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
@@ -147,6 +148,7 @@ void state_apply(struct state *state, const Brood__Command *command, struct appl
         command->kind_case != KIND(SERVICE_REQUEST))
         state->caller = NULL;
     engines_run(state);
+    difference_prune(state);
     state->caller = NULL;
     if (command->idempotency_key != NULL && result->fault.code == FAULT_NONE)
         remember(state, command, digest, result);

@@ -91,6 +91,7 @@ const addresses = {
 // For each code, the fields that differ from the default. The store may not know the subject yet.
 const presenters = {
   node_lost: nodeProblem,
+  node_departed: nodeProblem,
   node_silent: nodeProblem,
   child_down: childProblem,
   data_unavailable: dataProblem,
@@ -120,7 +121,7 @@ function showRuns(item) {
 }
 
 function nodeProblem({code, subject, child_count: count}, store) {
-  const lost = code === 'node_lost';
+  const lost = code !== 'node_silent';
   const assigned = store.nodes.find((node) => node.name === subject)?.children > 0;
   // A node that children wait for must not be forgotten by a quick click.
   const action = !lost || assigned ? {kind: 'confirm-dead', label: 'Confirm it is dead…'}

@@ -27,6 +27,9 @@ ROW(NODES_UNCONFIRMED, ERROR, CLUSTER, "The recovered list of nodes is not confi
 ROW(SUPERVISOR_FAILED, ERROR, SUPERVISOR, "A supervisor has stopped its children",
     "fix the cause, then start the supervisor's children")
 ROW(CHILD_DOWN, ERROR, CHILD, "A child is down", "brood show {}")
+ROW(SERVICE_INCOMPLETE, ERROR, SERVICE, "A service lacks replicas", "brood show {}; brood nodes")
+ROW(CHILD_STUCK, ERROR, CHILD, "A child has not stopped in time",
+    "brood show {}; check its node's disk and its agent's log")
 ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
     "restored it")
@@ -40,7 +43,10 @@ ROW(SCHEDULES_AHEAD, ERROR, CHILD, "A schedule is ahead of the leader's clock",
     "correct the servers' clocks; then run 'brood resume {}'")
 ROW(DEPLOYMENT_PAUSED, ERROR, DEPLOYMENT, "A deployment cannot continue", "brood deployments")
 ROW(SERVICE_MIXED, ERROR, SERVICE, "A service has outdated or surplus replicas", "brood show {}")
-ROW(FETCH_FAILED, ERROR, CHILD, "New artifacts cannot be fetched", "brood show {}")
+ROW(CHILD_OUTDATED, ERROR, CHILD, "A child still runs an earlier spec", "brood show {}")
+ROW(CHILD_MISPLACED, ERROR, CHILD, "A child is on a node that it should leave", "brood show {}")
+ROW(PROCESS_STUCK, ERROR, NODE, "An unwanted process has not ended",
+    "run 'brood agent status' on the node, and check the agent's log")
 ROW(UNEXPECTED_PROCESS, ERROR, NODE, "A process is missing from the recovered state",
     "apply its manifest, or stop it")
 ROW(SPEC_DIFFERS, ERROR, CHILD, "A process does not match its recovered spec",
@@ -48,6 +54,10 @@ ROW(SPEC_DIFFERS, ERROR, CHILD, "A process does not match its recovered spec",
 ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
     "try its webhook or program with 'brood notify --test'; if the notifier no longer exists, run "
     "'brood unregister {}'")
+ROW(CHILD_INCIDENT, WARNING, CHILD, "A child has recently lost its state or a message",
+    "brood logs {}")
+ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
+    "to spread it, move a replica with 'brood move'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood dismiss {}")
 ROW(PROMOTION_AWAITED, INFO, DEPLOYMENT, "A deployment awaits promotion", "brood deployments")
 ROW(DEPLOYMENT_WAITING, INFO, DEPLOYMENT, "An operator has paused a deployment",
@@ -63,6 +73,8 @@ ROW(DISK_LOW, ERROR, SERVER, "A server's disk is almost full",
     "free up space on the disk that holds the server's data directory")
 ROW(SERVER_CONDITION, ERROR, SERVER, "A server is read-only, or short of inodes or pids",
     "check the disk of the server's data directory, and its limit on processes")
+ROW(SERVER_STUCK, ERROR, SERVER, "A server makes no progress",
+    "check that it is running, and check its log, its disk and the MTU of the network")
 ROW(CATCHING_UP, ERROR, SERVER, "A server is catching up",
     "wait, and do not stop another server; if this persists, check the server's disk")
 ROW(BLOBS_MISSING, ERROR, SERVER, "A server lacks blobs",
@@ -140,6 +152,8 @@ ROW(SLOW_RENEWALS, WARNING, NODE, "A node renews its lease slowly",
 /* Only a warning, because everything works if the node is on the same machine as the servers. */
 ROW(LOOPBACK_NODES, WARNING, NODE, "A node advertises a loopback address",
     "set the agent's --http (and --advertise, if used) to a network address of its machine")
+ROW(NODE_DEPARTED, WARNING, NODE, "A node is lost, but nothing depends on it",
+    "restart the node's agent; if the node is permanently gone, run: brood nodes rm {}")
 ROW(NODE_DRAINED, INFO, NODE, "A node is draining or drained",
     "run 'brood undrain {}' to allow children on it again")
 ROW(NODE_LEAVING, INFO, NODE, "A node is shutting down", "wait until its children have moved")

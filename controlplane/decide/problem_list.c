@@ -65,7 +65,8 @@ void problem_list_add(struct problem_list *list, const Brood__ClusterProblem *pr
  * when one of them follows another. */
 static bool is_state(enum problem_code code)
 {
-    return code == PROBLEM_NODE_SILENT || code == PROBLEM_NODE_LOST || code == PROBLEM_CHILD_DOWN;
+    return code == PROBLEM_NODE_SILENT || code == PROBLEM_NODE_LOST ||
+           code == PROBLEM_NODE_DEPARTED || code == PROBLEM_CHILD_DOWN;
 }
 
 static void append_detail(Brood__ClusterProblem *problem, const char *more)

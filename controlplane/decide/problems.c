@@ -1,37 +1,32 @@
 #include "controlplane/decide/problems.h"
 
+#include "controlplane/decide/convergence.h"
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
-#include "lib/model/limits.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 
-#include <string.h>
-
 #define CHILD(state) BROOD__CHILD_STATE__##state
 #define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
 #define READ BROOD__RULE__RIGHT__READ
 
-#define LOOP_CRASHES 2      /* one crash that a restart repairs needs no operator */
-#define REPEATED_FAILURES 3 /* within REPEAT_WINDOW_MS, however long each process ran */
-#define REPEAT_WINDOW_MS (15 * 60 * UINT64_C(1000))
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
-enum phase { NODES, STRAYS, NOTIFIERS, DEPLOYMENTS, SUPERVISORS, SERVICES, CHILDREN, DONE };
+enum phase { CHILDREN, NODES, STRAYS, NOTIFIERS, DEPLOYMENTS, SUPERVISORS, SERVICES, DONE };
 
 struct problem_search {
     const Brood__Token *token;
-    uint64_t now_ms;
+    uint64_t now_ms, wall_ms;
     struct problem_list *list;
-    GHashTable *nodes; /* name of a silent or lost node → its item, or NULL if that is omitted */
-    GHashTable *first_events; /* see first_recent_event; NULL until needed */
+    GHashTable *affected; /* node → GPtrArray of the names of the children that wait for it */
     enum phase phase;
     char *after; /* where the phase continues; NULL: at its beginning */
 
@@ -56,16 +51,31 @@ static bool may_continue(struct problem_search *search, const char *name, size_t
 
 /* ------------------------------------------------------------------ all but children */
 
+/* A node should renew its lease, but once it is lost, that matters only to what depends on it. */
 static bool judge_node(const struct node_record *node, struct problem_search *search)
 {
     bool lost = node->state == BROOD__NODE_STATE__NODE_LOST;
     if (!lost && node->state != BROOD__NODE_STATE__NODE_SILENT)
         return may_continue(search, node->name, 1);
-    Brood__ClusterProblem *problem =
-        problem_raise(search->list, lost ? PROBLEM_NODE_LOST : PROBLEM_NODE_SILENT, node->name,
-                      "%s: %s", lost ? "lost" : "silent", reason_text(node->reason));
-    g_hash_table_insert(search->nodes, g_strdup(node->name), problem);
-    if (lost && state_node_may_run_children(search->state, node))
+    const GPtrArray *children = g_hash_table_lookup(search->affected, node->name);
+    bool may_run = state_node_may_run_children(search->state, node);
+    g_autofree char *data = claims_describe_node(search->state, node->name);
+    g_autoptr(GString) detail = g_string_new(reason_text(node->reason));
+    if (children != NULL) {
+        g_autofree char *names = node_names_text(
+            (char **)children->pdata, MIN(children->len, CHILDREN_IN_DETAIL), children->len);
+        g_string_append_printf(detail, "; children %s: %s",
+                               may_run ? "whose state is unknown" : "that are down", names);
+    }
+    bool is_needed = may_run || children != NULL || data != NULL;
+    enum problem_code code = !lost       ? PROBLEM_NODE_SILENT
+                             : is_needed ? PROBLEM_NODE_LOST
+                                         : PROBLEM_NODE_DEPARTED;
+    Brood__ClusterProblem *problem = problem_raise(search->list, code, node->name, "%s: %s",
+                                                   lost ? "lost" : "silent", detail->str);
+    for (guint i = 0; children != NULL && i < children->len; i++)
+        problem_add_child(problem, children->pdata[i]);
+    if (lost && may_run)
         problem_advise(problem, "bring the node back; " ADVICE_CONFIRM_DEAD, node->name);
     return may_continue(search, node->name, 1);
 }
@@ -74,6 +84,11 @@ static void judge_strays(struct problem_search *search)
 {
     g_autoptr(GPtrArray) strays = state_strays(search->state, NULL, NULL);
     EACH_POINTER (const Brood__Stray, stray, strays) {
+        uint64_t allowed_ms =
+            stray->fate == FATE(KILL) ? CONVERGENCE_GRACE_MS : CONVERGENCE_UNSPECIFIED_MS;
+        if (stray->fate != FATE(KEEP) && search->now_ms >= stray->since_ms + allowed_ms)
+            problem_raise(search->list, PROBLEM_PROCESS_STUCK, stray->node,
+                          "'%s' was told to stop, but has not ended", stray->name);
         if (stray->fate != FATE(KEEP)) continue;
         Brood__ClusterProblem *problem =
             problem_raise(search->list, PROBLEM_UNEXPECTED_PROCESS, stray->node,
@@ -98,7 +113,7 @@ static bool is_stuck(const struct problem_search *search, const struct deploymen
     const Brood__Deployment *head = deployment->head;
     return head->n_failing > 0 || head->halt != HALT(NONE) ||
            (!head->awaits_promotion &&
-            deployment_token_has_ended(search->state, deployment, search->now_ms));
+            deployment_token_has_ended(search->state, deployment, search->wall_ms));
 }
 
 static void judge_deployment(const struct deployment *deployment, struct problem_search *search)
@@ -130,171 +145,58 @@ static bool judge_supervisor(const struct supervisor_record *supervisor,
 
 static bool judge_service(const struct service_record *record, struct problem_search *search)
 {
-    if (!access_service(search->token, READ, record, NULL))
-        return may_continue(search, record->name, 1);
+    /* Without a cached result, the replicas are examined. */
+    size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
+    enum service_difference difference = convergence_of_service(search->state, record);
+    if (difference == SERVICE_CONVERGED || !access_service(search->token, READ, record, NULL))
+        return may_continue(search, record->name, cost);
     message_autofree Brood__Service *service = service_describe(search->state, record);
-    if (service->mixed) {
+    if (difference == SERVICE_MIXED) {
         g_autofree char *detail = advice_describe_mixed_service(service);
         g_autofree char *advice = advice_for_mixed_service(service);
         problem_advise(
             problem_raise(search->list, PROBLEM_SERVICE_MIXED, service->name, "%s", detail), "%s",
             advice);
+    } else if (difference == SERVICE_ON_ONE_NODE) {
+        problem_raise(search->list, PROBLEM_SERVICE_ON_ONE_NODE, service->name,
+                      "all %u replicas are on the same node", service->replicas);
+    } else {
+        problem_raise(search->list, PROBLEM_SERVICE_INCOMPLETE, service->name, "%s",
+                      service->count == 0 ? "runs nowhere: no available node meets its constraints"
+                                          : "has fewer replicas than its count");
     }
-    return may_continue(search, record->name, 1 + service->replicas);
+    return may_continue(search, record->name, cost);
 }
 
 /* ------------------------------------------------------------------ children */
 
-static Brood__Backoff backoff_of(const struct child_record *child)
+static enum problem_code code_of(const struct child_record *child, enum difference difference)
 {
-    message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    return spec->backoff != NULL ? *spec->backoff : (Brood__Backoff)BROOD__BACKOFF__INIT;
-}
-
-/* Whether the child exited successfully and is waiting for backoff.min_ms. */
-static bool is_pausing(const struct child_record *child)
-{
-    return child->failure == FAILURE(NONE) && backoff_of(child).min_ms > 0;
-}
-
-/* The streak in the state is reset only when a process ends, so for a live one the clock decides
- * whether it has run for backoff.reset_after_ms. */
-static bool is_in_crash_loop(const struct child_record *child, uint64_t now_ms)
-{
-    if (child->rare->streak == 0 || child->desired != BROOD__DESIRED__DESIRED_RUNNING) return false;
-    /* A start that times out can last longer than reset_after_ms, so its streak stays at 1. */
-    if (child->spec->has_readiness &&
-        (child->rare->last_failure != NULL || child->failure == FAILURE(START_TIMEOUT)))
-        return true;
-    if (child->rare->streak < LOOP_CRASHES) return false;
-    Brood__Backoff backoff = backoff_of(child);
-    if (backoff.min_ms > 0 && child->has_exit && child->exit_code == 0) return false;
-    if (child->state == CHILD(PENDING) || child->state == CHILD(STARTING)) return true;
-    /* Otherwise the streak is an old one, which the loss of a node has left in place. */
-    uint64_t longest_wait_ms = MAX(LIMIT_RESTART_WAIT_MS, MAX(backoff.max_ms, backoff.min_ms));
-    bool follows_crash = child->started_at_ms < child->exit_at_ms + 2 * longest_wait_ms;
-    return follows_crash && now_ms < child->started_at_ms + (uint64_t)backoff.reset_after_ms;
-}
-
-static void release_event(void *event)
-{
-    event_unref(event);
-}
-
-/* The earliest event within REPEAT_WINDOW_MS about a process of the child's current assignment, or
- * NULL. The events are read once for all children. */
-static const struct event *first_recent_event(struct problem_search *search,
-                                              const struct child_record *child)
-{
-    if (search->first_events == NULL) {
-        const struct events *events = state_events(search->state);
-        search->first_events = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, release_event);
-        for (uint64_t at = events_end_position(events); at > events_first_position(events); at--) {
-            const struct event *event = events_at(events, at - 1);
-            if (event->at_ms + REPEAT_WINDOW_MS < search->now_ms) break;
-            if (event->topic != BROOD__EVENT__TOPIC__CHILD || event->incarnation == 0) continue;
-            const struct event *later = g_hash_table_lookup(search->first_events, event->name);
-            if (later == NULL || later->epoch == event->epoch)
-                g_hash_table_replace(search->first_events, (char *)event->name, event_ref(event));
-        }
+    switch (difference) {
+    case DIFFERENCE_STOPPING:
+    case DIFFERENCE_WORKING: return PROBLEM_CHILD_STUCK;
+    case DIFFERENCE_MISPLACED: return PROBLEM_CHILD_MISPLACED;
+    case DIFFERENCE_OUTDATED: return PROBLEM_CHILD_OUTDATED;
+    default: return child_awaits_data(child) ? PROBLEM_DATA_UNAVAILABLE : PROBLEM_CHILD_DOWN;
     }
-    const struct event *first = g_hash_table_lookup(search->first_events, child->name);
-    return first != NULL && first->epoch == child->epoch ? first : NULL;
 }
 
-/* A process that outlives backoff.reset_after_ms resets the streak, but the child counts as healthy
- * only once a process has run clearly longer than its predecessors. */
-static bool fails_repeatedly(struct problem_search *search, const struct child_record *child)
-{
-    const Brood__ChildRare *rare = child->rare;
-    if (rare->ends < REPEATED_FAILURES || rare->streak == 0 || rare->streak >= rare->ends ||
-        child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
-        child->exit_at_ms + REPEAT_WINDOW_MS < search->now_ms)
-        return false;
-    if (child->exit_code == 0 && backoff_of(child).min_ms > 0) return false;
-    const struct event *first = first_recent_event(search, child);
-    uint32_t last_ended = child->incarnation - (child->state == CHILD(BACKOFF) ? 0 : 1);
-    if (first == NULL || last_ended + 1 < first->incarnation + REPEATED_FAILURES) return false;
-    uint64_t span_ms = child->exit_at_ms - MIN(child->exit_at_ms, first->at_ms);
-    uint64_t interval_ms = span_ms / (last_ended - first->incarnation);
-    return search->now_ms < MAX(child->started_at_ms, child->exit_at_ms) + 2 * interval_ms;
-}
-
-/* Whether the revision was applied before `at_ms`. True if its events are no longer kept. */
-static bool is_before(const struct state *state, uint64_t revision, uint64_t at_ms)
-{
-    const struct events *events = state_events(state);
-    if (!events_reach_back_to(events, revision - 1)) return true;
-    uint64_t position = events_after(events, revision - 1);
-    return position < events_end_position(events) && events_at(events, position)->at_ms < at_ms;
-}
-
-/* A start begins with the assignment (whose revision is the epoch), an exit or a new process. */
-static bool is_slow_to_start(const struct problem_search *search, const struct child_record *child)
-{
-    uint64_t limit_ms = search->now_ms - MIN(search->now_ms, PROBLEMS_STARTING_MAX_MS);
-    return MAX(child->started_at_ms, child->exit_at_ms) < limit_ms &&
-           is_before(search->state, child->epoch, limit_ms);
-}
-
-/* A child that is just being placed, started or stopped is not down yet. The failure of a job, or
- * of one of its attempts, is a result: a job is down only if it cannot get a node, start or
- * stop. */
-static bool is_down(struct problem_search *search, const struct child_record *child)
-{
-    bool job = spec_is_job(child->spec), stuck = false;
-    switch (child->state) {
-    case CHILD(UNKNOWN):
-    case CHILD(LOST): return true;
-    case CHILD(FAILED): return !job;
-    case CHILD(BACKOFF): return !job && !is_pausing(child);
-    case CHILD(PENDING): stuck = child->reason[0] != '\0'; break;
-    case CHILD(STARTING):
-        stuck = child->failure == FAILURE(HEALTH) || is_slow_to_start(search, child);
-        break;
-    case CHILD(STOPPING): stuck = child->unkillable; break;
-    case CHILD(STOPPED):
-        return child->rare->data != NULL && rollout_awaits_replica(search->state, child);
-    case CHILD(RUNNING): break;
-    default: return false;
-    }
-    return stuck ||
-           (!job && (is_in_crash_loop(child, search->now_ms) || fails_repeatedly(search, child)));
-}
-
-/* The code of the child's own problem, or PROBLEM_CODE_COUNT. */
-static enum problem_code code_of(struct problem_search *search, const struct child_record *child)
-{
-    if (child_awaits_data(child)) return PROBLEM_DATA_UNAVAILABLE;
-    if (child->state == CHILD(UNKNOWN) && child->node != NULL &&
-        g_hash_table_contains(search->nodes, child->node) &&
-        !is_in_crash_loop(child, search->now_ms))
-        return PROBLEM_CODE_COUNT; /* the node's problem names it */
-    if (is_down(search, child)) return PROBLEM_CHILD_DOWN;
-    bool runs_old_spec = child->prefetch != NULL && child->prefetch->error != NULL;
-    if (runs_old_spec && child->state == CHILD(RUNNING) && !spec_is_job(child->spec))
-        return PROBLEM_FETCH_FAILED;
-    return PROBLEM_CODE_COUNT;
-}
-
+/* Describes an overdue difference, with its cause if that is known. */
 static void add_child(struct problem_search *search, const struct child_record *child,
-                      enum problem_code code)
+                      enum difference difference)
 {
-    const char *state = json_enum_name(&brood__child_state__descriptor, (int)child->state);
-    bool loops = is_in_crash_loop(child, search->now_ms);
-    bool repeats = fails_repeatedly(search, child);
-    g_autofree char *history = NULL;
-    if (repeats)
-        history = g_strdup_printf("failing repeatedly (%u times so far)", child->rare->ends);
-    else if (loops) history = g_strdup_printf("crashed %u times in a row", child->rare->streak);
-    Brood__ClusterProblem *problem =
-        problem_raise_child(search->list, code, child, "%s: %s", state,
-                            child->reason[0] != '\0' ? child->reason : reason_text(history));
-    if (child_awaits_data(child)) return;
-    if (child->state == CHILD(STOPPED))
-        problem_advise(problem, "a rollout is waiting for it; run: brood start %s", child->name);
-    else if (loops || repeats || child->state == CHILD(FAILED) || child->state == CHILD(BACKOFF) ||
-             child->state == CHILD(STARTING))
+    const char *cause = child->reason;
+    if (*cause == '\0')
+        cause = child_is_on_probation(child, search->now_ms) ? "failing repeatedly"
+                                                             : "for longer than its spec allows";
+    Brood__ClusterProblem *problem = problem_raise_child(
+        search->list, code_of(child, difference), child, "%s: %s",
+        json_enum_name(&brood__child_state__descriptor, (int)child->state), cause);
+    if (difference == DIFFERENCE_ABSENT)
+        problem_advise(problem, "no other replica can replace it; run: brood start %s",
+                       child->name);
+    else if (child->state != CHILD(LOST) && !child_is_unplaced(child) &&
+             (difference == DIFFERENCE_FAILING || child->state == CHILD(STARTING)))
         problem_advise(problem, "brood logs %s; brood show %s", child->name, child->name);
 }
 
@@ -324,17 +226,18 @@ static bool judge_child(const struct child_record *child, struct problem_search 
     if (!access_child(search->token, READ, child, NULL))
         return may_continue(search, child->name, 1);
     const char *node = missing_node_of(child);
-    enum problem_code code = code_of(search, child);
-    Brood__ClusterProblem *cause = node != NULL ? g_hash_table_lookup(search->nodes, node) : NULL;
-    if (cause != NULL && cause->child_count == 0) {
-        /* Children that are still assigned to the node may be running there. */
-        g_autofree char *detail = cause->detail;
-        cause->detail =
-            g_strdup_printf("%s; children that %s down: ", detail,
-                            state_node_child_count(search->state, node) > 0 ? "may be" : "are");
+    if (node != NULL) {
+        if (!g_hash_table_contains(search->affected, node))
+            g_hash_table_insert(search->affected, g_strdup(node),
+                                g_ptr_array_new_with_free_func(g_free));
+        g_ptr_array_add(g_hash_table_lookup(search->affected, node), g_strdup(child->name));
     }
-    problem_add_child(cause, child->name);
-    if (code != PROBLEM_CODE_COUNT) add_child(search, child, code);
+    enum difference difference = convergence_of_child(search->state, child, search->now_ms);
+    if (difference != DIFFERENCE_NONE && difference != DIFFERENCE_UNKNOWN) /* see judge_node */
+        add_child(search, child, difference);
+    const char *incident = child_recent_incident(child, search->now_ms);
+    if (incident != NULL)
+        problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, child, "%s", incident);
     if (schedule_is_overdue(child))
         problem_raise_child(search->list, PROBLEM_JOB_OVERDUE, child,
                             "no run has succeeded for %" G_GUINT64_FORMAT " due times%s",
@@ -351,23 +254,16 @@ static bool judge_child(const struct child_record *child, struct problem_search 
 
 /* ------------------------------------------------------------------ the search */
 
-static void name_children_in_detail(Brood__ClusterProblem *problem)
-{
-    if (problem == NULL || problem->child_count == 0) return;
-    g_autofree char *detail = problem->detail;
-    g_autofree char *names = node_names_text(
-        problem->children, MIN(problem->n_children, CHILDREN_IN_DETAIL), problem->child_count);
-    problem->detail = g_strconcat(detail, names, NULL);
-}
-
 struct problem_search *problem_search_new(struct problem_list *list, const Brood__Token *token,
-                                          uint64_t now_ms)
+                                          uint64_t now_ms, uint64_t wall_ms)
 {
     struct problem_search *search = g_new0(struct problem_search, 1);
     search->token = token;
     search->now_ms = now_ms;
+    search->wall_ms = wall_ms;
     search->list = list;
-    search->nodes = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    search->affected =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
     return search;
 }
 
@@ -378,6 +274,10 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
     while (search->phase != DONE) {
         g_autofree char *after = g_steal_pointer(&search->after);
         switch (search->phase) {
+        case CHILDREN:
+            EACH_CHILD (child, walk_unconverged(state, after))
+                if (!judge_child(child, search)) break;
+            break;
         case NODES:
             EACH_NODE (node, state, after)
                 if (!judge_node(node, search)) break;
@@ -396,24 +296,17 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             EACH_SERVICE (service, state, after)
                 if (!judge_service(service, search)) break;
             break;
-        case CHILDREN:
-            EACH_CHILD (child, walk_children(state, after))
-                if (!judge_child(child, search)) break;
-            break;
         case DONE: g_assert_not_reached();
         }
         if (search->after != NULL) return true;
         search->phase++;
     }
-    EACH_HASH_KEY (const char, node, search->nodes)
-        name_children_in_detail(g_hash_table_lookup(search->nodes, node));
     return false;
 }
 
 void problem_search_free(struct problem_search *search)
 {
-    g_hash_table_unref(search->nodes);
-    g_clear_pointer(&search->first_events, g_hash_table_unref);
+    g_hash_table_unref(search->affected);
     g_free(search->after);
     g_free(search);
 }

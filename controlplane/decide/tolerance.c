@@ -187,9 +187,10 @@ static char *describe_cause(const Brood__NodeAtRisk *risk)
             "--http on each agent to an address that the other nodes can reach",
             risk->name, names);
     default:
-        return g_strdup_printf("%s cannot reach witnesses (%s); allow UDP between all nodes on "
-                               "each agent's --http port",
-                               risk->name, names);
+        return g_strdup_printf(
+            "%s cannot reach witnesses (%s); allow UDP between all nodes on "
+            "each agent's --http port, or restart the agent of a node whose address has changed",
+            risk->name, names);
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include "controlplane/blobs/blob_upkeep.h"
 #include "controlplane/decide/cluster_problems.h"
+#include "controlplane/decide/convergence.h"
 #include "controlplane/decide/problems.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
@@ -70,6 +71,26 @@ static void add_followers(struct problem_list *list, struct http_thread *thread)
     }
 }
 
+/* A server that has not joined yet has a record, but is no peer. */
+static void add_stuck_servers(struct problem_list *list, struct http_thread *thread,
+                              const struct state *state)
+{
+    struct server_peer peers[PEERS_MAX];
+    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        const Brood__ServerRecord *server = state_server(state, i);
+        const struct server_peer *peer = NULL;
+        for (size_t j = 0; j < count; j++)
+            if (peers[j].id == server->id) peer = &peers[j];
+        const char *overdue = convergence_of_server(
+            server, peer != NULL && g_str_equal(peer->role, "voter"),
+            peer != NULL && peer->reachable ? clock_boot_ms() - peer->advanced_ms : 0,
+            shared_state_steady_ms(thread->plane->state));
+        if (overdue != NULL)
+            problem_raise_server(list, PROBLEM_SERVER_STUCK, server->id, "%s", overdue);
+    }
+}
+
 static void add_leader_view(struct problem_list *list, struct http_thread *thread,
                             const struct state *state, const Brood__Token *viewer)
 {
@@ -81,6 +102,7 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
                                         .tolerance = tolerance,
                                         .viewer = viewer};
     cluster_problems_find(list, state, &facts);
+    add_stuck_servers(list, thread, state);
     add_followers(list, thread);
     EACH_NODE (node, state, NULL) {
         g_autofree char *error = NULL;
@@ -100,7 +122,8 @@ Brood__ClusterProblems *problems_find(struct request *request, const Brood__Toke
     request_read_unlock(request);
 
     uint64_t index = request->shown_index;
-    struct problem_search *search = problem_search_new(list, viewer, clock_wall_ms());
+    struct problem_search *search = problem_search_new(
+        list, viewer, shared_state_steady_ms(request->thread->plane->state), clock_wall_ms());
     for (bool more = true; more;) {
         more = problem_search_step(search, request_read_lock(request));
         request_read_unlock(request);

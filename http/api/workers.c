@@ -14,6 +14,7 @@
 /* One call's wake-ups back off, because the worker may exit each time without reading the call. */
 #define PAUSE_MIN_MS 20u
 #define PAUSE_MAX_MS 1000u
+#define WAKES_MAX 4 /* for one call; any further wake-up raises a problem */
 
 /* ------------------------------------------------------------------ on the leader */
 
@@ -45,6 +46,9 @@ static void submit(struct request *request, bool removes, write_done done)
     worker.service = (char *)request->arguments[0];
     worker.key = (char *)request->arguments[1];
     worker.remove = removes;
+    bool undelivered = false;
+    if (!request_flag(request, "undelivered", &undelivered)) return;
+    worker.has_undelivered = worker.undelivered = undelivered;
     Brood__Command *command = COMMAND(WORKER_REQUEST, .worker_request = &worker);
     /* Requests for a running worker, and those beyond a limit, are too frequent for the log. */
     struct apply_result tried;
@@ -76,6 +80,7 @@ struct waking {
     char *name, *path;
     struct client_call *call;   /* the PUT in progress, or NULL */
     struct fault refusal;       /* by the leader */
+    unsigned wakes;             /* PUTs that have succeeded */
     uint64_t sent_ms, pause_ms; /* the time of the last PUT, and from then until the next */
 };
 
@@ -93,7 +98,9 @@ static void waking_free(void *data)
 static void wake_done(struct call_response *response, void *data)
 {
     struct waking *waking = data;
-    if (g_steal_pointer(&waking->call) == NULL || response->status / 100 != 4) return;
+    if (g_steal_pointer(&waking->call) == NULL) return;
+    waking->wakes += response->status / 100 == 2;
+    if (response->status / 100 != 4) return;
     for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
         if (call_failed_with(response, code))
             fault_set(&waking->refusal, code, "", "%s", response->error);
@@ -113,8 +120,10 @@ static bool wake(struct request *request, const struct child_record *child, void
     }
     uint64_t now_ms = http_thread_now_ms(request->thread);
     if (waking->call != NULL || now_ms < waking->sent_ms + waking->pause_ms) return true;
+    g_autofree char *path =
+        g_strconcat(waking->path, waking->wakes >= WAKES_MAX ? "&undelivered" : "", NULL);
     waking->call = forward_side_request(request, (struct call_request){.method = "PUT",
-                                                                       .path = waking->path,
+                                                                       .path = path,
                                                                        .timeout_ms = WAKE_MS,
                                                                        .data = waking,
                                                                        .done = wake_done});

@@ -303,6 +303,7 @@ static struct child_record *without_node(struct state *state, const struct child
     next->rare->stop_within_ms = -1;
     next->pid = 0;
     next->ready = next->unkillable = false;
+    next->rare->awaits_dependents = false;
     STRINGS_CLEAR(next->rare, limits_in_force);
     string_set(&next->rare->status_text, NULL);
     string_set(&next->rare->last_failure, NULL);

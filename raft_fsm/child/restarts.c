@@ -14,6 +14,8 @@ void child_reset_restarts(struct state *state, struct child_record *next)
     g_clear_pointer(&next->rare->window, message_free);
     next->rare->streak = 0;
     next->rare->exhausted = 0;
+    next->rare->failed_ms = next->rare->failed_before_ms = next->rare->probation_ms = 0;
+    next->rare->has_probation_ms = false;
     string_set(&next->rare->given_up, NULL);
     /* Workers wake and sleep all the time, which must not renew their supervisor's budget. */
     bool is_routine = next->rare->surge || (next->is_worker && !next->rare->stopped_by_supervisor);

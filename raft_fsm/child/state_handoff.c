@@ -3,6 +3,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
@@ -70,6 +71,7 @@ static void lose_state(struct state *state, struct child_record *next, const cha
     g_autofree char *text = g_strconcat("its state was lost: ", why, NULL);
     string_set(&next->rare->handoff_error, text);
     next->rare->state_lost_index = state->revision;
+    child_note_incident(state, next, text);
     state_note_child(state, next, "handoff_failed", text);
     const struct step *step = state_step(state, next->name);
     if (step != NULL && step->state != STEP(WAITING) &&

@@ -8,6 +8,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/trial.h"
+#include "raft_fsm/store/difference.h"
 
 static bool refuse_at_limit(const struct service_record *service, const char *limit, uint64_t value,
                             struct fault *fault)
@@ -94,11 +95,14 @@ bool check_worker_request(const struct state *state, const Brood__WorkerRequest 
 }
 
 /* A worker that is still stopping starts again as soon as it has stopped. */
-static void wake(struct state *state, const char *name, const struct spec *spec, uint64_t revision)
+static void wake(struct state *state, const char *name, const struct spec *spec, uint64_t revision,
+                 bool undelivered)
 {
     struct child_record *next = child_copy(state_child(state, name));
     next->desired = BROOD__DESIRED__DESIRED_RUNNING;
     next->rare->falls_asleep = false;
+    if (undelivered)
+        child_note_incident(state, next, "it keeps exiting before it reads its message");
     if (next->node == NULL) {
         worker_set_spec(state, next, spec, revision);
         if (!spec->channel) handoff_discard(state, next);
@@ -122,7 +126,7 @@ static void start(struct state *state, const Brood__WorkerRequest *command, cons
     if (creates)
         child_create(state, name, spec_ref(spec),
                      &(struct child_origin){.key = command->key, .revision = revision});
-    else wake(state, name, spec, revision);
+    else wake(state, name, spec, revision, command->undelivered);
     spec_unref(spec);
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, command->service));

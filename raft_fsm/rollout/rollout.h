@@ -114,8 +114,6 @@ void deployment_discard_states(struct state *state, uint64_t number);
  * deadline. Returns whether anything has changed. */
 bool deployment_time_out(struct state *state, const Brood__DeploymentTimeout *command);
 void step_enter(struct state *state, struct step *step, Brood__DeploymentStep__State next);
-/* Whether the rollout of the child's service is blocked until the child is ready. O(replicas). */
-bool rollout_awaits_replica(const struct state *state, const struct child_record *child);
 /* Whether its targets come from a manifest that was applied since the last recovery. */
 bool deployment_confirms_specs(const struct state *state, const struct deployment *deployment);
 /* Removes its surge replicas, and leaves all other children as they are. */

@@ -44,17 +44,6 @@ static uint64_t hash_block(const struct step *step, const char *other, enum unti
     return hash_string(hash, other) | 1;
 }
 
-bool rollout_awaits_replica(const struct state *state, const struct child_record *child)
-{
-    const char *service = child->spec->service;
-    const struct change *change = service != NULL ? state_change(state, service) : NULL;
-    if (change == NULL || change->deployment->head->state != DEPLOYMENT(RUNNING)) return false;
-    uint64_t blocked_by = change->deployment->blocked_by;
-    for (size_t i = 0; blocked_by != 0 && i < change->step_count; i++)
-        if (hash_block(change_step(change, i), child->name, UNTIL_READY) == blocked_by) return true;
-    return false;
-}
-
 static enum pacer_decision block(struct pacer *pacer, const struct step *step, const char *other,
                                  enum until until)
 {

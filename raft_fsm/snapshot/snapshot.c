@@ -390,6 +390,7 @@ static void fill_child(const struct child_record *child, Brood__SnapshotChild *m
     if (child->ordered) MESSAGE_SET(message, ordered, child->ordered);
     if (child->place != 0) MESSAGE_SET(message, place, child->place);
     if (child->no_node_fits) MESSAGE_SET(message, no_node_fits, true);
+    MESSAGE_SET(message, since_ms, child->since_ms);
     if (child->memory_bytes != 0) MESSAGE_SET(message, memory_bytes, child->memory_bytes);
     message->key = (char *)child_key(child);
     message->rare = child->rare;

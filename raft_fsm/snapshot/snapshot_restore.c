@@ -193,6 +193,7 @@ static void restore_fields(struct child_record *child, Brood__SnapshotChild *mes
     child->held = message->held;
     child->ordered = message->ordered;
     child->no_node_fits = message->no_node_fits;
+    child->since_ms = message->since_ms;
     child->place = message->place;
     child->memory_bytes = message->memory_bytes;
     restore_lineage(&child->lineage, message->lineage);

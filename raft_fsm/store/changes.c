@@ -14,6 +14,8 @@ void place_touch(struct state *state, const char *node, enum place_change change
 
 void per_node_touch(struct state *state, const char *node)
 {
+    EACH_TREE_VALUE (const struct service_record, service, state->services->per_node)
+        service_set_converged(service, false);
     if (g_tree_nnodes(state->services->per_node) > 0)
         g_tree_insert(state->services->touched_nodes, g_strdup(node), NULL);
 }
@@ -96,7 +98,7 @@ static bool is_write(const struct child_record *old, const struct child_record *
 
 /* `ends` leaves out the processes of an older generation, and those lost with their node; only
  * `streak` has the starts that failed. */
-static uint32_t new_failures(const struct child_record *old, const struct child_record *next)
+uint32_t child_new_failures(const struct child_record *old, const struct child_record *next)
 {
     if (old->want_down || old->epoch != next->epoch) return 0;
     return next->rare->ends > old->rare->ends ? next->rare->ends - old->rare->ends
@@ -154,7 +156,7 @@ static void deployments_note_child(struct state *state, const struct child_recor
     /* The new process gets the whole deadline, however long the old one took to stop. */
     if (old->want_down && next->node == NULL && old->epoch < step->since_index)
         deployment->progress_index = state->revision;
-    step->failures += new_failures(old, next);
+    step->failures += child_new_failures(old, next);
     if (cuts_trial_short(step, old, next) && !(is_worker && (next->removing || next->node == NULL)))
         step->failures = step->change->update->max_failures;
     if (step->state == STEP(WATCHING) &&

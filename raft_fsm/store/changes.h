@@ -34,4 +34,7 @@ enum place_change {
 /* Marks the node for places_review after this command. Accepts NULL. */
 void place_touch(struct state *state, const char *node, enum place_change change);
 
+/* How many processes or starts have failed between two consecutive records of a child. */
+uint32_t child_new_failures(const struct child_record *old, const struct child_record *next);
+
 #endif

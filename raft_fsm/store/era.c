@@ -228,6 +228,7 @@ void state_put_stray(struct state *state, const char *node, const Brood__LiveChi
     MESSAGE_SET(stray, epoch, live->epoch);
     stray->fate = fate;
     stray->index = state->revision;
+    MESSAGE_SET(stray, since_ms, state->steady_ms);
     if (fate != FATE(KILL)) stray->live = message_copy(&live->base);
     g_tree_replace(state->strays, stray, stray);
     if (fate != FATE(STOP)) return; /* the node is registering, and fetches all assignments next */

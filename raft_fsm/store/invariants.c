@@ -3,6 +3,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments_internal.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
@@ -117,6 +118,9 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
     if (audit->broken != NULL) return false;
     if (slot == NULL || slot->record != child) {
         audit->broken = "a child is missing from the name index";
+    } else if (child_is_unconverged(child, state->steady_ms) &&
+               child_map_get(state->unconverged, child->name) != child) {
+        audit->broken = "an unconverged child is missing from its index";
     } else if (supervisor == NULL) {
         audit->broken = "a child belongs to a supervisor that does not exist";
     } else if (name_set_get(supervisor->children, child->name) != slot->name) {

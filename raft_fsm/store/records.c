@@ -297,6 +297,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     child->rare->reloaded_index = status->reloaded_index;
     string_set(&child->rare->reload_error, status->reload_trouble);
     child->unkillable = status->unkillable;
+    child->rare->awaits_dependents = status->awaits_dependents;
     child->failure = status->failure;
     STRINGS_SET(child->rare, limits_in_force, status->limits_in_force, status->n_limits_in_force);
     if (status->state == BROOD__CHILD_STATE__RUNNING) STRINGS_CLEAR(child->rare, tried_nodes);

@@ -46,6 +46,11 @@ void service_unref(struct service_record *service)
     g_free(service);
 }
 
+void service_set_converged(const struct service_record *service, bool converged)
+{
+    if (service != NULL) g_atomic_int_set((int *)&service->converged, converged);
+}
+
 /* ---------------------------------------------------------------- the store */
 
 struct services *services_new(void)
@@ -290,6 +295,7 @@ struct service_counts state_service_counts(const struct state *state,
         }
         counts.replicas += 1;
         counts.ready += replica->state == BROOD__CHILD_STATE__RUNNING;
+        counts.unknown += replica->state == BROOD__CHILD_STATE__UNKNOWN;
         counts.outdated += replica_is_outdated(service, replica);
         counts.surplus += is_surplus(state, service, unpacked, replica);
     }
@@ -300,12 +306,13 @@ struct service_counts state_service_counts(const struct state *state,
 
 /* `change` is that of its active deployment, or NULL. */
 static Brood__Service__State summarise(const Brood__Service *shown, const struct change *change,
-                                       bool is_stopped, bool is_job)
+                                       bool is_stopped, bool is_job, bool may_run)
 {
-    bool is_down = shown->ready == 0 && shown->count > 0 && !is_stopped && !is_job;
+    bool is_down =
+        shown->ready == 0 && (shown->count > 0 || shown->per_node) && !is_stopped && !is_job;
     if (change != NULL && (!is_down || change->deployment->head->state == DEPLOYMENT(RUNNING)))
         return SERVICE_STATE(UPDATING);
-    if (is_down) return SERVICE_STATE(DOWN);
+    if (is_down) return may_run ? SERVICE_STATE(UNKNOWN) : SERVICE_STATE(DOWN);
     if (shown->mixed) return SERVICE_STATE(MIXED);
     if (is_stopped) return SERVICE_STATE(STOPPED);
     if (is_job) return SERVICE_STATE(JOB);
@@ -318,6 +325,7 @@ static struct service_counts single_counts(const struct child_record *child)
     return (struct service_counts){.count = 1,
                                    .replicas = 1,
                                    .ready = child->state == BROOD__CHILD_STATE__RUNNING,
+                                   .unknown = child->state == BROOD__CHILD_STATE__UNKNOWN,
                                    .outdated = is_behind && !spec_is_job(child->spec)};
 }
 
@@ -353,7 +361,8 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, create_index, workload->create_index);
     MESSAGE_SET(shown, modify_index, workload->modify_index);
     MESSAGE_SET(shown, state,
-                summarise(shown, change, workload->stopped, spec_is_job(workload->newest.spec)));
+                summarise(shown, change, workload->stopped, spec_is_job(workload->newest.spec),
+                          counts.unknown > 0));
     return shown;
 }
 

@@ -22,10 +22,14 @@ struct service_record {
     bool start_first;
     bool stopped; /* by an operator, so that new replicas are stopped too */
     uint64_t create_index, modify_index;
+    int converged; /* a cache, accessed atomically: see service_set_converged */
 };
 DEFINE_RECORD_REF(service_ref, struct service_record)
 /* Accepts NULL. */
 void service_unref(struct service_record *service);
+/* Caches that a reader has found the replicas to match the service; the read lock suffices. The
+ * state clears this whenever a replica, or a node of a per-node service, changes. Accepts NULL. */
+void service_set_converged(const struct service_record *service, bool converged);
 
 /* Borrowed until the state changes; NULL if there is none. */
 const struct service_record *state_service(const struct state *state, const char *name);
@@ -61,6 +65,7 @@ bool worker_is_in_transit(const struct child_record *child);
 /* See the fields of the same names of Service in api.proto. */
 struct service_counts {
     uint32_t count, replicas, ready, outdated, surplus, sleeping;
+    uint32_t unknown; /* replicas in that state */
     uint64_t state_bytes;
 };
 /* Cost: that of walk_replicas, and O(nodes) for a per-node service. */

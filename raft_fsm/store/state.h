@@ -41,6 +41,7 @@ struct spec {
     bool apart : 1;       /* placement.apart_from is not empty */
     bool channel : 1;
     bool has_stop_before : 1;
+    bool has_time_limit : 1;
     bool scheduled : 1;                          /* it has a schedule: see schedules.h */
     bool bound : 1;                              /* to its data: see data_locations.h */
     bool has_state : 1;                          /* it has a state directory */
@@ -104,6 +105,7 @@ struct child_record {
     uint64_t generation;
     struct lineage lineage;
     uint64_t create_index, modify_index;
+    uint64_t since_ms;  /* steady time of its last exit or change of child_difference */
     const char *reason; /* "" or a sentence */
     Brood__Desired desired;
     Brood__ChildState state;

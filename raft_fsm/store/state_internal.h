@@ -136,6 +136,8 @@ struct state {
     GTree *claims;                       /* see claims_new */
     GTree *schedules;                    /* see schedules_new */
     size_t schedule_errors;              /* see state_schedule_errors */
+    struct name_set *unconverged;        /* a child_map: see walk_unconverged */
+    uint64_t pruned_ms;                  /* see difference_prune; not replicated */
     struct waiting_moves *waiting_moves;
     struct events *events;
     GTree *child_events; /* name of a child → GPtrArray of its events that have left the ring */

@@ -31,6 +31,7 @@ Brood__ServerRecord *server_record_copy(const Brood__ServerRecord *server)
     copy->has_awaited = copy->awaited = server->awaited;
     copy->has_leaving = copy->leaving = server->leaving;
     if (server->replaces != 0) MESSAGE_SET(copy, replaces, server->replaces);
+    if (server->changed_ms != 0) MESSAGE_SET(copy, changed_ms, server->changed_ms);
     copy->version = g_strdup(server->version);
     if (server->format != 0) MESSAGE_SET(copy, format, server->format);
     STRINGS_SET(copy, secrets_keys, server->secrets_keys, server->n_secrets_keys);
@@ -93,7 +94,9 @@ void state_load_server(struct state *state, const Brood__ServerRecord *server)
 void state_put_server(struct state *state, const Brood__ServerRecord *server, const char *type)
 {
     g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, server->id);
-    state_load_server(state, server);
+    Brood__ServerRecord stamped = *server;
+    stamped.changed_ms = state->steady_ms;
+    state_load_server(state, &stamped);
     state->cluster_index = state->revision;
     if (type != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, NULL);

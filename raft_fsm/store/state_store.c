@@ -5,6 +5,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/services_internal.h"
 #include "raft_fsm/store/workload.h"
 
@@ -91,6 +92,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     schedules_count(state, child, one_more);
     if (child_waits_to_leave(child) && one_more) waiting_moves_add(state->waiting_moves, child);
     else if (child_waits_to_leave(child)) waiting_moves_remove(state->waiting_moves, child);
+    service_set_converged(state_service_of(state, child), false);
     if (child->spec->apart) state->apart = one_more ? state->apart + 1 : state->apart - 1;
     if (child->rare->n_overlaps > 0)
         state->overlapping = one_more ? state->overlapping + 1 : state->overlapping - 1;
@@ -170,6 +172,7 @@ void state_load_child(struct state *state, struct child_record *child)
 {
     struct child_slot *slot = state_child_slot(state, child->name);
     child_compact(child, state->strings);
+    difference_index(state, child);
     blobs_note_child(state->blobs, slot != NULL ? slot->record : NULL, child);
     if (slot == NULL) {
         add_slot(state, child);
@@ -245,6 +248,7 @@ void state_store_child(struct state *state, struct child_record *next, const cha
         g_autofree char *restarted = restart_reason(old, next);
         add_child_event(state, type, old, next, next->reason[0] != '\0' ? next->reason : restarted);
     }
+    difference_track(state, old, next);
     changes_record_child(state, old, next);
     state_load_child(state, next);
 }
@@ -263,6 +267,7 @@ void state_remove_child(struct state *state, const char *name)
     unindex_child(state, state_child_slot(state, old->name));
     g_hash_table_remove(state->names, old->name);
     g_tree_remove(state->child_events, old->name);
+    name_set_remove(state->unconverged, old->name);
     name_set_remove(state->children, old->name);
     penalties_forget(state, name);
     child_unref(old);

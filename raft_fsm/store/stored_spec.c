@@ -58,6 +58,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     const Brood__Ready *ready = message->ready;
     spec->has_readiness =
         ready != NULL && (ready->type != BROOD__READY__TYPE__EXEC || ready->stable_ms > 0);
+    spec->has_time_limit = message->has_time_limit_ms;
     spec->hands_off = spec_hands_off(message);
     const Brood__Placement *placement = message->placement;
     spec->apart = placement != NULL && placement->n_apart_from > 0;

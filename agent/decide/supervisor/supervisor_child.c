@@ -449,6 +449,7 @@ static void show_nothing(struct child *child)
     show_failure(child, BROOD__CHILD_STATUS__FAILURE__NONE);
     status->has_ended = status->ended = FALSE;
     status->has_unkillable = status->unkillable = FALSE;
+    status->has_awaits_dependents = status->awaits_dependents = FALSE;
     status->has_limit_reached = status->limit_reached = FALSE;
     if (!child_state_is_alive(child->state)) {
         hide_pid(status);
@@ -581,6 +582,8 @@ void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms)
     case CHILD_RUNNING: show_running(child); break;
     case CHILD_DELAYING:
         show_state(child->status, BROOD__CHILD_STATE__STOPPING);
+        if (child->dependents_ms == NO_DEADLINE)
+            MESSAGE_SET(child->status, awaits_dependents, TRUE);
         set_reason(child, child->dependents_ms == NO_DEADLINE
                               ? "waiting for the children that depend on it"
                           : child->assignment->handoff != 0

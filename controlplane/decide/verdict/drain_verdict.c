@@ -6,6 +6,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/difference.h"
 #include "raft_fsm/store/runs.h"
 #include <string.h>
 
@@ -118,14 +119,26 @@ static void judge_evicted(const struct child_record *child, struct judgement *ju
     }
 }
 
-/* A child that has also left its next node, as an idle worker does, no longer names this one. */
-static void review_handoff(struct judgement *judgement, const struct event *event)
+/* Judges the stops of the children that judge_evicted does not see: those that run well again, and
+ * those that have also left their next node, as an idle worker does. */
+static void review_stop(struct judgement *judgement, const struct event *event)
 {
+    const struct state *state = judgement->state;
     const char *node = judgement->expected->name;
-    if (strcmp(event->type, "handoff_failed") != 0 || g_strcmp0(event->node, node) != 0) return;
-    const struct child_record *child = state_child(judgement->state, event->name);
-    if (child != NULL && g_strcmp0(child->previous_node, node) != 0)
+    bool has_failed =
+        g_str_equal(event->type, "handoff_failed") || g_str_equal(event->type, "killed");
+    if (!has_failed || g_strcmp0(event->node, node) != 0) return;
+    const struct child_record *child = state_child(state, event->name);
+    if (child != NULL && (g_strcmp0(child->previous_node, node) != 0 ||
+                          !child_is_unconverged(child, state_steady_ms(state))))
         judge_last_stop(judgement, child);
+}
+
+/* Every child has to be examined only if the events no longer cover the whole drain. */
+static struct record_walk walk_evicted(const struct state *state, uint64_t since)
+{
+    bool has_events = events_reach_back_to(state_events(state), MAX(since, 1) - 1);
+    return has_events ? walk_unconverged(state, NULL) : walk_children(state, NULL);
 }
 
 /* A job that was retried or has expired no longer shows that it was interrupted. */
@@ -136,7 +149,7 @@ static void review_events(struct judgement *judgement, bool is_empty)
     uint64_t at = events_after(ring, MAX(expected->since, 1) - 1);
     for (; at < events_end_position(ring); at++) {
         const struct event *event = events_at(ring, at);
-        if (is_empty) review_handoff(judgement, event);
+        if (is_empty) review_stop(judgement, event);
         if (event->topic != BROOD__EVENT__TOPIC__NODE || strcmp(event->name, expected->name) != 0)
             continue;
         bool interrupts = strcmp(event->type, "job_interrupted") == 0;
@@ -162,7 +175,7 @@ void judge_drain(struct judgement *judgement)
         if (data != NULL) judgement_note(judgement, "%s", data);
         review_events(judgement, is_empty);
         if (is_empty)
-            EACH_CHILD (child, walk_children(judgement->state, NULL))
+            EACH_CHILD (child, walk_evicted(judgement->state, judgement->expected->since))
                 judge_evicted(child, judgement);
         else judge_remaining(judgement, node);
         if (is_empty && !node_is_gone(node) && terms_await_handover(judgement->state, name))

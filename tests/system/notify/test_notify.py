@@ -54,6 +54,9 @@ def test_one_message_for_each_problem_and_one_for_its_end(cluster):
     for problem in problems:
         receiver.wait(problem, "problem", 60)
 
+    cluster.put(  # the loss of a node is an error only if something depends on it
+        {"name": "pinned", "command": ["sleep", "1000"], "placement": {"require": ["node == n3"]}}
+    )
     move(cluster, NOTIFIER, "n3")
     cluster.kill_node("n3")  # the notifier's successor reports this
     problems.append("node/n3")

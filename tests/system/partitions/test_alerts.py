@@ -187,8 +187,9 @@ def paused_rollout_and_failed_jobs(cluster):
 
 
 def lost_node(cluster):
+    cluster.put({"name": "pinned", "placement": {"require": ["node == n3"]}} | SLEEP)
     cluster.power_off("n3")
-    agree(cluster, "lost node", "node n3")
+    agree(cluster, "lost node", "child pinned", "node n3")
     cluster.wires.mend()
     cluster.boot("n3")
     agree(cluster, "node is back")

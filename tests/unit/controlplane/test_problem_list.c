@@ -52,7 +52,7 @@ START_TEST(replicas_with_the_same_code_are_one_problem)
     struct problem_list *list = problem_list_new(NULL);
     EACH_CHILD (child, walk_children(state, NULL))
         problem_raise_child(list, PROBLEM_CHILD_DOWN, child, "down");
-    problem_raise_child(list, PROBLEM_FETCH_FAILED, state_child(state, "w-3"), "detail");
+    problem_raise_child(list, PROBLEM_CHILD_OUTDATED, state_child(state, "w-3"), "detail");
     message_autofree Brood__ClusterProblems *found = problem_list_finish(list, SEVERITY(INFO));
     ck_assert_uint_eq(found->n_items, 2);
     ck_assert_str_eq(found->items[0]->id, "service/w/child_down");

@@ -1,7 +1,13 @@
 /* What counts as a problem, from the commands that lead to it. Time is a number here. */
+#include "controlplane/decide/convergence.h"
+#include "controlplane/decide/due_times.h"
 #include "controlplane/decide/problems.h"
 #include "lib/base/message.h"
+#include "lib/base/time_zone.h"
+#include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/state_internal.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -12,6 +18,7 @@
 #define NODE_CHANGE(name, kind) node_change(name, BROOD__NODE_CHANGE__KIND__##kind)
 
 static uint64_t now_ms;
+static Brood__ClusterProblem__Severity lowest;
 static const Brood__Token *token;
 static struct problem_list *list;
 
@@ -26,6 +33,7 @@ static void set_up_problems(void)
     set_up();
     now_ms = 20000 * DAY;
     token = NULL;
+    lowest = SEVERITY(ERROR);
     submit(register_node("n1", "n1", "boot"));
 }
 
@@ -75,6 +83,7 @@ static void exit_with(const char *name, int code)
     status->last_exit = message_new(&brood__last_exit__descriptor);
     MESSAGE_SET(status->last_exit, code, code);
     MESSAGE_SET(status->last_exit, at, now_ms);
+    MESSAGE_SET(status, ran_ms, now_ms - status->started_at);
     if (code != 0) MESSAGE_SET(status, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
     else MESSAGE_SET(status, good_ends, 1);
     submit(command);
@@ -85,13 +94,13 @@ static Brood__ClusterProblems *complete(struct problem_search *search)
     while (problem_search_step(search, state))
         continue;
     problem_search_free(search);
-    return problem_list_finish(list, SEVERITY(ERROR));
+    return problem_list_finish(list, lowest);
 }
 
 static Brood__ClusterProblems *find(void)
 {
     list = problem_list_new(token);
-    return complete(problem_search_new(list, token, now_ms));
+    return complete(problem_search_new(list, token, now_ms, now_ms));
 }
 
 /* "ID=CODE[CHILD,…]" of each, separated by spaces. Frees `problems`; the text is static. */
@@ -122,7 +131,7 @@ START_TEST(a_recent_transition_is_not_a_problem)
     submit(start("stopping", CHILD(RUNNING)));
     submit(REQUEST("stopping", STOP));
     submit(update("stopping", CHILD(STOPPING)));
-    now_ms += PROBLEMS_STARTING_MAX_MS - SECOND;
+    now_ms += CONVERGENCE_GRACE_MS;
     ck_problems("");
 }
 END_TEST
@@ -138,12 +147,13 @@ START_TEST(a_stuck_child_is_a_problem_even_if_it_never_ran)
     place("c", "");
     place("d", "");
     submit(start("d", CHILD(STARTING)));
-    now_ms += PROBLEMS_STARTING_MAX_MS + SECOND;
+    now_ms += 60 * SECOND;
     Brood__Command *progress = update("d", CHILD(STARTING));
     status_in(progress)->status_text = g_strdup("still loading");
     submit(progress);
     place("e", "");
-    ck_problems("child/a=child_down child/b=child_down child/c=child_down child/d=child_down");
+    ck_problems(
+        "child/a=child_down child/c=child_down child/d=child_down child/b/child_stuck=child_stuck");
 }
 END_TEST
 
@@ -230,7 +240,8 @@ START_TEST(an_old_crash_loop_does_not_return_on_another_node)
     submit(NODE_CHANGE("n1", LOST));
     submit(assign(state, "a", "n2"));
     submit(start("a", CHILD(RUNNING)));
-    ck_problems("node/n1=node_lost");
+    lowest = SEVERITY(WARNING);
+    ck_problems("node/n1=node_departed");
 }
 END_TEST
 
@@ -259,7 +270,7 @@ START_TEST(a_missing_node_names_the_children_that_are_down)
     submit(NODE_CHANGE("n1", SILENT));
     ck_problems("node/n1=node_silent[a,b]");
     message_autofree Brood__ClusterProblems *silent = find();
-    ck_assert(g_str_has_suffix(silent->items[0]->detail, "that may be down: a, b"));
+    ck_assert(g_str_has_suffix(silent->items[0]->detail, "whose state is unknown: a, b"));
     submit(NODE_CHANGE("n1", LOST));
     submit(assign(state, "a", "n2"));
     ck_problems("child/b=child_down node/n1=node_lost[b]");
@@ -327,7 +338,7 @@ static Brood__Command *release_of_members(const char *program)
                           program);
 }
 
-START_TEST(a_stopped_member_is_a_problem_while_a_rollout_waits_for_it)
+START_TEST(a_stopped_member_is_a_problem_unless_its_service_is_stopped)
 {
     submit(release_of_members("/bin/a"));
     uint64_t number = state_revision(state);
@@ -338,10 +349,8 @@ START_TEST(a_stopped_member_is_a_problem_while_a_rollout_waits_for_it)
     submit(deployment_timeout(number, state_revision(state), 0));
     submit(REQUEST("db-0", STOP));
     submit(report(state, "db-0", CHILD(STOPPED), true));
-    ck_problems("");
-    submit(release_of_members("/bin/b"));
     ck_problems("service/db/child_down=child_down[db-0]");
-    submit(REQUEST("db-0", START));
+    submit(service_request("{'name':'db','kind':'stop'}"));
     ck_problems("");
 }
 END_TEST
@@ -397,7 +406,7 @@ START_TEST(the_work_of_a_step_and_the_result_are_bounded)
     }
     submit(NODE_CHANGE("n1", LOST));
     list = problem_list_new(NULL);
-    struct problem_search *search = problem_search_new(list, NULL, now_ms);
+    struct problem_search *search = problem_search_new(list, NULL, now_ms, now_ms);
     ck_assert(problem_search_step(search, state));
     message_autofree Brood__ClusterProblems *problems = complete(search);
     ck_assert_uint_eq(problems->n_items, 1 + PROBLEMS_PER_CODE_MAX);
@@ -406,6 +415,187 @@ START_TEST(the_work_of_a_step_and_the_result_are_bounded)
     ck_assert_uint_eq(problems->counts[0]->value, count);
     ck_assert_uint_eq(problems->items[PROBLEMS_PER_CODE_MAX]->n_children, PROBLEMS_CHILDREN_MAX);
     ck_assert_uint_eq(problems->items[PROBLEMS_PER_CODE_MAX]->child_count, count);
+}
+END_TEST
+
+/* ---- the general rule, without problems.c and without any reported cause */
+
+static enum difference overdue(const char *name)
+{
+    return convergence_of_child(state, state_child(state, name), now_ms);
+}
+
+static const struct {
+    const char *fields;
+    Brood__ChildState reported;
+    enum difference difference;
+    uint64_t seconds;
+} allowances[] = {
+    {"", CHILD(STOPPING), DIFFERENCE_STOPPING, 5}, /* dead, but its exit is never reported */
+    {",'shutdown_ms':600000,'stop_delay_ms':7000", CHILD(STOPPING), DIFFERENCE_STOPPING, 607},
+    {"", CHILD(STARTING), DIFFERENCE_STARTING, 30},
+    {",'ready':{'type':'notify','timeout_ms':900000}", CHILD(STARTING), DIFFERENCE_STARTING, 900},
+    {",'hooks':{'before_start':[{'command':['/bin/a']}]}", CHILD(STARTING), DIFFERENCE_STARTING,
+     120},
+    {",'restart':'temporary','time_limit_ms':9000", CHILD(RUNNING), DIFFERENCE_WORKING, 9},
+};
+
+START_TEST(a_difference_is_overdue_after_the_time_that_its_spec_allows)
+{
+    place("a", allowances[_i].fields);
+    submit(start("a", allowances[_i].reported));
+    now_ms += allowances[_i].seconds * SECOND + CONVERGENCE_GRACE_MS - 1;
+    g_autoptr(GByteArray) bytes = bytes_of(state);
+    state_free(state);
+    state = snapshot_restore(bytes->data, bytes->len, NULL);
+    ck_problems("");
+    now_ms += 1;
+    ck_assert_str_eq(state_child(state, "a")->reason, "");
+    ck_assert_int_eq(overdue("a"), allowances[_i].difference);
+    ck_assert_str_ne(summary(find()), "");
+}
+END_TEST
+
+START_TEST(a_schedule_whose_run_hangs_is_overdue)
+{
+    put("a", ",'restart':'temporary','schedule':{'every_ms':60000}");
+    for (int i = 0; i < 10; i++, now_ms += 60 * SECOND) {
+        g_autoptr(GPtrArray) commands = g_ptr_array_new();
+        due_times_step(state, now_ms, time_zone_load, commands);
+        EACH_POINTER (Brood__Command, command, commands)
+            submit(command);
+        if (state_child(state, "a")->state != CHILD(PENDING)) continue;
+        submit(assign(state, "a", "n1"));
+        submit(start("a", CHILD(RUNNING)));
+        ck_problems("");
+    }
+    ck_assert_int_eq(state_child(state, "a")->state, CHILD(RUNNING));
+    ck_assert(schedule_is_overdue(state_child(state, "a")));
+    ck_problems("child/a/job_overdue=job_overdue");
+}
+END_TEST
+
+START_TEST(a_service_that_runs_nowhere_is_incomplete)
+{
+    submit(apply_manifest("{'children':[{'name':'lb','count':'per_node','command':['/bin/a']}]}"));
+    uint64_t number = state_revision(state);
+    submit(assign(state, "lb-n1", "n1"));
+    submit(start("lb-n1", CHILD(RUNNING)));
+    submit(deployment_timeout(number, state_revision(state), 0));
+    ck_problems("");
+    submit(NODE_CHANGE("n1", SILENT));
+    message_autofree Brood__Service *shown = service_describe(state, state_service(state, "lb"));
+    ck_assert_int_eq(shown->state, BROOD__SERVICE__STATE__UNKNOWN);
+    submit(NODE_CHANGE("n1", LOST));
+    ck_assert_int_eq(convergence_of_service(state, state_service(state, "lb")), SERVICE_INCOMPLETE);
+    ck_problems("service/lb/service_incomplete=service_incomplete");
+}
+END_TEST
+
+START_TEST(a_server_must_vote_and_store_the_log)
+{
+    Brood__ServerRecord server = {.changed_ms = now_ms};
+    ck_assert_ptr_null(convergence_of_server(&server, false, 0, now_ms + SECOND));
+    ck_assert_ptr_nonnull(convergence_of_server(&server, false, 0, now_ms + DAY));
+    ck_assert_ptr_null(convergence_of_server(&server, true, SECOND, now_ms + DAY));
+    ck_assert_ptr_nonnull(convergence_of_server(&server, true, CONVERGENCE_GRACE_MS, now_ms));
+    server.leaving = true;
+    ck_assert_ptr_nonnull(convergence_of_server(&server, true, 0, now_ms + DAY));
+}
+END_TEST
+
+/* ---- waiting, placement and recent history */
+
+START_TEST(only_the_sibling_that_others_wait_for_is_a_problem)
+{
+    Brood__Command *ordered = put_supervisor("default", -1);
+    MESSAGE_SET(ordered->put_supervisor->spec, strategy,
+                BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE);
+    submit(ordered);
+    place("a", "");
+    put("b", "");
+    ck_problems("");
+    now_ms += DAY;
+    ck_problems("child/a=child_down");
+}
+END_TEST
+
+START_TEST(the_time_for_a_stop_begins_when_the_dependents_have_stopped)
+{
+    place("a", "");
+    Brood__Command *waits = start("a", CHILD(STOPPING));
+    status_in(waits)->reason = g_strdup("waiting");
+    MESSAGE_SET(status_in(waits), awaits_dependents, true);
+    submit(waits);
+    now_ms += DAY;
+    ck_problems("");
+    submit(update("a", CHILD(STOPPING)));
+    ck_problems("");
+    now_ms += DAY;
+    ck_problems("child/a/child_stuck=child_stuck");
+}
+END_TEST
+
+START_TEST(a_drain_that_cannot_move_a_child_is_a_problem)
+{
+    place("a", "");
+    submit(start("a", CHILD(RUNNING)));
+    submit(NODE_CHANGE("n1", DRAIN));
+    ck_problems("");
+    now_ms += CONVERGENCE_GRACE_MS;
+    ck_problems("child/a/child_misplaced=child_misplaced");
+}
+END_TEST
+
+START_TEST(replicas_on_one_node_are_noted_if_another_node_fits)
+{
+    submit(release_of("/bin/a"));
+    uint64_t number = state_revision(state);
+    round_at(now_ms);
+    submit(start("web-0", CHILD(RUNNING)));
+    submit(start("web-1", CHILD(RUNNING)));
+    submit(deployment_timeout(number, state_revision(state), 0));
+    lowest = SEVERITY(INFO);
+    ck_problems("");
+    submit(register_node("n2", "n2", "boot"));
+    ck_problems("service/web/service_on_one_node=service_on_one_node");
+}
+END_TEST
+
+START_TEST(a_lost_state_is_a_warning_for_a_while)
+{
+    submit(put_channel_child("a"));
+    submit(assign(state, "a", "n1"));
+    submit(start("a", CHILD(RUNNING)));
+    submit(REQUEST("a", STOP));
+    submit(report(state, "a", CHILD(STOPPED), true));
+    lowest = SEVERITY(WARNING);
+    ck_problems("child/a/child_incident=child_incident");
+    now_ms += RECENT_MS;
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(an_unwanted_process_that_does_not_end_is_a_problem)
+{
+    Brood__LiveChild live = BROOD__LIVE_CHILD__INIT;
+    live.name = (char *)"a";
+    state_put_stray(state, "n1", &live, FATE(STOP));
+    ck_problems("");
+    now_ms += CONVERGENCE_UNSPECIFIED_MS;
+    ck_problems("node/n1/process_stuck=process_stuck");
+}
+END_TEST
+
+START_TEST(healthy_children_are_not_examined)
+{
+    crash_twice("a");
+    submit(start("a", CHILD(RUNNING)));
+    now_ms += RECENT_MS;
+    place("b", "");
+    submit(start("b", CHILD(RUNNING)));
+    g_autoptr(GPtrArray) examined = children_collect(walk_unconverged(state, NULL));
+    ck_assert_uint_eq(examined->len, 0);
 }
 END_TEST
 
@@ -429,6 +619,18 @@ TCase *problem_tests(void)
     tcase_add_test(tests, a_service_on_mixed_revisions_is_a_problem_with_a_remedy);
     tcase_add_test(tests, a_token_sees_only_the_children_in_its_scope);
     tcase_add_test(tests, the_work_of_a_step_and_the_result_are_bounded);
-    tcase_add_test(tests, a_stopped_member_is_a_problem_while_a_rollout_waits_for_it);
+    tcase_add_test(tests, a_stopped_member_is_a_problem_unless_its_service_is_stopped);
+    tcase_add_loop_test(tests, a_difference_is_overdue_after_the_time_that_its_spec_allows, 0,
+                        G_N_ELEMENTS(allowances));
+    tcase_add_test(tests, a_schedule_whose_run_hangs_is_overdue);
+    tcase_add_test(tests, a_service_that_runs_nowhere_is_incomplete);
+    tcase_add_test(tests, a_server_must_vote_and_store_the_log);
+    tcase_add_test(tests, only_the_sibling_that_others_wait_for_is_a_problem);
+    tcase_add_test(tests, the_time_for_a_stop_begins_when_the_dependents_have_stopped);
+    tcase_add_test(tests, a_drain_that_cannot_move_a_child_is_a_problem);
+    tcase_add_test(tests, replicas_on_one_node_are_noted_if_another_node_fits);
+    tcase_add_test(tests, a_lost_state_is_a_warning_for_a_while);
+    tcase_add_test(tests, an_unwanted_process_that_does_not_end_is_a_problem);
+    tcase_add_test(tests, healthy_children_are_not_examined);
     return tests;
 }

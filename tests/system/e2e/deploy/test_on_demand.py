@@ -147,3 +147,11 @@ def test_a_call_backs_off_from_a_worker_that_exits_without_reading_it(cluster):
         "it has started", lambda: [event["type"] for event in cluster.events()].count("assigned")
     )
     assert starts <= 8
+
+    def is_reported():
+        if "child_incident" in cluster.problems():
+            return True
+        cluster.api("POST", path("a") + "/call?timeout_ms=8000", b"1", (409, 503, 504))
+        return False
+
+    wait_until("it is a problem", is_reported)

@@ -1,0 +1,130 @@
+#include "controlplane/decide/convergence.h"
+
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/runs.h"
+
+#define UNLIMITED (INT64_MAX / 2) /* leaves room for additions */
+
+static int64_t hooks_ms(Brood__Hook *const *hooks, size_t count)
+{
+    int64_t total_ms = 0;
+    for (size_t i = 0; i < count; i++)
+        total_ms += hooks[i]->timeout_ms;
+    return total_ms;
+}
+
+/* The sum of the limits that the spec sets for this phase of the child's life. */
+static int64_t specified_ms(const struct child_record *child, enum difference difference)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(child));
+    Brood__Hooks hooks = spec->hooks != NULL ? *spec->hooks : (Brood__Hooks)BROOD__HOOKS__INIT;
+    Brood__Ready ready = spec->ready != NULL ? *spec->ready : (Brood__Ready)BROOD__READY__INIT;
+    int64_t handoff_ms = spec->channel ? 2 * spec->handoff_timeout_ms : 0;
+    switch (difference) {
+    case DIFFERENCE_WORKING: return spec->time_limit_ms;
+    case DIFFERENCE_PAUSED:
+        return LIMIT_RESTART_WAIT_MS +
+               (spec->backoff != NULL ? MAX(spec->backoff->min_ms, spec->backoff->max_ms) : 0);
+    case DIFFERENCE_STOPPING:
+        return spec->stop_delay_ms + handoff_ms + hooks_ms(hooks.after_stop, hooks.n_after_stop) +
+               (spec->shutdown_ms < 0 ? UNLIMITED : spec->shutdown_ms);
+    default:
+        return (spec->n_artifacts > 0 ? CONVERGENCE_UNSPECIFIED_MS : 0) + ready.timeout_ms +
+               ready.stable_ms + handoff_ms + hooks_ms(hooks.before_start, hooks.n_before_start) +
+               hooks_ms(hooks.after_start, hooks.n_after_start);
+    }
+}
+
+/* A follower has no node while its target is on its way to one. */
+static int64_t unplaced_ms(const struct state *state, const struct child_record *child)
+{
+    if (child->node != NULL || child->spec->follows == NULL) return 0;
+    const struct child_record *target = state_child(state, child->spec->follows);
+    enum difference ahead = target != NULL ? child_difference(target) : DIFFERENCE_NONE;
+    if (ahead == DIFFERENCE_STARTING || ahead == DIFFERENCE_STOPPING) return UNLIMITED;
+    return CONVERGENCE_GRACE_MS;
+}
+
+/* There is no time for a difference that brood cannot close. There is no limit while the child
+ * waits for something that has a limit of its own: another child, a deployment or a drain. */
+static int64_t allowed_ms(const struct state *state, const struct child_record *child,
+                          enum difference difference)
+{
+    switch (difference) {
+    case DIFFERENCE_NONE:
+    case DIFFERENCE_QUEUED: return UNLIMITED;
+    case DIFFERENCE_UNKNOWN:
+    case DIFFERENCE_FAILING: return 0;
+    case DIFFERENCE_UNPLACED: return unplaced_ms(state, child);
+    case DIFFERENCE_ABSENT: return state_service_of(state, child)->stopped ? UNLIMITED : 0;
+    case DIFFERENCE_OUTDATED:
+        if (child->prefetch != NULL && child->prefetch->error != NULL) return 0;
+        if (state_step(state, child->name) != NULL) return UNLIMITED;
+        return child->prefetch != NULL ? CONVERGENCE_UNSPECIFIED_MS : CONVERGENCE_GRACE_MS;
+    case DIFFERENCE_MISPLACED:
+        if (state_node(state, child->node)->drain_until_ms != 0) return UNLIMITED;
+        return CONVERGENCE_GRACE_MS;
+    default:
+        if (child->unkillable || (child->node == NULL && !state_may_place(state, child, NULL, 0)))
+            return 0;
+        return specified_ms(child, difference) + CONVERGENCE_GRACE_MS;
+    }
+}
+
+enum difference convergence_of_child(const struct state *state, const struct child_record *child,
+                                     uint64_t now_ms)
+{
+    enum difference difference = child_difference(child);
+    if (difference != DIFFERENCE_UNKNOWN && child_is_on_probation(child, now_ms))
+        return DIFFERENCE_FAILING;
+    int64_t age_ms = (int64_t)(now_ms - MIN(now_ms, child->since_ms));
+    return age_ms >= allowed_ms(state, child, difference) ? difference : DIFFERENCE_NONE;
+}
+
+/* One of the service's replicas, if all of them are on the same node; otherwise NULL. */
+static const struct child_record *find_unspread(const struct state *state, const char *service)
+{
+    const struct child_record *last = NULL;
+    EACH_CHILD (replica, walk_replicas(state, service, NULL)) {
+        if (replica->node == NULL || (last != NULL && !g_str_equal(last->node, replica->node)))
+            return NULL;
+        last = replica;
+    }
+    return last;
+}
+
+/* A deployment has its own deadline. Without one, nothing creates or replaces a replica later. */
+enum service_difference convergence_of_service(const struct state *state,
+                                               const struct service_record *service)
+{
+    if (g_atomic_int_get(&service->converged) || state_change(state, service->name) != NULL)
+        return SERVICE_CONVERGED;
+    struct service_counts counts = state_service_counts(state, service);
+    if (counts.outdated + counts.surplus > 0) return SERVICE_MIXED;
+    bool serves = !service->stopped && !spec_is_job(service->spec);
+    bool lacks_replica = counts.replicas < counts.count && service->spec->retain_ms < 0;
+    if (serves && (lacks_replica || (service->count == COUNT_PER_NODE && counts.count == 0)))
+        return SERVICE_INCOMPLETE;
+    const struct child_record *replica =
+        serves && service->count > 1 ? find_unspread(state, service->name) : NULL;
+    if (replica != NULL) { /* not cached, because it depends on the other nodes */
+        g_auto(fit_scope) fit = fit_open(state, replica, replica);
+        return fit_find(&fit, replica->node, NULL) != NULL ? SERVICE_ON_ONE_NODE
+                                                           : SERVICE_CONVERGED;
+    }
+    service_set_converged(service, true);
+    return SERVICE_CONVERGED;
+}
+
+const char *convergence_of_server(const Brood__ServerRecord *server, bool votes,
+                                  uint64_t stalled_ms, uint64_t now_ms)
+{
+    if (stalled_ms >= CONVERGENCE_GRACE_MS) return "has not stored the newest log entries";
+    if (now_ms < server->changed_ms + CONVERGENCE_UNSPECIFIED_MS) return NULL;
+    if (server->leaving) return "has not left the cluster";
+    return votes ? NULL : "has not become a voter";
+}

@@ -1,0 +1,36 @@
+/* convergence.h — the general rule of health: a difference between what is desired and what is
+ * observed is a problem once it has outlasted the time that the spec allows. These functions know
+ * no causes; problems.c adds those. Times are steady times in milliseconds. Pure; the caller holds
+ * the state's read lock. */
+#ifndef BROOD_CONTROLPLANE_DECIDE_CONVERGENCE_H
+#define BROOD_CONTROLPLANE_DECIDE_CONVERGENCE_H
+
+#include "raft_fsm/store/difference.h"
+#include "raft_fsm/store/services.h"
+
+/* Added to the limits of a spec, for brood's own work: placing, reporting and elections. */
+#define CONVERGENCE_GRACE_MS 30000
+/* For downloads, and other steps that no spec limits. */
+#define CONVERGENCE_UNSPECIFIED_MS 300000
+
+/* The child's difference if that is overdue, or else DIFFERENCE_NONE. */
+enum difference convergence_of_child(const struct state *state, const struct child_record *child,
+                                     uint64_t now_ms);
+
+enum service_difference {
+    SERVICE_CONVERGED,
+    SERVICE_MIXED,      /* it has outdated or surplus replicas */
+    SERVICE_INCOMPLETE, /* a replica does not exist, or a per-node service has no node */
+    SERVICE_ON_ONE_NODE /* all replicas share a node, although another one fits */
+};
+/* Compares the set of replicas with the service; each replica is judged as a child. Cost: O(1) if
+ * the service had converged at the last call and has not changed since, or else O(replicas). */
+enum service_difference convergence_of_service(const struct state *state,
+                                               const struct service_record *service);
+
+/* What the server should have done by now, as a static phrase; NULL if it has converged.
+ * `stalled_ms` is how long it has lacked log entries without storing any. */
+const char *convergence_of_server(const Brood__ServerRecord *server, bool votes,
+                                  uint64_t stalled_ms, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,52 @@
+/* difference.h — how a child differs from its spec, since when, and an index of such children.
+ * controlplane/decide/convergence.h decides when a difference is a problem.
+ *
+ * All times are steady times in milliseconds. Pure; the state's lock guards the index. */
+#ifndef BROOD_RAFT_FSM_STORE_DIFFERENCE_H
+#define BROOD_RAFT_FSM_STORE_DIFFERENCE_H
+
+#include "raft_fsm/store/state.h"
+
+/* How long failures and incidents are remembered. */
+#define RECENT_MS (15 * 60 * UINT64_C(1000))
+
+enum difference {
+    DIFFERENCE_NONE,
+    DIFFERENCE_UNKNOWN,   /* its node does not report */
+    DIFFERENCE_QUEUED,    /* it waits for another child to start or stop */
+    DIFFERENCE_FAILING,   /* it should run, and has failed */
+    DIFFERENCE_UNPLACED,  /* it should run, and lacks a node that fits, or its data */
+    DIFFERENCE_PAUSED,    /* it waits between two runs or attempts */
+    DIFFERENCE_STARTING,  /* it should run, and is not ready */
+    DIFFERENCE_STOPPING,  /* its processes should end */
+    DIFFERENCE_WORKING,   /* it runs, and should finish within its time limit */
+    DIFFERENCE_ABSENT,    /* it is a member of a fixed set, and was stopped */
+    DIFFERENCE_OUTDATED,  /* it runs an earlier spec */
+    DIFFERENCE_MISPLACED, /* it runs on a node that it should leave */
+};
+/* Compares what is desired with what is observed. The result has held since child->since_ms. */
+enum difference child_difference(const struct child_record *child);
+/* Whether it keeps failing, and has not yet run for long enough to count as healthy again. */
+bool child_is_on_probation(const struct child_record *child, uint64_t now_ms);
+/* The text of its incident, borrowed, if that is recent; otherwise NULL. */
+const char *child_recent_incident(const struct child_record *child, uint64_t now_ms);
+
+/* Whether the child may have a problem at `now_ms`, or later without a change of its record. */
+bool child_is_unconverged(const struct child_record *child, uint64_t now_ms);
+/* For EACH_CHILD: all such children, and some that have recovered lately, by name, from the first
+ * after `after` (NULL: from the beginning). */
+struct record_walk walk_unconverged(const struct state *state, const char *after);
+
+/* ---- For raft_fsm/ alone. `next` is an edited copy, and `old` may be NULL. */
+
+/* Records harm that the child's state does not show. Copies `text`. */
+void child_note_incident(const struct state *state, struct child_record *next, const char *text);
+/* Updates since_ms and the failures of a record that is about to replace `old`. */
+void difference_track(const struct state *state, const struct child_record *old,
+                      struct child_record *next);
+/* Adds a stored record to the index, or removes it. */
+void difference_index(struct state *state, const struct child_record *child);
+/* Removes the children that have recovered from the index, at most once in RECENT_MS. */
+void difference_prune(struct state *state);
+
+#endif
