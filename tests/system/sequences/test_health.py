@@ -32,6 +32,7 @@ from tests.system.sequences.properties import GOALS, Observation
 from tests.system.sequences.test_sequences import judge
 
 REPORT_S = 150  # longer than brood allows any of these differences to last
+VICTIM = "victim"
 HOST_CODES = {"slow_flushes", "slow_renewals", "server_distant"}  # true of a busy machine
 
 ORDINARY = [
@@ -152,8 +153,9 @@ class Sequence:
         wait_until(f"{code} is reported", is_reported, REPORT_S, 0.2)
 
     def crash(self, node):
-        """Kills the node's children. Each of them must run again, or be reported."""
-        victims = {each for each in self.journal.alive if each.node == node}
+        """Kills the node's victims. Each of them must run again, or be reported."""
+        victims = {each for each in self.journal.alive if each.node == node and VICTIM in each.name}
+        expect(victims, f"no victim runs on {node}")
         kill_all(each.pid for each in victims)
 
         def is_accounted_for():
@@ -209,7 +211,7 @@ def clock_step(sequence, node, unit):
         unit, sequence.rng.choice((-1, 1)) * sequence.rng.choice((1200, 10**7))
     )
     sequence.await_report("clock_skew")
-    sequence.perform(sequence.rng.choice(ORDINARY), but=["clock_skew"])
+    sequence.perform(operations.release, but=["clock_skew"])
     sequence.crash(node)
     sequence.cluster.set_clock(unit, 0)
 
@@ -240,16 +242,19 @@ def hung_job(sequence, node):
 FAULTS = [full_disk, read_only_disk, clock_step_on_a_node, clock_step_on_the_leader, hung_job]
 
 
-def add_a_store(model, rng):
-    """Its replicas cannot fail over, so a broken node causes a lasting difference."""
-    store = Workload(model.unique("v"), len(NODES), bound=True)
-    yield operations.deploy(model, model.workloads | {model.unique("store"): store})
+def add_victims(model, rng):
+    """Each fault gets new victims, because repeated crashes are a problem of their own. The bound
+    one cannot fail over, so a broken node causes a lasting difference."""
+    victims = {
+        model.unique(VICTIM): Workload(model.unique("v"), len(NODES), bound=bound)
+        for bound in (False, True)
+    }
+    yield operations.deploy(model, model.workloads | victims)
 
 
-def remove_the_store(model, rng):
-    yield operations.deploy(
-        model, {name: each for name, each in model.workloads.items() if not each.bound}
-    )
+def remove_victims(model, rng):
+    others = {name: each for name, each in model.workloads.items() if VICTIM not in name}
+    yield operations.deploy(model, others)
 
 
 @pytest.mark.manual
@@ -268,9 +273,8 @@ def test_status_reports_lasting_faults_and_nothing_else(cluster, options):
         if chosen in ORDINARY:
             sequence.perform(chosen)
             continue
-        if chosen in (full_disk, read_only_disk):
-            sequence.perform(add_a_store)
+        sequence.perform(add_victims)
         chosen(sequence, sequence.rng.choice(NODES))
         sequence.await_recovery()
-        sequence.perform(remove_the_store)
+        sequence.perform(remove_victims)
     remark(f"{sequence.steps} ordinary steps, with {sequence.samples} samples of the status")
