@@ -210,8 +210,8 @@ def clock_step(sequence, node, unit):
     sequence.cluster.set_clock(
         unit, sequence.rng.choice((-1, 1)) * sequence.rng.choice((1200, 10**7))
     )
-    sequence.await_report("clock_skew")
-    sequence.perform(operations.release, but=["clock_skew"])
+    sequence.await_report("node_clock_skew", node)
+    sequence.perform(operations.release, but=["node_clock_skew", "server_clock_skew"])
     sequence.crash(node)
     sequence.cluster.set_clock(unit, 0)
 
