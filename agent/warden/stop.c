@@ -222,7 +222,8 @@ void stop_on_tick(uint64_t now_ms)
         if (!process_is_live(process)) continue;
         if (process->ends_with_lease) fence_enforce(process, now_ms);
         if (process->kill_sent) continue;
-        if (process->state == PROCESS_EXITED && process->end->sent_signal == 0) stop_rest(process);
+        if (process->is_job && process->state == PROCESS_EXITED && process->end->sent_signal == 0)
+            stop_rest(process);
         if (process->end->sent_signal != 0 && process->end->kill_ms != NEVER_MS)
             on_limit(process, now_ms);
     }
