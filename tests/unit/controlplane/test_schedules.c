@@ -321,6 +321,23 @@ START_TEST(a_job_is_overdue_after_three_due_times_without_a_success)
 }
 END_TEST
 
+START_TEST(a_clock_that_was_behind_makes_no_job_overdue)
+{
+    apply_job("/bin/a", "'cron':'@daily'");
+    lead_at(MIDNIGHT + DAY);
+    end_run(BROOD__CHILD_STATE__COMPLETED);
+    now_ms = MIDNIGHT - 9 * DAY + HOUR;
+    submit(put_settings("{}"));
+    lead_at(now_ms);
+    ck_assert_uint_lt(job()->rare->schedule->handled_until_at, MIDNIGHT);
+    lead_at(MIDNIGHT + DAY + HOUR);
+    ck_is_idle();
+    ck_assert(!schedule_is_overdue(job()));
+    lead_at(MIDNIGHT + 9 * DAY); /* these due times have really been missed */
+    ck_assert(schedule_is_overdue(job()));
+}
+END_TEST
+
 START_TEST(a_run_within_its_time_limit_is_not_overdue_unless_it_is_replaced)
 {
     submit(apply_manifest("{'children':[{'name':'job','command':['/bin/a'],'time_limit_ms':3600000,"
@@ -568,6 +585,7 @@ TCase *schedule_tests(void)
     tcase_add_loop_test(tests, one_due_time_queues_behind_a_run_or_replaces_it, 0, 2);
     tcase_add_loop_test(tests, a_run_that_gets_no_node_by_its_deadline_is_missed, 0, 2);
     tcase_add_test(tests, a_queued_run_waits_for_the_whole_deadline);
+    tcase_add_test(tests, a_clock_that_was_behind_makes_no_job_overdue);
     tcase_add_test(tests, a_retry_has_no_start_deadline);
     tcase_add_loop_test(tests, a_job_is_overdue_after_three_due_times_without_a_success, 0, 2);
     tcase_add_loop_test(tests, a_run_within_its_time_limit_is_not_overdue_unless_it_is_replaced, 0,
