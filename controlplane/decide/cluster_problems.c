@@ -219,7 +219,17 @@ static void judge_nodes(struct problem_list *list, const struct state *state,
         if (node_is_avoided(node)) {
             Brood__ClusterProblem *problem = problem_raise(list, PROBLEM_NODE_CONDITION, node->name,
                                                            "%s", machine_describe(node->condition));
-            if (node->condition >= MACHINE(UNRELIABLE))
+            if (node->condition == MACHINE(READ_ONLY))
+                problem_advise(problem,
+                               "run 'brood drain %s', repair the disk, and restart the agent",
+                               node->name);
+            else if (node->condition == MACHINE(LOW_SPACE) ||
+                     node->condition == MACHINE(LOW_INODES))
+                problem_advise(problem,
+                               "check the disks of the agent's data directory; 'brood data %s' "
+                               "lists the children's files",
+                               node->name);
+            else if (node->condition >= MACHINE(UNRELIABLE))
                 problem_advise(problem, "check the agent's log; then run 'brood uncordon %s'",
                                node->name);
         }

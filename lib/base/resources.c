@@ -2,6 +2,7 @@
 #include "lib/base/files/small_file.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <string.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -15,10 +16,16 @@ static uint64_t read_number(const char *directory, const char *name, const char 
     return found != NULL ? g_ascii_strtoull(found + strlen(prefix), NULL, 10) : 0;
 }
 
-static void tighten(struct supply *pids, uint64_t limit, uint64_t used)
+static void tighten(struct supply *supply, uint64_t limit, uint64_t used)
 {
     uint64_t left = limit - MIN(limit, used);
-    if (limit > 0 && (pids->total == 0 || left < pids->free)) *pids = (struct supply){left, limit};
+    if (limit > 0 && (supply->total == 0 || left < supply->free))
+        *supply = (struct supply){left, limit};
+}
+
+static void *do_nothing(void *data)
+{
+    return data;
 }
 
 static void measure_pids(struct supply *pids)
@@ -26,6 +33,11 @@ static void measure_pids(struct supply *pids)
     uint64_t threads = read_number("/proc", "loadavg", "/");
     tighten(pids, read_number("/proc/sys/kernel", "pid_max", ""), threads);
     tighten(pids, read_number("/proc/sys/kernel", "threads-max", ""), threads);
+    /* The kernel does not publish the count that RLIMIT_NPROC limits. Root is exempt. */
+    pthread_t probe;
+    int error = getuid() != 0 ? pthread_create(&probe, NULL, do_nothing, NULL) : EPERM;
+    if (error == 0) pthread_join(probe, NULL);
+    if (error == EAGAIN) pids->free = 0;
     g_autofree char *cgroups = small_file_read("/proc/self/cgroup", NULL);
     if (cgroups == NULL) return;
     char *v1 = strstr(cgroups, ":pids:/"), *line = v1 != NULL ? v1 : strstr(cgroups, "0::/");
@@ -44,13 +56,18 @@ struct resources resources_measure(const char *data_dir)
     /* The mount flags need not show that a file system has shut down after an error. */
     g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
     int file = open(path, O_WRONLY | O_CLOEXEC);
-    struct resources resources = {.read_only = file < 0 && (errno == EROFS || errno == EIO)};
+    struct resources resources = {.read_only = file < 0 &&
+                                               (errno == EROFS || errno == EIO || errno == ENOENT)};
     if (file >= 0) close(file);
-    struct statvfs disk;
-    if (statvfs(data_dir, &disk) == 0) {
-        uint64_t unit = disk.f_frsize;
-        resources.bytes = (struct supply){disk.f_bavail * unit, disk.f_blocks * unit};
-        resources.inodes = (struct supply){disk.f_favail, disk.f_files};
+    static const char *const parts[] = {".", "logs", "data", "artifacts"};
+    for (size_t i = 0; i < G_N_ELEMENTS(parts); i++) {
+        g_autofree char *part = g_build_filename(data_dir, parts[i], NULL);
+        struct statvfs disk;
+        if (statvfs(part, &disk) != 0) continue;
+        uint64_t unit = disk.f_frsize, available = disk.f_flag & ST_RDONLY ? 0 : disk.f_bavail;
+        tighten(&resources.bytes, disk.f_blocks * unit,
+                (disk.f_blocks - MIN(disk.f_blocks, available)) * unit);
+        tighten(&resources.inodes, disk.f_files, disk.f_files - MIN(disk.f_files, disk.f_favail));
     }
     measure_pids(&resources.pids);
     return resources;

@@ -46,7 +46,8 @@ bool machine_is_broken(Brood__Machine__Condition condition)
 const char *machine_describe(Brood__Machine__Condition condition)
 {
     switch (condition) {
-    case MACHINE(READ_ONLY): return "its disk is read-only or has failed";
+    case MACHINE(READ_ONLY):
+        return "its disk is read-only or has failed, or its data directory is gone";
     case MACHINE(EXITS_BLOCKED): return "its agent cannot record or report exits";
     case MACHINE(LOW_SPACE): return "its disk is almost out of space";
     case MACHINE(LOW_INODES): return "its disk is almost out of inodes";

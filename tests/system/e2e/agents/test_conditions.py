@@ -70,6 +70,26 @@ def test_a_node_without_inodes_fails_no_job_and_is_avoided_until_it_has_some(clu
         wait_condition(cluster, "none")
 
 
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_full_log_disk_and_a_missing_data_directory_are_conditions(cluster):
+    if not isolate_mounts():
+        remark("not tried: it needs the right to mount")
+        return
+    directory = pathlib.Path(cluster.data, "agent-n1")
+    logs = directory / "logs"
+    logs.mkdir(exist_ok=True)
+    with on_small_disk(cluster.programs["agent-n1"], str(logs), "size=1m"):
+        (logs / "filler").write_bytes(bytes(1000 << 10))
+        wait_condition(cluster, "low_space")
+    call("mount", "-t", "tmpfs", "empty", str(directory))
+    try:
+        wait_condition(cluster, "read_only")
+    finally:
+        call("umount", "-l", str(directory))
+    wait_condition(cluster, "none")
+
+
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0)
 def test_a_server_reports_that_it_is_almost_out_of_inodes(cluster):
     if not isolate_mounts():
