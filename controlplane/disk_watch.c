@@ -51,8 +51,8 @@ static void measure(uv_work_t *work)
     bool probes = watch->polls % ((watch->is_slow ? SLOW_PROBE_MS : PROBE_MS) / POLL_MS) == 0;
     watch->state.probe_ms = probes ? time_flush(watch->data_dir) : -1;
     struct statvfs disk;
-    watch->known = statvfs(watch->data_dir, &disk) == 0;
-    if (!watch->known) return;
+    if (statvfs(watch->data_dir, &disk) != 0) return;
+    watch->known = true;
     watch->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
     watch->total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
     watch->snapshot_bytes = raft_directory_snapshot_bytes(watch->data_dir);
@@ -71,7 +71,7 @@ static void log_level(const struct disk_state *state, enum disk_level before)
               (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB);
 }
 
-/* If statvfs failed, the level stays as it was. */
+/* If statvfs failed, the level stays as it was, but the condition is still passed on. */
 static void update_level(struct disk_watch *watch)
 {
     enum disk_level before = watch->state.level;
