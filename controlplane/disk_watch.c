@@ -25,8 +25,7 @@ struct disk_watch {
     /* These belong to the thread of the pool while it is measuring. */
     struct disk_state state;
     unsigned polls;
-    bool known, is_slow;
-    uint64_t free_bytes, total_bytes, snapshot_bytes;
+    bool is_slow;
 };
 
 /* An idle server writes no log, and would not notice that its disk has become slow or fast. */
@@ -38,24 +37,6 @@ static int time_flush(const char *data_dir)
     bool flushed = file >= 0 && futimens(file, NULL) == 0 && fsync(file) == 0;
     if (file >= 0) close(file);
     return flushed ? (int)(clock_boot_ms() - began_ms) : -1;
-}
-
-static void measure(uv_work_t *work)
-{
-    struct disk_watch *watch = work->data;
-    if (watch->polls++ % (RESOURCES_INTERVAL_MS / POLL_MS) == 0) {
-        Brood__MachineResources resources = machine_resources(resources_measure(watch->data_dir));
-        resources.total_bytes = 0;
-        watch->state.condition = machine_condition(&resources, watch->state.condition);
-    }
-    bool probes = watch->polls % ((watch->is_slow ? SLOW_PROBE_MS : PROBE_MS) / POLL_MS) == 0;
-    watch->state.probe_ms = probes ? time_flush(watch->data_dir) : -1;
-    struct statvfs disk;
-    if (statvfs(watch->data_dir, &disk) != 0) return;
-    watch->known = true;
-    watch->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    watch->total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
-    watch->snapshot_bytes = raft_directory_snapshot_bytes(watch->data_dir);
 }
 
 static void log_level(const struct disk_state *state, enum disk_level before)
@@ -71,24 +52,33 @@ static void log_level(const struct disk_state *state, enum disk_level before)
               (double)state->free_bytes / MIB, (double)state->reserve_bytes / MIB);
 }
 
-/* If statvfs failed, the level stays as it was, but the condition is still passed on. */
-static void update_level(struct disk_watch *watch)
+static void measure(uv_work_t *work)
 {
-    enum disk_level before = watch->state.level;
-    if (!watch->known) return;
-    watch->state.free_bytes = watch->free_bytes;
-    watch->state.reserve_bytes =
-        disk_reserve_bytes(watch->reserve, watch->total_bytes, watch->snapshot_bytes);
-    watch->state.level = disk_level_next(before, watch->state.reserve_bytes, watch->free_bytes);
-    log_level(&watch->state, before);
-    watch->is_slow = watch->seen(watch->data, &watch->state);
+    struct disk_watch *watch = work->data;
+    if (watch->polls++ % (RESOURCES_INTERVAL_MS / POLL_MS) == 0) {
+        Brood__MachineResources resources = machine_resources(resources_measure(watch->data_dir));
+        resources.total_bytes = 0;
+        watch->state.condition = machine_condition(&resources, watch->state.condition);
+    }
+    bool probes = watch->polls % ((watch->is_slow ? SLOW_PROBE_MS : PROBE_MS) / POLL_MS) == 0;
+    watch->state.probe_ms = probes ? time_flush(watch->data_dir) : -1;
+    struct statvfs disk;
+    if (statvfs(watch->data_dir, &disk) != 0) return; /* the level stays as it was */
+    struct disk_state *state = &watch->state;
+    enum disk_level before = state->level;
+    state->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    state->reserve_bytes =
+        disk_reserve_bytes(watch->reserve, (uint64_t)disk.f_blocks * disk.f_frsize,
+                           raft_directory_snapshot_bytes(watch->data_dir));
+    state->level = disk_level_next(before, state->reserve_bytes, state->free_bytes);
+    log_level(state, before);
 }
 
 static void on_measured(uv_work_t *work, int status)
 {
     struct disk_watch *watch = work->data;
     watch->measuring = false;
-    if (status == 0 && !watch->closing) update_level(watch);
+    if (status == 0 && !watch->closing) watch->is_slow = watch->seen(watch->data, &watch->state);
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -112,7 +102,7 @@ struct disk_watch *disk_watch_open(uv_loop_t *loop, const char *data_dir, int64_
     uv_timer_init(loop, &watch->timer);
     watch->timer.data = watch;
     measure(&watch->work);
-    update_level(watch);
+    on_measured(&watch->work, 0);
     uv_timer_start(&watch->timer, on_tick, POLL_MS, POLL_MS);
     return watch;
 }
