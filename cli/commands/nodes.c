@@ -275,22 +275,22 @@ const struct command nodes_confirm_list_command = {
     .run = run_nodes_confirm_list,
 };
 
-static int run_nodes_stop_stray(const struct invocation *call)
+static int run_nodes_stop_process(const struct invocation *call)
 {
     Brood__ClusterPatch patch = BROOD__CLUSTER_PATCH__INIT;
     patch.stop_stray = (char *)call->arguments[0];
     return patch_cluster(call->api, &patch, patch.stop_stray, "stop requested");
 }
 
-const struct command nodes_stop_stray_command = {
-    .name = "nodes stop-stray",
+const struct command nodes_stop_process_command = {
+    .name = "nodes stop-process",
     .summary = "Stop a process that a recovered cluster does not know",
     .usage = "NAME [OPTION...]",
     .description = "Requests the stop of a child that was created after the backup from which the\n"
                    "cluster was recovered, and does not wait for it. 'brood status' lists such\n"
                    "processes. To keep one, apply its manifest instead.",
     .arguments = {1, 1},
-    .run = run_nodes_stop_stray,
+    .run = run_nodes_stop_process,
 };
 
 /* ------------------------------------------------------------------ set */

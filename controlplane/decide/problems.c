@@ -94,7 +94,7 @@ static void judge_strays(struct problem_search *search)
             problem_raise(search->list, PROBLEM_UNEXPECTED_PROCESS, stray->node,
                           "runs '%s', which the recovered state does not place there", stray->name);
         bool is_known = state_child(search->state, stray->name) != NULL;
-        problem_advise(problem, "%sbrood nodes stop-stray %s",
+        problem_advise(problem, "%sbrood nodes stop-process %s",
                        is_known ? "" : "apply its manifest, or run: ", stray->name);
     }
 }

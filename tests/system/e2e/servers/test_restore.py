@@ -310,8 +310,10 @@ def test_a_node_keeps_its_newer_specs_until_the_operator_decides(cluster):
     wait_until("it is reported", lambda: cluster.child("db")["pid"] == pid)
     stray = crash("extra")
     expect_equal(cluster.put(spec("db", "2"))["pid"], pid, "the pid after the current spec")
-    expect_equal(cluster.run("nodes", "stop-stray", "db").returncode, 4, "stop-stray of a child")
-    expect_equal(cluster.run("nodes", "stop-stray", "extra").returncode, 0, "stop-stray")
+    expect_equal(
+        cluster.run("nodes", "stop-process", "db").returncode, 4, "stop-process of a child"
+    )
+    expect_equal(cluster.run("nodes", "stop-process", "extra").returncode, 0, "stop-process")
     wait_until("the stray has ended", lambda: not process_alive(stray))
     expect_equal(differences(), [], "the remaining problems")
     crash("db")
