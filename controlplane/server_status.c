@@ -98,15 +98,10 @@ static size_t read_peers(const struct raft_node *node, struct server_peer *peers
     size_t i = 0;
     for (struct raft_node_peer peer; i < size_max && raft_node_peer(node, i, &peer); i++) {
         const char *refusal = peer_stream_refusal(raft_node_peers(node), peer.id);
-        uint64_t *missed = &peers[i].missed_raft_index;
-        if (peers[i].id != peer.id || !raft_node_is_ready(node)) *missed = 0;
-        else if (!peer.reachable) *missed = raft_node_commit_raft_index(node);
-        peers[i].catching_up =
-            peer.role == RAFT_NODE_VOTER && raft_node_last_raft_index(node) < *missed + peer.behind;
-        uint64_t stored = raft_node_last_raft_index(node) - peer.behind;
-        if (peer.behind == 0 || stored != peers[i].stored || peer.id != peers[i].id)
-            peers[i].advanced_ms = clock_boot_ms();
-        peers[i].stored = stored;
+        uint64_t last = raft_node_last_raft_index(node), now_ms = clock_boot_ms();
+        if (peers[i].id != peer.id || !raft_node_is_ready(node))
+            peers[i].log = (struct log_progress){.missed = last, .advanced_ms = now_ms};
+        else log_progress_update(&peers[i].log, peer.reachable, last - peer.behind, last, now_ms);
         peers[i].id = peer.id;
         peers[i].reachable = peer.reachable;
         g_strlcpy(peers[i].raft, peer.address, sizeof peers[i].raft);

@@ -3,6 +3,7 @@
 #ifndef BROOD_CONTROLPLANE_SERVER_STATUS_H
 #define BROOD_CONTROLPLANE_SERVER_STATUS_H
 
+#include "controlplane/decide/convergence.h"
 #include "controlplane/disk_watch.h"
 #include "controlplane/peers/guard_switch.h"
 
@@ -47,12 +48,9 @@ struct server_peer {
     uint64_t id;
     char raft[256];
     char role[16];
-    bool reachable;             /* known on the leader only */
-    bool catching_up;           /* a voter that has not stored `missed_raft_index` yet; likewise */
-    uint64_t missed_raft_index; /* the commit index when this leader last could not reach it */
-    char refusal[256];          /* why it and this server refuse each other; "": they do not */
-    uint64_t stored;            /* the Raft index of its last entry */
-    uint64_t advanced_ms;       /* when it last stored an entry or lacked none, by clock_boot_ms */
+    bool reachable;          /* known on the leader only */
+    struct log_progress log; /* likewise */
+    char refusal[256];       /* why it and this server refuse each other; "": they do not */
 };
 
 struct status_board;

@@ -12,7 +12,7 @@ const poll_hidden_ms = 15000;
 // The lists of a large cluster are costly, and while all is well only their leases and counts age.
 const large_nodes = 100;
 const large_lists_ms = 60000;
-const large_children = 1000; // a search for problems visits every child
+const large_children = 1000; // with more, the list of problems can be costly
 const large_problems_ms = 10000;
 const hidden_ms = 5 * 60000; // a tab hidden for this long closes its connection
 const batch_max = 64; // more changed children than this are read as a list

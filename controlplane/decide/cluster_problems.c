@@ -1,6 +1,6 @@
 #include "controlplane/decide/cluster_problems.h"
-#include "controlplane/decide/disk_reserve.h"
 
+#include "controlplane/decide/disk_reserve.h"
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/address.h"
@@ -290,20 +290,6 @@ static void judge_awaited_nodes(struct problem_list *list, const struct state *s
                       "on a node that the recovered cluster does not know");
 }
 
-static void judge_schedules(struct problem_list *list, const struct state *state, uint64_t wall_ms)
-{
-    size_t errors = state_schedule_errors(state);
-    if (errors > 0)
-        problem_raise(list, PROBLEM_SCHEDULE_ERROR, NULL,
-                      "the leader cannot compute the due times of %zu %s", errors,
-                      errors == 1 ? "schedule" : "schedules");
-    EACH_CHILD (child, walk_scheduled(state))
-        if (schedule_is_ahead(child, wall_ms))
-            problem_raise_child(list, PROBLEM_SCHEDULES_AHEAD, child,
-                                "does not run, because the leader's clock is behind a time that "
-                                "the schedule has already reached");
-}
-
 static bool concerns(const Brood__Token *viewer, const Brood__Token *token)
 {
     return token_allows_all(viewer, BROOD__RULE__RIGHT__READ) ||
@@ -363,6 +349,10 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
     else if (!state_knows_all_nodes(state)) judge_awaited_nodes(list, state);
     judge_secrets_keys(list, state);
     judge_nodes(list, state, facts);
-    judge_schedules(list, state, facts->wall_ms);
+    EACH_CHILD (child, walk_scheduled(state))
+        if (schedule_is_ahead(child, facts->wall_ms))
+            problem_raise_child(list, PROBLEM_SCHEDULES_AHEAD, child,
+                                "does not run, because the leader's clock is behind a time that "
+                                "the schedule has already reached");
     judge_tokens(list, state, facts);
 }

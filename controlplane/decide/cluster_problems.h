@@ -43,7 +43,7 @@ struct cluster_facts {
     const Brood__Tolerance *tolerance;
     const Brood__Token *viewer; /* the list's token */
 };
-/* O(nodes + tokens). */
+/* O(nodes + tokens + schedules). */
 void cluster_problems_find(struct problem_list *list, const struct state *state,
                            const struct cluster_facts *facts);
 

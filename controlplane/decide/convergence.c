@@ -8,6 +8,7 @@
 #include "raft_fsm/store/runs.h"
 
 #define UNLIMITED (INT64_MAX / 2) /* leaves room for additions */
+#define FIRST_RESPONSE_MS 1000
 
 static int64_t hooks_ms(Brood__Hook *const *hooks, size_t count)
 {
@@ -43,14 +44,18 @@ static int64_t specified_ms(const struct child_record *child, enum difference di
 static int64_t unplaced_ms(const struct state *state, const struct child_record *child)
 {
     if (child->node != NULL || child->spec->follows == NULL) return 0;
-    const struct child_record *target = state_child(state, child->spec->follows);
-    enum difference ahead = target != NULL ? child_difference(target) : DIFFERENCE_NONE;
-    if (ahead == DIFFERENCE_STARTING || ahead == DIFFERENCE_STOPPING) return UNLIMITED;
-    return CONVERGENCE_GRACE_MS;
+    enum difference ahead = DIFFERENCE_UNPLACED;
+    for (unsigned i = 0; i < LIMIT_FOLLOW_CHAIN && ahead == DIFFERENCE_UNPLACED; i++) {
+        child = child->spec->follows != NULL ? state_child(state, child->spec->follows) : NULL;
+        ahead = child != NULL ? child_difference(child) : DIFFERENCE_NONE;
+    }
+    bool is_on_its_way =
+        ahead == DIFFERENCE_STARTING || ahead == DIFFERENCE_STOPPING || ahead == DIFFERENCE_QUEUED;
+    return is_on_its_way ? UNLIMITED : CONVERGENCE_GRACE_MS;
 }
 
 /* There is no time for a difference that brood cannot close. There is no limit while the child
- * waits for something that has a limit of its own: another child, a deployment or a drain. */
+ * waits for something that has a limit of its own: another child or a deployment. */
 static int64_t allowed_ms(const struct state *state, const struct child_record *child,
                           enum difference difference)
 {
@@ -66,8 +71,8 @@ static int64_t allowed_ms(const struct state *state, const struct child_record *
         if (state_step(state, child->name) != NULL) return UNLIMITED;
         return child->prefetch != NULL ? CONVERGENCE_UNSPECIFIED_MS : CONVERGENCE_GRACE_MS;
     case DIFFERENCE_MISPLACED:
-        if (state_node(state, child->node)->drain_until_ms != 0) return UNLIMITED;
-        return CONVERGENCE_GRACE_MS;
+        return CONVERGENCE_GRACE_MS +
+               MAX(0, (int64_t)(state_node(state, child->node)->drain_until_ms - child->since_ms));
     default:
         if (child->unkillable || (child->node == NULL && !state_may_place(state, child, NULL, 0)))
             return 0;
@@ -83,6 +88,16 @@ enum difference convergence_of_child(const struct state *state, const struct chi
         return DIFFERENCE_FAILING;
     int64_t age_ms = (int64_t)(now_ms - MIN(now_ms, child->since_ms));
     return age_ms >= allowed_ms(state, child, difference) ? difference : DIFFERENCE_NONE;
+}
+
+bool convergence_is_delayed(const struct state *state, const struct child_record *child,
+                            uint64_t now_ms)
+{
+    enum difference difference = child_difference(child);
+    bool waits = difference == DIFFERENCE_QUEUED || difference == DIFFERENCE_STOPPING ||
+                 difference == DIFFERENCE_UNPLACED;
+    return waits && now_ms >= child->since_ms + CONVERGENCE_DELAY_MS &&
+           allowed_ms(state, child, difference) >= UNLIMITED;
 }
 
 /* One of the service's replicas, if all of them are on the same node; otherwise NULL. */
@@ -118,6 +133,17 @@ enum service_difference convergence_of_service(const struct state *state,
     }
     service_set_converged(service, true);
     return SERVICE_CONVERGED;
+}
+
+void log_progress_update(struct log_progress *log, bool reachable, uint64_t stored, uint64_t last,
+                         uint64_t now_ms)
+{
+    if (!reachable) log->missed = last;
+    if (!reachable || stored >= last || stored != log->stored) log->advanced_ms = now_ms;
+    log->stored = stored;
+    /* A new leader does not know what a follower has stored until that acknowledges an entry. */
+    bool is_known = stored > 0 || !reachable || now_ms - log->advanced_ms >= FIRST_RESPONSE_MS;
+    if (is_known) log->catching_up = stored < log->missed;
 }
 
 const char *convergence_of_server(const Brood__ServerRecord *server, bool votes,

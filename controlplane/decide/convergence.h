@@ -12,10 +12,15 @@
 #define CONVERGENCE_GRACE_MS 30000
 /* For downloads, and other steps that no spec limits. */
 #define CONVERGENCE_UNSPECIFIED_MS 300000
+#define CONVERGENCE_DELAY_MS 900000
 
 /* The child's difference if that is overdue, or else DIFFERENCE_NONE. */
 enum difference convergence_of_child(const struct state *state, const struct child_record *child,
                                      uint64_t now_ms);
+/* Whether the child has waited for CONVERGENCE_DELAY_MS, for its own stop or for another child, and
+ * no spec limits that wait. */
+bool convergence_is_delayed(const struct state *state, const struct child_record *child,
+                            uint64_t now_ms);
 
 enum service_difference {
     SERVICE_CONVERGED,
@@ -27,6 +32,17 @@ enum service_difference {
  * the service had converged at the last call and has not changed since, or else O(replicas). */
 enum service_difference convergence_of_service(const struct state *state,
                                                const struct service_record *service);
+
+/* What the leader knows about a follower's log. Its times are those of the leader's boot clock. */
+struct log_progress {
+    uint64_t stored;      /* the Raft index of its last entry; 0: unknown */
+    uint64_t missed;      /* the end of the log at the election, or when it was last unreachable */
+    uint64_t advanced_ms; /* when it last stored an entry, lacked none, or was unreachable */
+    bool catching_up;     /* it has not stored `missed` yet */
+};
+/* `last` is the Raft index of the leader's last entry. */
+void log_progress_update(struct log_progress *log, bool reachable, uint64_t stored, uint64_t last,
+                         uint64_t now_ms);
 
 /* What the server should have done by now, as a static phrase; NULL if it has converged.
  * `stalled_ms` is how long it has lacked log entries without storing any. */

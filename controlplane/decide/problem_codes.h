@@ -34,9 +34,9 @@ ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
     "restored it")
 ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood dismiss {}")
-ROW(JOB_OVERDUE, ERROR, CHILD, "A scheduled job is overdue", "brood runs {}")
-ROW(SCHEDULE_ERROR, ERROR, CLUSTER, "Due times cannot be computed",
-    "install tzdata on every server; run 'brood show JOB' to see the error")
+ROW(JOB_OVERDUE, ERROR, CHILD, "A scheduled job is overdue",
+    "brood runs {}; to end a run that hangs: brood stop {}; brood start {}")
+ROW(SCHEDULE_ERROR, ERROR, CHILD, "Due times cannot be computed", "install tzdata on every server")
 ROW(SERVER_CLOCK_SKEW, ERROR, SERVER, "The clocks of the servers differ",
     "check the time synchronization on this server and on the leader")
 ROW(SCHEDULES_AHEAD, ERROR, CHILD, "A schedule is ahead of the leader's clock",
@@ -54,6 +54,7 @@ ROW(SPEC_DIFFERS, ERROR, CHILD, "A process does not match its recovered spec",
 ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
     "try its webhook or program with 'brood notify --test'; if the notifier no longer exists, run "
     "'brood unregister {}'")
+ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD, "A child has recently lost its state or a message",
     "brood logs {}")
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",

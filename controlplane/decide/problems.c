@@ -20,7 +20,7 @@
 
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
-enum phase { CHILDREN, NODES, STRAYS, NOTIFIERS, DEPLOYMENTS, SUPERVISORS, SERVICES, DONE };
+enum phase { CHILDREN, NODES, SUPERVISORS, SERVICES, OTHERS, DONE };
 
 struct problem_search {
     const Brood__Token *token;
@@ -99,14 +99,6 @@ static void judge_strays(struct problem_search *search)
     }
 }
 
-static void judge_notifiers(struct problem_search *search)
-{
-    EACH_FAILING_NOTIFIER (record, search->state)
-        if (access_registered(search->token, READ, record->name, NULL))
-            problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",
-                          record->spec->notifier_error);
-}
-
 /* A pause is intended if an operator has requested it, or if canaries await their promotion. */
 static bool is_stuck(const struct problem_search *search, const struct deployment *deployment)
 {
@@ -173,6 +165,7 @@ static bool judge_service(const struct service_record *record, struct problem_se
 static enum problem_code code_of(const struct child_record *child, enum difference difference)
 {
     switch (difference) {
+    case DIFFERENCE_QUEUED: return PROBLEM_CHILD_DELAYED;
     case DIFFERENCE_STOPPING:
     case DIFFERENCE_WORKING: return PROBLEM_CHILD_STUCK;
     case DIFFERENCE_MISPLACED: return PROBLEM_CHILD_MISPLACED;
@@ -185,10 +178,11 @@ static enum problem_code code_of(const struct child_record *child, enum differen
 static void add_child(struct problem_search *search, const struct child_record *child,
                       enum difference difference)
 {
-    const char *cause = child->reason;
-    if (*cause == '\0')
-        cause = child_is_on_probation(child, search->now_ms) ? "failing repeatedly"
-                                                             : "for longer than its spec allows";
+    const char *cause = *child->reason != '\0'            ? child->reason
+                        : difference == DIFFERENCE_QUEUED ? "no spec limits this wait"
+                        : child_is_on_probation(child, search->now_ms)
+                            ? "failing repeatedly"
+                            : "for longer than its spec allows";
     Brood__ClusterProblem *problem = problem_raise_child(
         search->list, code_of(child, difference), child, "%s: %s",
         json_enum_name(&brood__child_state__descriptor, (int)child->state), cause);
@@ -200,10 +194,20 @@ static void add_child(struct problem_search *search, const struct child_record *
         problem_advise(problem, "brood logs %s; brood show %s", child->name, child->name);
 }
 
-/* Nobody waits for the result of a scheduled run, unlike that of a job that was started by hand. */
-static void judge_failed_run(struct problem_search *search, const struct child_record *child)
+/* Nobody waits for the result of a scheduled run, unlike that of a job that was started by hand.
+ * A job that keeps failing is overdue too, but it remains the same problem. */
+static void judge_runs(struct problem_search *search, const struct child_record *child)
 {
+    if (schedule_error(child) != NULL)
+        problem_raise_child(search->list, PROBLEM_SCHEDULE_ERROR, child, "%s",
+                            schedule_error(child));
     const Brood__Run *run = child_run(child, child->rare->failed_run);
+    if (run == NULL && schedule_is_overdue(child))
+        problem_raise_child(search->list, PROBLEM_JOB_OVERDUE, child,
+                            "no run has succeeded for %" G_GUINT64_FORMAT " due times; %s",
+                            child->rare->schedule->unmet,
+                            child->node != NULL ? "the current run has not ended"
+                                                : reason_text(child->reason));
     if (run == NULL) return;
     Brood__ClusterProblem *problem = problem_raise_child(
         search->list, child->spec->scheduled ? PROBLEM_JOB_FAILED : PROBLEM_MANUAL_JOB_FAILED,
@@ -233,22 +237,21 @@ static bool judge_child(const struct child_record *child, struct problem_search 
         g_ptr_array_add(g_hash_table_lookup(search->affected, node), g_strdup(child->name));
     }
     enum difference difference = convergence_of_child(search->state, child, search->now_ms);
-    if (difference != DIFFERENCE_NONE && difference != DIFFERENCE_UNKNOWN) /* see judge_node */
-        add_child(search, child, difference);
+    if (difference == DIFFERENCE_NONE &&
+        convergence_is_delayed(search->state, child, search->now_ms))
+        difference = DIFFERENCE_QUEUED;
+    bool is_listed = difference == DIFFERENCE_UNKNOWN || /* by judge_node, or by judge_runs */
+                     (difference == DIFFERENCE_UNPLACED && schedule_is_overdue(child) &&
+                      child->rare->failed_run == 0);
+    if (difference != DIFFERENCE_NONE && !is_listed) add_child(search, child, difference);
     const char *incident = child_recent_incident(child, search->now_ms);
     if (incident != NULL)
         problem_raise_child(search->list, PROBLEM_CHILD_INCIDENT, child, "%s", incident);
-    if (schedule_is_overdue(child))
-        problem_raise_child(search->list, PROBLEM_JOB_OVERDUE, child,
-                            "no run has succeeded for %" G_GUINT64_FORMAT " due times%s",
-                            child->rare->schedule->unmet,
-                            child_current_run(child) != NULL ? "; the current run has not ended"
-                                                             : "");
     if (child_runs_lost_spec(child) && child_is_in_doubt(child))
         problem_raise_child(search->list, PROBLEM_SPEC_DIFFERS, child,
                             "runs on '%s' with a spec that differs from the recovered one",
                             child->node);
-    if (child->rare->failed_run != 0) judge_failed_run(search, child);
+    judge_runs(search, child);
     return may_continue(search, child->name, 1);
 }
 
@@ -282,12 +285,6 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             EACH_NODE (node, state, after)
                 if (!judge_node(node, search)) break;
             break;
-        case STRAYS: judge_strays(search); break;
-        case NOTIFIERS: judge_notifiers(search); break;
-        case DEPLOYMENTS:
-            EACH_ACTIVE_DEPLOYMENT (deployment, state)
-                judge_deployment(deployment, search);
-            break;
         case SUPERVISORS:
             EACH_SUPERVISOR (supervisor, state, after)
                 if (!judge_supervisor(supervisor, search)) break;
@@ -296,7 +293,14 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             EACH_SERVICE (service, state, after)
                 if (!judge_service(service, search)) break;
             break;
-        case DONE: g_assert_not_reached();
+        default:
+            judge_strays(search);
+            EACH_FAILING_NOTIFIER (record, state)
+                if (access_registered(search->token, READ, record->name, NULL))
+                    problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",
+                                  record->spec->notifier_error);
+            EACH_ACTIVE_DEPLOYMENT (deployment, state)
+                judge_deployment(deployment, search);
         }
         if (search->after != NULL) return true;
         search->phase++;

@@ -49,43 +49,41 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
     server_problems_find(list, &facts);
 }
 
-static void add_followers(struct problem_list *list, struct http_thread *thread)
+static void add_follower(struct problem_list *list, struct http_thread *thread,
+                         const struct server_peer *peer)
 {
-    struct server_peer peers[PEERS_MAX];
-    size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
-    for (const struct server_peer *peer = peers; peer < peers + count; peer++) {
-        if (peer->id == thread->status.id) continue;
-        struct peer_report *report =
-            peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
-        const struct follower_facts facts = {
-            .id = peer->id,
-            .reachable = peer->reachable,
-            .catching_up = peer->catching_up,
-            .role = peer->role,
-            .refusal = peer->refusal,
-            .problems = report != NULL ? report->problems : NULL,
-            .clock_skew_ms = report != NULL ? report->clock_skew_ms : 0,
-            .round_trip_ms = report != NULL ? peer_report_round_trip_ms(report) : 0};
-        follower_problems_find(list, &facts);
-        g_clear_pointer(&report, peer_report_unref);
-    }
+    struct peer_report *report =
+        peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
+    const struct follower_facts facts = {
+        .id = peer->id,
+        .reachable = peer->reachable,
+        .catching_up = peer->log.catching_up && g_str_equal(peer->role, "voter"),
+        .role = peer->role,
+        .refusal = peer->refusal,
+        .problems = report != NULL ? report->problems : NULL,
+        .clock_skew_ms = report != NULL ? report->clock_skew_ms : 0,
+        .round_trip_ms = report != NULL ? peer_report_round_trip_ms(report) : 0};
+    follower_problems_find(list, &facts);
+    g_clear_pointer(&report, peer_report_unref);
 }
 
 /* A server that has not joined yet has a record, but is no peer. */
-static void add_stuck_servers(struct problem_list *list, struct http_thread *thread,
-                              const struct state *state)
+static void add_servers(struct problem_list *list, struct http_thread *thread,
+                        const struct state *state)
 {
     struct server_peer peers[PEERS_MAX];
     size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
+    for (size_t i = 0; i < count; i++)
+        if (peers[i].id != thread->status.id) add_follower(list, thread, &peers[i]);
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
         const struct server_peer *peer = NULL;
         for (size_t j = 0; j < count; j++)
             if (peers[j].id == server->id) peer = &peers[j];
-        const char *overdue = convergence_of_server(
-            server, peer != NULL && g_str_equal(peer->role, "voter"),
-            peer != NULL && peer->reachable ? clock_boot_ms() - peer->advanced_ms : 0,
-            shared_state_steady_ms(thread->plane->state));
+        const char *overdue =
+            convergence_of_server(server, peer != NULL && g_str_equal(peer->role, "voter"),
+                                  peer != NULL ? clock_boot_ms() - peer->log.advanced_ms : 0,
+                                  shared_state_steady_ms(thread->plane->state));
         if (overdue != NULL)
             problem_raise_server(list, PROBLEM_SERVER_STUCK, server->id, "%s", overdue);
     }
@@ -102,8 +100,7 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
                                         .tolerance = tolerance,
                                         .viewer = viewer};
     cluster_problems_find(list, state, &facts);
-    add_stuck_servers(list, thread, state);
-    add_followers(list, thread);
+    add_servers(list, thread, state);
     EACH_NODE (node, state, NULL) {
         g_autofree char *error = NULL;
         int64_t expires_s =

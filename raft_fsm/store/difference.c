@@ -33,6 +33,7 @@ enum difference child_difference(const struct child_record *child)
             return DIFFERENCE_OUTDATED;
         if (!is_job && (rare->misplaced != NULL || rare->move_unplaced))
             return DIFFERENCE_MISPLACED;
+        if (!is_job && rare->move_waits) return DIFFERENCE_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DIFFERENCE_WORKING : DIFFERENCE_NONE;
     default: return child->failure == FAILURE(HEALTH) ? DIFFERENCE_FAILING : DIFFERENCE_STARTING;
     }
@@ -86,6 +87,9 @@ void difference_track(const struct state *state, const struct child_record *old,
     if (old == NULL || spec_is_job(next->spec)) return;
     if (!child_is_on_probation(old, state->steady_ms)) next->rare->has_probation_ms = false;
     bool has_failed = next->rare->streak > 0 && child_new_failures(old, next) > 0;
+    /* The agent counts a late exit with code 0 as a success, even if the child was never ready. */
+    has_failed |= has_exited && old->state == CHILD(STARTING) && next->spec->has_readiness &&
+                  next->failure == FAILURE(NONE);
     if (has_failed || (has_exited && next->rare->has_probation_ms))
         note_exit(next, has_failed, state->steady_ms);
 }
@@ -96,7 +100,8 @@ bool child_is_unconverged(const struct child_record *child, uint64_t now_ms)
 {
     return child_difference(child) != DIFFERENCE_NONE || child_is_on_probation(child, now_ms) ||
            child_recent_incident(child, now_ms) != NULL || child->rare->failed_run != 0 ||
-           schedule_is_overdue(child) || child_runs_lost_spec(child);
+           schedule_is_overdue(child) || schedule_error(child) != NULL ||
+           child_runs_lost_spec(child);
 }
 
 struct record_walk walk_unconverged(const struct state *state, const char *after)

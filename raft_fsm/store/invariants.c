@@ -85,7 +85,7 @@ const char *child_check_invariants(const struct child_record *child)
 struct audit {
     const struct state *state;
     const char *broken;
-    size_t assigned, supervised, members, overlapping, apart, followers, schedules, schedule_errors;
+    size_t assigned, supervised, members, overlapping, apart, followers, schedules;
     GHashTable *memory;
 };
 
@@ -160,7 +160,6 @@ static bool audit_child(const struct child_record *child, struct audit *audit)
     audit->overlapping += child->rare->n_overlaps > 0;
     audit->apart += child->spec->apart;
     audit->schedules += child->spec->scheduled;
-    audit->schedule_errors += child->spec->scheduled && child->rare->schedule->error != NULL;
     if (audit->broken == NULL) audit_groups(audit, child);
     if (audit->broken == NULL) audit_placement(audit, child);
     return audit->broken == NULL;
@@ -274,8 +273,7 @@ const char *state_check_invariants(const struct state *state)
     if (audit.apart != state->apart) return "the count of children with apart_from is wrong";
     if (audit.followers != (size_t)g_tree_nnodes(state->followers))
         return "the index of children with same_node_as has the wrong size";
-    if (audit.schedules != (size_t)g_tree_nnodes(state->schedules) ||
-        audit.schedule_errors != state->schedule_errors)
+    if (audit.schedules != (size_t)g_tree_nnodes(state->schedules))
         return "the index of children with a schedule has the wrong size";
     if (!memory_sums_equal(memory, state->memory))
         return "a node's committed memory differs from the total memory of its children";

@@ -43,8 +43,6 @@ void schedules_count(struct state *state, const struct child_record *child, bool
     if (child->rare->schedule == NULL) return;
     if (one_more) g_tree_insert(state->schedules, (void *)child, NULL);
     else g_tree_remove(state->schedules, child);
-    if (child->rare->schedule->error != NULL)
-        state->schedule_errors = one_more ? state->schedule_errors + 1 : state->schedule_errors - 1;
 }
 
 uint64_t state_schedules_wake_at_ms(const struct state *state)
@@ -58,7 +56,7 @@ struct record_walk walk_scheduled(const struct state *state)
     return walk_tree(state->schedules, NULL, walk_next_key);
 }
 
-size_t state_schedule_errors(const struct state *state)
+const char *schedule_error(const struct child_record *child)
 {
-    return state->schedule_errors;
+    return child->rare->schedule != NULL ? child->rare->schedule->error : NULL;
 }

@@ -24,8 +24,8 @@ uint64_t schedule_wake_at_ms(const struct child_record *child);
 uint64_t state_schedules_wake_at_ms(const struct state *state);
 /* For EACH_CHILD: the children that have a schedule, by that time. */
 struct record_walk walk_scheduled(const struct state *state);
-/* The number of schedules whose due times the leader cannot compute. */
-size_t state_schedule_errors(const struct state *state);
+/* Why the leader cannot compute the child's due times, borrowed; or NULL. */
+const char *schedule_error(const struct child_record *child);
 
 /* More than the clocks of two servers usually differ by. */
 #define SCHEDULE_AHEAD_MS 60000

@@ -135,7 +135,6 @@ struct state {
     struct retained_locations *retained; /* of the data of removed children */
     GTree *claims;                       /* see claims_new */
     GTree *schedules;                    /* see schedules_new */
-    size_t schedule_errors;              /* see state_schedule_errors */
     struct name_set *unconverged;        /* a child_map: see walk_unconverged */
     uint64_t pruned_ms;                  /* see difference_prune; not replicated */
     struct waiting_moves *waiting_moves;

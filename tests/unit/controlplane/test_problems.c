@@ -261,6 +261,20 @@ START_TEST(starts_that_time_out_are_a_crash_loop)
 }
 END_TEST
 
+START_TEST(a_child_that_exits_with_code_0_before_it_is_ready_is_down)
+{
+    place("a", ",'ready':{'type':'notify'}");
+    submit(start("a", CHILD(STARTING)));
+    now_ms += 20 * SECOND;
+    exit_with("a", 0);
+    ck_problems("child/a=child_down");
+    Brood__Command *ready = start("a", CHILD(RUNNING));
+    MESSAGE_SET(status_in(ready), good_ends, 1);
+    submit(ready);
+    ck_problems("");
+}
+END_TEST
+
 START_TEST(a_missing_node_names_the_children_that_are_down)
 {
     submit(register_node("n2", "n2", "boot"));
@@ -456,14 +470,41 @@ START_TEST(a_difference_is_overdue_after_the_time_that_its_spec_allows)
 }
 END_TEST
 
+static void handle_due_times(void)
+{
+    g_autoptr(GPtrArray) commands = g_ptr_array_new();
+    due_times_step(state, now_ms, time_zone_load, commands);
+    EACH_POINTER (Brood__Command, command, commands)
+        submit(command);
+}
+
+START_TEST(a_job_that_always_fails_or_fits_nowhere_is_one_problem)
+{
+    put("a", ",'restart':'temporary','schedule':{'every_ms':60000}");
+    if (_i == 1) submit(NODE_CHANGE("n1", DRAIN));
+    for (int i = 0; i < 10; i++, now_ms += 60 * SECOND) {
+        handle_due_times();
+        round_at(now_ms);
+        if (state_child(state, "a")->node != NULL) submit(report(state, "a", CHILD(FAILED), true));
+    }
+    ck_assert(schedule_is_overdue(state_child(state, "a")));
+    ck_problems(_i == 0 ? "child/a/job_failed=job_failed" : "child/a/job_overdue=job_overdue");
+}
+END_TEST
+
+START_TEST(a_schedule_without_due_times_is_a_problem_of_its_job)
+{
+    put("a", ",'restart':'temporary','schedule':{'cron':'@daily','time_zone':'Mars/Olympus'}");
+    handle_due_times();
+    ck_problems("child/a/schedule_error=schedule_error");
+}
+END_TEST
+
 START_TEST(a_schedule_whose_run_hangs_is_overdue)
 {
     put("a", ",'restart':'temporary','schedule':{'every_ms':60000}");
     for (int i = 0; i < 10; i++, now_ms += 60 * SECOND) {
-        g_autoptr(GPtrArray) commands = g_ptr_array_new();
-        due_times_step(state, now_ms, time_zone_load, commands);
-        EACH_POINTER (Brood__Command, command, commands)
-            submit(command);
+        handle_due_times();
         if (state_child(state, "a")->state != CHILD(PENDING)) continue;
         submit(assign(state, "a", "n1"));
         submit(start("a", CHILD(RUNNING)));
@@ -504,6 +545,31 @@ START_TEST(a_server_must_vote_and_store_the_log)
 }
 END_TEST
 
+START_TEST(a_server_catches_up_until_it_has_what_it_missed)
+{
+    struct log_progress log = {.missed = 10}; /* after an election */
+    static const struct {
+        uint64_t at_s, stored, last, stalled_s;
+        bool reachable, catching_up;
+    } steps[] = {
+        {0, 0, 11, 0, true, false},   /* its first response is on its way */
+        {1, 0, 11, 1, true, true},    /* it may be installing a snapshot */
+        {2, 9, 11, 0, true, true},    /* it was behind before the election */
+        {3, 10, 20, 0, true, false},  /* it lacks only the newest entries */
+        {90, 10, 50, 0, false, true}, /* it is down */
+        {91, 10, 60, 1, true, true},  /* its absence does not count as a stall */
+        {92, 60, 60, 0, true, false}, /* it has everything */
+        {99, 60, 60, 0, true, false}, /* the cluster is idle */
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
+        log_progress_update(&log, steps[i].reachable, steps[i].stored, steps[i].last,
+                            steps[i].at_s * SECOND);
+        ck_assert_int_eq(log.catching_up, steps[i].catching_up);
+        ck_assert_uint_eq(steps[i].at_s - log.advanced_ms / SECOND, steps[i].stalled_s);
+    }
+}
+END_TEST
+
 /* ---- waiting, placement and recent history */
 
 START_TEST(only_the_sibling_that_others_wait_for_is_a_problem)
@@ -517,6 +583,42 @@ START_TEST(only_the_sibling_that_others_wait_for_is_a_problem)
     ck_problems("");
     now_ms += DAY;
     ck_problems("child/a=child_down");
+    message_autofree Brood__Token *reader = message_of(
+        &brood__token__descriptor, "{'name':'t','rules':[{'right':'read','scope':'prefix:b'}]}");
+    token = reader;
+    lowest = SEVERITY(WARNING);
+    ck_problems("child/b/child_delayed=child_delayed");
+}
+END_TEST
+
+START_TEST(a_stop_without_a_limit_and_the_followers_behind_it_become_warnings)
+{
+    place("a", ",'shutdown_ms':-1");
+    submit(start("a", CHILD(RUNNING)));
+    submit(REQUEST("a", RESTART));
+    put("b", ",'placement':{'same_node_as':'a'}");
+    put("c", ",'placement':{'same_node_as':'b'}");
+    round_at(now_ms);
+    lowest = SEVERITY(WARNING);
+    now_ms += CONVERGENCE_DELAY_MS - 1;
+    ck_problems("");
+    now_ms += 1;
+    ck_problems("child/a/child_delayed=child_delayed child/b/child_delayed=child_delayed "
+                "child/c/child_delayed=child_delayed");
+}
+END_TEST
+
+START_TEST(a_move_that_waits_for_a_job_without_a_limit_becomes_a_warning)
+{
+    submit(register_node("n2", "n2", "boot"));
+    run_child(state, "db", "n1");
+    place("job", ",'restart':'temporary','stop_before':['db']");
+    submit(start("job", CHILD(RUNNING)));
+    submit(NODE_CHANGE("n1", DRAIN));
+    lowest = SEVERITY(WARNING);
+    ck_problems("");
+    now_ms += CONVERGENCE_DELAY_MS;
+    ck_problems("child/db/child_delayed=child_delayed");
 }
 END_TEST
 
@@ -540,7 +642,10 @@ START_TEST(a_drain_that_cannot_move_a_child_is_a_problem)
 {
     place("a", "");
     submit(start("a", CHILD(RUNNING)));
-    submit(NODE_CHANGE("n1", DRAIN));
+    Brood__Command *drain = NODE_CHANGE("n1", DRAIN);
+    if (_i == 1) MESSAGE_SET(drain->node_change, deadline_ms, DAY);
+    submit(drain);
+    if (_i == 1) now_ms += DAY;
     ck_problems("");
     now_ms += CONVERGENCE_GRACE_MS;
     ck_problems("child/a/child_misplaced=child_misplaced");
@@ -627,7 +732,13 @@ TCase *problem_tests(void)
     tcase_add_test(tests, a_server_must_vote_and_store_the_log);
     tcase_add_test(tests, only_the_sibling_that_others_wait_for_is_a_problem);
     tcase_add_test(tests, the_time_for_a_stop_begins_when_the_dependents_have_stopped);
-    tcase_add_test(tests, a_drain_that_cannot_move_a_child_is_a_problem);
+    tcase_add_loop_test(tests, a_drain_that_cannot_move_a_child_is_a_problem, 0, 2);
+    tcase_add_loop_test(tests, a_job_that_always_fails_or_fits_nowhere_is_one_problem, 0, 2);
+    tcase_add_test(tests, a_child_that_exits_with_code_0_before_it_is_ready_is_down);
+    tcase_add_test(tests, a_schedule_without_due_times_is_a_problem_of_its_job);
+    tcase_add_test(tests, a_server_catches_up_until_it_has_what_it_missed);
+    tcase_add_test(tests, a_stop_without_a_limit_and_the_followers_behind_it_become_warnings);
+    tcase_add_test(tests, a_move_that_waits_for_a_job_without_a_limit_becomes_a_warning);
     tcase_add_test(tests, replicas_on_one_node_are_noted_if_another_node_fits);
     tcase_add_test(tests, a_lost_state_is_a_warning_for_a_while);
     tcase_add_test(tests, an_unwanted_process_that_does_not_end_is_a_problem);

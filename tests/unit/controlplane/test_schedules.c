@@ -515,11 +515,11 @@ START_TEST(a_leader_without_the_zone_reports_that_and_tries_again)
     zone_offset = NULL;
     ck_assert_uint_eq(lead_at(MIDNIGHT + DAY), 1);
     ck_runs_for(MIDNIGHT + DAY);
-    ck_assert_uint_eq(state_schedule_errors(state), 1);
+    ck_assert_ptr_nonnull(schedule_error(job()));
     end_run(BROOD__CHILD_STATE__COMPLETED);
     zone_offset = "+00:00";
     lead_at(MIDNIGHT + 3 * DAY);
-    ck_assert_uint_eq(state_schedule_errors(state), 0);
+    ck_assert_ptr_null(schedule_error(job()));
     ck_outcomes(2, 0, 1);
 }
 END_TEST
