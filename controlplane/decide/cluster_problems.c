@@ -66,11 +66,10 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
         {PROBLEM_FOREIGN_AGENTS_UNVERIFIED, "", facts->unverified_foreign_agent},
         {PROBLEM_LEASE_OPTION_IGNORED, "", facts->ignored_lease},
     };
-    for (size_t i = 0; i < G_N_ELEMENTS(faults); i++) {
-        if (faults[i].text == NULL || faults[i].text[0] == '\0') continue;
-        problem_raise_server(list, faults[i].code, facts->id, "%s%s", faults[i].prefix,
-                             faults[i].text);
-    }
+    for (size_t i = 0; i < G_N_ELEMENTS(faults); i++)
+        if (faults[i].text != NULL && faults[i].text[0] != '\0')
+            problem_raise_server(list, faults[i].code, facts->id, "%s%s", faults[i].prefix,
+                                 faults[i].text);
     if (facts->missing_blobs > 0)
         problem_raise_server(list, PROBLEM_BLOBS_MISSING, facts->id,
                              "cannot copy %u %s from the other servers; see its log for the cause",

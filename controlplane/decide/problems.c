@@ -125,16 +125,6 @@ static void judge_deployment(const struct deployment *deployment, struct problem
     problem_advise(problem, "%s", advice);
 }
 
-static bool judge_supervisor(const struct supervisor_record *supervisor,
-                             struct problem_search *search)
-{
-    if (supervisor->reason[0] != '\0' &&
-        access_supervisor(search->token, READ, supervisor->name, NULL))
-        problem_raise(search->list, PROBLEM_SUPERVISOR_FAILED, supervisor->name, "%s",
-                      supervisor->reason);
-    return may_continue(search, supervisor->name, 1);
-}
-
 static bool judge_service(const struct service_record *record, struct problem_search *search)
 {
     /* Without a cached result, the replicas are examined. */
@@ -260,14 +250,11 @@ static bool judge_child(const struct child_record *child, struct problem_search 
 struct problem_search *problem_search_new(struct problem_list *list, const Brood__Token *token,
                                           uint64_t now_ms, uint64_t wall_ms)
 {
-    struct problem_search *search = g_new0(struct problem_search, 1);
-    search->token = token;
-    search->now_ms = now_ms;
-    search->wall_ms = wall_ms;
-    search->list = list;
-    search->affected =
+    struct problem_search search = {
+        .token = token, .now_ms = now_ms, .wall_ms = wall_ms, .list = list};
+    search.affected =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
-    return search;
+    return g_memdup2(&search, sizeof search);
 }
 
 bool problem_search_step(struct problem_search *search, const struct state *state)
@@ -286,8 +273,13 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
                 if (!judge_node(node, search)) break;
             break;
         case SUPERVISORS:
-            EACH_SUPERVISOR (supervisor, state, after)
-                if (!judge_supervisor(supervisor, search)) break;
+            EACH_SUPERVISOR (record, state, after) {
+                if (*record->reason != '\0' &&
+                    access_supervisor(search->token, READ, record->name, NULL))
+                    problem_raise(search->list, PROBLEM_SUPERVISOR_FAILED, record->name, "%s",
+                                  record->reason);
+                if (!may_continue(search, record->name, 1)) break;
+            }
             break;
         case SERVICES:
             EACH_SERVICE (service, state, after)
