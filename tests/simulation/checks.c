@@ -415,7 +415,7 @@ static void check_all_stopped(const struct state *state, const char *supervisor)
     }
 }
 
-static void follow_supervisors(const struct state *state)
+static void follow_events(const struct state *state)
 {
     const struct events *events = state_events(state);
     for (uint64_t at = events_end_position(events); at > events_first_position(events); at--) {
@@ -424,6 +424,9 @@ static void follow_supervisors(const struct state *state)
         if (event->topic == BROOD__EVENT__TOPIC__CHILD) {
             bool failed = event->state == BROOD__CHILD_STATE__FAILED && event->reason != NULL;
             if (failed && strstr(event->reason, "max_restarts")) coverage_count(COVERED_GAVE_UP);
+        } else if (event->topic == BROOD__EVENT__TOPIC__NODE) {
+            if (strcmp(event->type, "condition") == 0) coverage_count(COVERED_NODE_CONDITION);
+            if (strcmp(event->type, "removed") == 0) coverage_count(COVERED_NODE_REMOVED);
         } else if (event->topic == BROOD__EVENT__TOPIC__SUPERVISOR) {
             if (strcmp(event->type, "restarting") == 0) coverage_count(COVERED_PLAN_BEGUN);
             if (strcmp(event->type, "started") == 0) coverage_count(COVERED_PLAN_DONE);
@@ -442,7 +445,7 @@ static void check_once(const struct state *state, const uint8_t *bytes, size_t s
     const uint64_t *before = g_hash_table_lookup(checks.done, &key);
     if (before == NULL) {
         check_state(state, bytes, size, result);
-        follow_supervisors(state);
+        follow_events(state);
         g_hash_table_insert(checks.done, g_memdup2(&key, sizeof key),
                             g_memdup2(&result->revision, sizeof result->revision));
     } else if (*before != result->revision) {

@@ -214,6 +214,8 @@ static void begin_at_servers(struct running *running)
     case FAULT_SLOW_DISK: server->disk.latency = fault->other * MILLISECOND; break;
     case FAULT_CLOCK_STEP:
         server->machine.wall_us += ((int64_t)fault->other - STEP_ZERO) * (int64_t)SECOND;
+        node_get(1 + fault->other % nodes_count())->machine.wall_us -=
+            ((int64_t)fault->other - STEP_ZERO) * (int64_t)SECOND;
         break;
     case FAULT_OLD_DISK: raft_disk_copy(&running->kept, &server->disk); break;
     case FAULT_RECOVERY:

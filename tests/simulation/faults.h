@@ -39,7 +39,8 @@ enum fault_kind {
                          3, 4: and it was cut off before; 5: it is read-only instead of full, and
                          its agent is killed at the end */
     FAULT_CLOCK_RATE, /* `other` - 10000 ppm */
-    FAULT_CLOCK_STEP, /* a server's time of day, by `other` - 100000 seconds */
+    FAULT_CLOCK_STEP, /* a server's time of day, by `other` - 100000 seconds; and one node's, in the
+                         opposite direction */
     FAULT_OLD_DISK, /* a server comes back with a copy of its directory that is `other` seconds old
                      */
     FAULT_RECOVERY, /* all servers are lost, and recovered from the copy of a directory that was

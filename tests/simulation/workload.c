@@ -438,7 +438,13 @@ static Brood__Command *draw_setting(void)
     case 0: return workload_setting("max-outage", 0);
     case 1: return workload_setting("max-outage", leases_ms);
     case 2:
-    case 3: return workload_setting("max-outage", LIMIT_OUTAGE_DEFAULT_MS);
+    case 3: {
+        Brood__Command *command = workload_setting("max-outage", LIMIT_OUTAGE_DEFAULT_MS);
+        MESSAGE_SET(command->put_cluster, retention_ms, leases_ms);
+        MESSAGE_SET(command->put_cluster, node_retention_ms,
+                    MAX(leases_ms / 6, LIMIT_RETENTION_MIN_MS));
+        return command;
+    }
     case 4:
     case 5: return workload_setting("maintenance", leases_ms);
     case 6: return workload_setting("maintenance", 0);
