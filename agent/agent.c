@@ -430,6 +430,10 @@ static char *describe_status(void *data)
                                              .in_outage = view.in_outage,
                                              .watchdog = agent->watchdog};
     message_autofree Brood__LocalStatus *status = local_status_new(&input, clock_boot_ms());
+    /* This response is dated by the node's own clock. */
+    uint64_t skew_ms = (uint64_t)(clock_skew_ms(session_date_ms(agent->session)) / 1000 * 1000);
+    for (size_t i = 0; i < status->n_children; i++)
+        status->children[i]->started_at -= skew_ms;
     status->cluster_id = g_strdup(session_cluster_id(agent->session));
     status->wrong_cluster = describe_wrong_cluster(agent);
     return json_encode_text(&status->base, NULL);

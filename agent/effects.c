@@ -661,7 +661,7 @@ static void feed_one(struct agent *agent, const struct supervisor_event *event)
 {
     g_autoptr(GError) error = NULL;
     g_array_set_size(agent->effects.items, 0);
-    if (!supervisor_step(agent->supervisor, clock_boot_ms(), clock_wall_ms(), event,
+    if (!supervisor_step(agent->supervisor, clock_boot_ms(), session_date_ms(agent->session), event,
                          &agent->effects, &error))
         g_message("event ignored: %s", error->message);
     /* One event can cause a burst too: a lease releases all starts that have waited for it. */

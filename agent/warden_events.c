@@ -262,7 +262,7 @@ static char *find_taken_port(struct agent *agent, const struct warden_exited *me
 {
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, message->identity.name);
     if (status == NULL || message->code == 0 || message->stopped ||
-        clock_wall_ms() >= status->started_at + TAKEN_PORT_MS)
+        session_date_ms(agent->session) >= status->started_at + TAKEN_PORT_MS)
         return NULL;
     return launch_find_taken_port(agent->launch, status);
 }

@@ -233,9 +233,7 @@ static int64_t server_skew_ms; /* at the last response */
 
 int64_t api_server_time_ms(void)
 {
-    /* The Date header has only whole seconds, so a local clock that roughly agrees is more exact.
-     */
-    return (int64_t)clock_wall_ms() + (ABS(server_skew_ms) > 3000 ? server_skew_ms : 0);
+    return (int64_t)clock_corrected_ms(server_skew_ms);
 }
 
 /* Copies the response, and derives the exit code and the error message. */

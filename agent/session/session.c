@@ -53,6 +53,7 @@ struct session {
     uint64_t report_due_ms;   /* the earliest deadline requested during the last report; 0: none */
     uint64_t report_sequence; /* of the last report in this session */
     uint64_t handover_until_ms; /* 0: hooks.handed_over is not awaited */
+    uint64_t boot_date_ms;      /* when CLOCK_BOOTTIME was 0, by the server's clock; 0: unknown */
     uint64_t conflict_logged_ms, failure_logged_ms;
     enum leave_stage leave;              /* the node's current stage */
     enum leave_stage leave_sent;         /* what the last report has said */
@@ -187,6 +188,9 @@ static void poll_after_stale_response(struct session *session, uint64_t index)
 static void on_assignments(struct request_slot *slot, struct call_response *response)
 {
     struct session *session = slot->owner;
+    if (response->clock_skew_ms != 0)
+        session->boot_date_ms =
+            clock_wall_ms() + (uint64_t)response->clock_skew_ms - clock_boot_ms();
     Brood__Assignments *assignments = g_steal_pointer(&response->message);
     bool whole = session->index == 0;
     if (assignments == NULL) {
@@ -748,6 +752,12 @@ const char *session_wrong_cluster(const struct session *session)
 char **session_urls(const struct session *session, const char *path)
 {
     return endpoints_urls(session->poll_servers, path);
+}
+
+uint64_t session_date_ms(const struct session *session)
+{
+    if (session == NULL || session->boot_date_ms == 0) return clock_wall_ms();
+    return clock_corrected_ms(clock_skew_ms(session->boot_date_ms + clock_boot_ms()));
 }
 
 uint64_t session_newest_index(const struct session *session)

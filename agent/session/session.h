@@ -48,6 +48,9 @@ const char *session_cluster_id(const struct session *session);
 const char *session_wrong_cluster(const struct session *session);
 /* The newest revision received from any server; 0: none yet. */
 uint64_t session_newest_index(const struct session *session);
+/* The time of day in ms since 1970, for the dates in statuses. It is the server's if the node's
+ * clock is clearly different, because clients compute ages by that. `session` may be NULL. */
+uint64_t session_date_ms(const struct session *session);
 /* Returns endpoints_urls for the servers, starting with the one that sent the last assignments. */
 char **session_urls(const struct session *session, const char *path);
 /* Sends a request once, with a path below /v1/agents/{node}. Does nothing unless registered. */

@@ -26,11 +26,17 @@ static inline uint64_t clock_wall_ms(void)
     return clock_read_ms(CLOCK_REALTIME);
 }
 
-/* How far another machine's time of day, which has just been received, is ahead of the local one.
- */
+/* How far another machine's time of day, just received, is ahead of the local one. */
 static inline int64_t clock_skew_ms(uint64_t remote_ms)
 {
     return (int64_t)(remote_ms - clock_wall_ms());
+}
+
+/* The time of day on a server whose Date header was `skew_ms` ahead. That header has only whole
+ * seconds and arrives late, so a local clock that roughly agrees is more exact. */
+static inline uint64_t clock_corrected_ms(int64_t skew_ms)
+{
+    return clock_wall_ms() + (skew_ms < -10000 || skew_ms > 3000 ? (uint64_t)skew_ms : 0);
 }
 
 #endif

@@ -264,7 +264,7 @@ static void release_stopped(struct child_record *next, const Brood__ChildStatus 
     next->rare->stopped_by_supervisor = false;
 }
 
-/* The dates in a status come from the node's clock, and are only shown. Durations are counted from
+/* The dates in a status come from the node, and are only shown. Durations are counted from
  * the arrival of the report. */
 static void copy_status(const struct state *state, struct child_record *next,
                         const Brood__ChildStatus *status)

@@ -168,6 +168,7 @@ enum life_event supervisor_decide_missing(struct supervisor *supervisor, struct 
         child->executed = true;
         child->started_ms = supervisor->now_ms - ago_ms; /* the best estimate */
     }
+    MESSAGE_SET(child->status, ran_ms, run_time_ms(supervisor, child));
     if (!child->had_been_up) child_set_why(child, "the node was restarted");
     else if (child->failing != BROOD__CHILD_STATUS__FAILURE__NONE)
         return decide_after_check(supervisor, child);

@@ -56,7 +56,8 @@ START_TEST(a_missed_exit_follows_the_restart_policy)
     running("web epoch=5", "web", 1), running("job restart=transient", "job", 2);
     running("once restart=temporary", "once", 3);
     agent_restarts(s, true);
-    listed(s);
+    at(s, 50), listed(s);
+    ck_assert_uint_eq(status_of(s, "web")->ran_ms, 50);
     expect(s, "start job 1.2; report job starting; report once failed ended; "
               "start web 5.2; report web starting");
     expect_reason(s, "once", "interrupted by a failure of the node's warden or agent");
