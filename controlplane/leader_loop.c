@@ -229,7 +229,8 @@ void leader_loop_renew(struct leader_loop *loop, struct operation *operation)
     bool admitted =
         leases_admit(loop->leases, renewal, find_pending_index(state, renewal), loop->term, now_ms);
     if (admitted)
-        result->grant = leases_renew(loop->leases, renewal, loop->term, now_ms, clock_wall_ms());
+        result->grant = leases_renew(loop->leases, renewal, loop->term, now_ms,
+                                     shared_state_steady_ms(loop->state));
     shared_state_unlock(loop->state);
     if (!admitted) {
         fault_set(&result->fault, FAULT_UNAVAILABLE, "", "the node's lease is not renewed: %s",
@@ -278,8 +279,8 @@ static void tick_terms(struct leader_loop *loop, const struct state *state)
 {
     log_witnesses(loop, state_lease_terms(state));
     if (loop->terms_in_flight > 0) return;
-    message_autofree Brood__LeaseTerms *terms =
-        terms_planner_tick(&loop->terms, state, loop->leases, clock_boot_ms(), clock_wall_ms());
+    message_autofree Brood__LeaseTerms *terms = terms_planner_tick(
+        &loop->terms, state, loop->leases, clock_boot_ms(), shared_state_steady_ms(loop->state));
     if (terms == NULL) return;
     if (terms->request_key == NULL && (terms->request_key = random_id_new(NULL)) == NULL) return;
     Brood__Command *command = message_new(&brood__command__descriptor);

@@ -116,10 +116,11 @@ static void advance_time(struct state *state, const Brood__Command *command)
     bool is_measured = command->has_steady_ms && state->steady_ms != 0;
     state->steady_ms = MAX(state->steady_ms, is_measured ? command->steady_ms : command->at_ms);
     state->stamp_ms = command->at_ms;
+    if (state->stamp_ms >= state->latest_date_ms) {
+        state->latest_date_ms = state->stamp_ms;
+        state->latest_steady_ms = state->steady_ms;
+    }
     if (!was_set_back) return;
-    /* These wait for a date, which may now be far in the future. */
-    state->maintenance_until =
-        MIN(state->maintenance_until, state->stamp_ms + (uint64_t)state->maintenance_ms);
     schedules_follow_clock(state);
     engines_run(state); /* the command itself may be refused */
 }

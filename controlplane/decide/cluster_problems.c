@@ -185,7 +185,7 @@ static void judge_lease(struct problem_list *list, const struct state *state,
     uint64_t end_ms = leases_end_ms(facts->leases, node->name, node->session);
     uint64_t usual_ms = (uint64_t)lease_terms_duration_ms(state_lease_terms(state));
     if (node->state == BROOD__NODE_STATE__NODE_SILENT && end_ms >= facts->boot_ms + 2 * usual_ms &&
-        facts->wall_ms >= state_settings(state).maintenance_until)
+        facts->steady_ms >= state_settings(state).maintenance_until)
         problem_raise(list, PROBLEM_LONG_LEASE, node->name,
                       "its children are not moved for %" PRIu64
                       " s, because it may hold a longer lease from earlier settings",
@@ -327,9 +327,9 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
                       "more than half of the nodes were lost at once: children are not moved for "
                       "another %" PRIu64 " s",
                       (facts->moves_held_ms + 999) / 1000);
-    if (facts->wall_ms < state_settings(state).maintenance_until) {
+    if (facts->steady_ms < state_settings(state).maintenance_until) {
         char until[UTC_SIZE];
-        utc_format(state_settings(state).maintenance_until, until);
+        utc_format(state_date_of(state, state_settings(state).maintenance_until), until);
         problem_raise(list, PROBLEM_MAINTENANCE, NULL,
                       "maintenance is on until %.19sZ: the children of a node that fails are not "
                       "moved",

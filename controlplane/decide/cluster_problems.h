@@ -38,8 +38,8 @@ void node_credential_problems_find(struct problem_list *list, const struct node_
 /* What the leader knows about the cluster, apart from the state. */
 struct cluster_facts {
     const struct leases *leases;
-    uint64_t boot_ms, wall_ms; /* now, by the clock of the leases and since 1970 */
-    uint64_t moves_held_ms;    /* how much longer; 0: moves are not held */
+    uint64_t boot_ms, steady_ms, wall_ms; /* now: CLOCK_BOOTTIME, steady time and the date */
+    uint64_t moves_held_ms;               /* how much longer; 0: moves are not held */
     const Brood__Tolerance *tolerance;
     const Brood__Token *viewer; /* the list's token */
 };

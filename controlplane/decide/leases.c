@@ -225,10 +225,10 @@ struct lease_renewal lease_renewal_of(const char *node, const Brood__LeaseReques
     return renewal;
 }
 
-static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t wall_ms)
+static uint64_t maintenance_left_ms(const Brood__LeaseTerms *terms, uint64_t steady_ms)
 {
-    if (wall_ms >= terms->maintenance_until) return 0;
-    return MIN(terms->maintenance_until - wall_ms, (uint64_t)terms->maintenance_ms);
+    if (steady_ms >= terms->maintenance_until) return 0;
+    return MIN(terms->maintenance_until - steady_ms, (uint64_t)terms->maintenance_ms);
 }
 
 /* The latest time at which the agent can have sent the renewal, which may have waited in the
@@ -257,13 +257,13 @@ static void note_renewal(struct lease *lease, const struct lease_renewal *renewa
 }
 
 Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewal *renewal,
-                                uint64_t term, uint64_t now_ms, uint64_t wall_ms)
+                                uint64_t term, uint64_t now_ms, uint64_t steady_ms)
 {
     const Brood__LeaseTerms *terms = leases->terms;
     struct lease *lease = find(leases, renewal->node);
     if (lease != NULL && lease->session == renewal->session && lease->over) return NULL;
     uint64_t duration_ms =
-        (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, wall_ms);
+        (uint64_t)lease_terms_duration_ms(terms) + maintenance_left_ms(terms, steady_ms);
     lease = extend(leases, renewal->node, renewal->session, now_ms, duration_ms);
     note_renewal(lease, renewal, term, now_ms);
     lease->alive_ms = MAX(lease->alive_ms, latest_sent_ms(renewal, term, now_ms));

@@ -77,12 +77,12 @@ Brood__Machine__Condition leases_condition(const struct leases *leases,
 /* As receipts_describe_lag; also NULL if the node is unknown. */
 const char *leases_describe_lag(const struct leases *leases, const char *node);
 
-/* Grants a renewal, as the leader of Raft's `term`. `wall_ms` is the time of day, and only decides
+/* Grants a renewal, as the leader of Raft's `term`. `steady_ms`, the steady time, only decides
  * how much of a maintenance window is left. Returns the grant without `assignments_index` and the
  * addresses, for message_free. Returns NULL once leases_each has reported the lease as over: the
  * leader acts on that, so the lease must not revive, and the node has to register again. */
 Brood__LeaseGrant *leases_renew(struct leases *leases, const struct lease_renewal *renewal,
-                                uint64_t term, uint64_t now_ms, uint64_t wall_ms);
+                                uint64_t term, uint64_t now_ms, uint64_t steady_ms);
 
 /* NULL if there is no stall, or the session is unknown. Borrowed until the lease changes. */
 const struct agent_stall *leases_stall(const struct leases *leases, const char *node,

@@ -191,10 +191,10 @@ static void forget_longer(Brood__LeaseTerms *terms)
     lease_terms_raise_longest(terms);
 }
 
-static void plan_durations(Brood__LeaseTerms *terms, const struct state *state, uint64_t wall_ms)
+static void plan_durations(Brood__LeaseTerms *terms, const struct state *state, uint64_t steady_ms)
 {
     struct cluster_settings settings = state_settings(state);
-    bool maintenance = wall_ms < settings.maintenance_until;
+    bool maintenance = steady_ms < settings.maintenance_until;
     MESSAGE_SET(terms, maintenance_ms, maintenance ? settings.maintenance_ms : 0);
     MESSAGE_SET(terms, maintenance_until, maintenance ? settings.maintenance_until : 0);
     state_fill_lease_terms(state, terms);
@@ -202,7 +202,7 @@ static void plan_durations(Brood__LeaseTerms *terms, const struct state *state, 
 
 Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struct state *state,
                                       const struct leases *leases, uint64_t now_ms,
-                                      uint64_t wall_ms)
+                                      uint64_t steady_ms)
 {
     if (planner->idle || state_era(state).settling) return NULL;
     const Brood__LeaseTerms *current = state_lease_terms(state);
@@ -216,7 +216,7 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
     bool waits = must_wait(planner, &choice, terms, now_ms);
 
     if (acknowledged) forget_longer(terms);
-    plan_durations(terms, state, wall_ms);
+    plan_durations(terms, state, steady_ms);
     if (!waits) plan_witnesses(terms, &choice, acknowledged);
     update_addresses(terms, state);
     bool fence_is_final = plan_fence(terms, state, leases, now_ms);
@@ -230,16 +230,16 @@ Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struc
     return NULL;
 }
 
-bool terms_follow_settings(const struct state *state, uint64_t wall_ms)
+bool terms_follow_settings(const struct state *state, uint64_t steady_ms)
 {
     const Brood__LeaseTerms *current = state_lease_terms(state);
     message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
-    plan_durations(terms, state, wall_ms);
+    plan_durations(terms, state, steady_ms);
     return terms->lease_ms == current->lease_ms && terms->max_outage_ms == current->max_outage_ms &&
            terms->maintenance_until == current->maintenance_until;
 }
 
-bool terms_are_final(const struct state *state, uint64_t wall_ms)
+bool terms_are_final(const struct state *state, uint64_t steady_ms)
 {
     const Brood__LeaseTerms *current = state_lease_terms(state);
     if (state_era(state).settling || current->request_key == NULL || current->handing_over)
@@ -249,7 +249,7 @@ bool terms_are_final(const struct state *state, uint64_t wall_ms)
     message_autofree Brood__LeaseTerms *terms = message_copy(&current->base);
     struct choice choice = choose_witnesses(state);
     forget_longer(terms);
-    plan_durations(terms, state, wall_ms);
+    plan_durations(terms, state, steady_ms);
     plan_witnesses(terms, &choice, true);
     update_addresses(terms, state);
     return message_equal(&terms->base, &current->base);

@@ -1,5 +1,5 @@
 /* terms_planner.h — moves the lease terms, one version at a time, towards the cluster's settings
- * and the best set of witnesses. Pure; `now_ms` is CLOCK_BOOTTIME, `wall_ms` the time of day.
+ * and the best set of witnesses. Pure; `now_ms` is CLOCK_BOOTTIME, `steady_ms` the steady time.
  *
  * A silent node may hold older terms, so a change has two steps, as in Raft's joint consensus
  * (Ongaro 2014, section 4.3). The first adds to the terms: it names `next_witnesses` beside the
@@ -22,13 +22,13 @@ struct terms_planner {
  * planner is idle. */
 Brood__LeaseTerms *terms_planner_tick(struct terms_planner *planner, const struct state *state,
                                       const struct leases *leases, uint64_t now_ms,
-                                      uint64_t wall_ms);
+                                      uint64_t steady_ms);
 
 /* Whether the state's terms have the lease, the outage limit and the maintenance window of its
  * settings. O(1). */
-bool terms_follow_settings(const struct state *state, uint64_t wall_ms);
+bool terms_follow_settings(const struct state *state, uint64_t steady_ms);
 /* Whether the planner will propose nothing more until a setting or a node changes. O(nodes). */
-bool terms_are_final(const struct state *state, uint64_t wall_ms);
+bool terms_are_final(const struct state *state, uint64_t steady_ms);
 /* Whether a draining or leaving node should stay up, because other nodes would still need it as a
  * witness if an outage began now. False if no node can take over. O(nodes). */
 bool terms_await_handover(const struct state *state, const char *node);

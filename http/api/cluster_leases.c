@@ -64,10 +64,10 @@ Brood__Tolerance *cluster_leases_tolerance(struct http_thread *thread, const str
 }
 
 static void describe_progress(Brood__Cluster *cluster, struct http_thread *thread,
-                              const struct state *state, uint64_t wall_ms)
+                              const struct state *state, uint64_t steady_ms)
 {
     uint64_t version = state_lease_terms(state)->version;
-    bool published = version != 0 && terms_follow_settings(state, wall_ms);
+    bool published = version != 0 && terms_follow_settings(state, steady_ms);
     cluster->lease_pending = g_new(char *, LIMIT_NODES_NAMED);
     for (struct node_cursor at = {0};
          cluster->n_lease_pending < LIMIT_NODES_NAMED && state_next_node(state, &at);) {
@@ -76,7 +76,7 @@ static void describe_progress(Brood__Cluster *cluster, struct http_thread *threa
             cluster->lease_pending[cluster->n_lease_pending++] = g_strdup(at.node->name);
     }
     MESSAGE_SET(cluster, lease_settled,
-                cluster->n_lease_pending == 0 && terms_are_final(state, wall_ms));
+                cluster->n_lease_pending == 0 && terms_are_final(state, steady_ms));
 }
 
 void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread,
@@ -84,18 +84,19 @@ void cluster_leases_describe(Brood__Cluster *cluster, struct http_thread *thread
 {
     struct cluster_settings settings = state_settings(state);
     const Brood__WitnessSet *witnesses = state_lease_terms(state)->witnesses;
-    uint64_t wall_ms = clock_wall_ms();
+    uint64_t steady_ms = shared_state_steady_ms(thread->plane->state);
 
     MESSAGE_SET(cluster, lease_ms, settings.lease_ms);
     MESSAGE_SET(cluster, kill_budget_ms, settings.kill_budget_ms);
     MESSAGE_SET(cluster, max_outage_ms, settings.max_outage_ms);
-    if (wall_ms < settings.maintenance_until) {
+    if (steady_ms < settings.maintenance_until) {
         cluster->maintenance = message_new(&brood__maintenance_window__descriptor);
         MESSAGE_SET(cluster->maintenance, duration_ms, settings.maintenance_ms);
-        MESSAGE_SET(cluster->maintenance, ends_at, settings.maintenance_until);
+        MESSAGE_SET(cluster->maintenance, ends_at,
+                    state_date_of(state, settings.maintenance_until));
     }
     for (size_t i = 0; i < witness_set_size(witnesses); i++)
         MESSAGE_APPEND(cluster, witnesses, g_strdup(witnesses->members[i]->name));
-    if (thread->status.leads) describe_progress(cluster, thread, state, wall_ms);
+    if (thread->status.leads) describe_progress(cluster, thread, state, steady_ms);
     cluster->tolerance = cluster_leases_tolerance(thread, state);
 }

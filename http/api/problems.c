@@ -95,6 +95,7 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
     message_autofree Brood__Tolerance *tolerance = cluster_leases_tolerance(thread, state);
     const struct cluster_facts facts = {.leases = leader_loop_leases(thread->plane->leader),
                                         .boot_ms = clock_boot_ms(),
+                                        .steady_ms = shared_state_steady_ms(thread->plane->state),
                                         .wall_ms = clock_wall_ms(),
                                         .moves_held_ms = thread->status.moves_held_ms,
                                         .tolerance = tolerance,

@@ -57,7 +57,7 @@ static void set_maintenance(struct state *state, int64_t maintenance_ms)
 {
     if (maintenance_ms == 0 && state->maintenance_ms == 0) return;
     state->maintenance_ms = maintenance_ms;
-    state->maintenance_until = maintenance_ms > 0 ? state->stamp_ms + (uint64_t)maintenance_ms : 0;
+    state->maintenance_until = maintenance_ms > 0 ? state->steady_ms + (uint64_t)maintenance_ms : 0;
     g_autofree char *reason = maintenance_ms > 0 ? g_strdup_printf("on for %" G_GINT64_FORMAT " s",
                                                                    (maintenance_ms + 999) / 1000)
                                                  : g_strdup("off");
@@ -86,7 +86,7 @@ void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
     if (command->terms != NULL) {
         store_terms(state, command->terms);
         MESSAGE_SET(state->terms, version, state->revision);
-        if (state->stamp_ms >= state->maintenance_until) set_maintenance(state, 0);
+        if (state->steady_ms >= state->maintenance_until) set_maintenance(state, 0);
     } else if (state->terms->version == 0 && state_node_count(state) == 0) {
         /* No lease has been granted yet, so the defaults leave no trace. */
         g_clear_pointer(&state->terms->longest, message_free);

@@ -136,9 +136,13 @@ static void revoke_node(struct state *state, char *id, const char *name)
     token.id = id;
     token.name = (char *)name;
     MESSAGE_SET(&token, kind, BROOD__TOKEN__KIND__NODE);
-    /* A clock that is behind must not leave the node's certificate valid. */
+    /* A clock that was set back may have been right before, and too late a date is the safe error.
+     */
+    uint64_t date_ms = state->latest_date_ms + (state->steady_ms - state->latest_steady_ms);
     const struct node_record *node = state_node(state, name);
-    MESSAGE_SET(&token, revoked_at, MAX(state->stamp_ms, node != NULL ? node->certified_at : 0));
+    const struct token_record *former = state_token(state, id);
+    if (former != NULL) date_ms = MAX(date_ms, former->token->revoked_at);
+    MESSAGE_SET(&token, revoked_at, MAX(date_ms, node != NULL ? node->certified_at : 0));
     MESSAGE_SET(&token, revoked_index, state->revision);
     state_store_token(state, &token, "");
     note(state, &token, "revoked");

@@ -157,6 +157,8 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     MESSAGE_SET(header, revision, state->revision);
     MESSAGE_SET(header, stamp_ms, state->stamp_ms);
     MESSAGE_SET(header, steady_ms, state->steady_ms);
+    MESSAGE_SET(header, latest_date_ms, state->latest_date_ms);
+    MESSAGE_SET(header, latest_steady_ms, state->latest_steady_ms);
     if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
     MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
     header->cluster_id = g_strdup(state->cluster_id);

@@ -43,6 +43,8 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->revision = header->revision;
     state->stamp_ms = header->stamp_ms;
     state->steady_ms = header->steady_ms;
+    state->latest_date_ms = header->latest_date_ms;
+    state->latest_steady_ms = header->latest_steady_ms;
     state->tokens->bootstrapped = header->tokens_bootstrapped;
     state->tokens->index = header->revision;
     state->forgotten_revision = header->forgotten_revision;

@@ -31,10 +31,11 @@ Brood__Command *era_command_new(const struct state *state, uint64_t at_ms,
     Brood__Command *command = message_new(&brood__command__descriptor);
     Brood__BeginEra *begin = message_new(&brood__begin_era__descriptor);
     MESSAGE_SET(command, at_ms, at_ms);
-    MESSAGE_SET(command, steady_ms, state->steady_ms);
     command->kind_case = BROOD__COMMAND__KIND_BEGIN_ERA;
     command->begin_era = begin;
     uint64_t elapsed_ms = at_ms > state->stamp_ms ? at_ms - state->stamp_ms : 0;
+    /* Timers continue from the copy, but a past maintenance window must not suspend failover. */
+    MESSAGE_SET(command, steady_ms, MIN(state->steady_ms + elapsed_ms, state->maintenance_until));
     /* A state without a command has no time. */
     begin->index = state->revision + commands_since(state->stamp_ms != 0 ? elapsed_ms : 0);
     begin->server = server != NULL ? server_record_copy(server) : NULL;

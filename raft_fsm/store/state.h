@@ -135,7 +135,7 @@ struct child_record {
         char *label;
         uint32_t number;
     } *ports;
-    uint64_t started_at_ms;     /* by the node's clock, like exit_at_ms */
+    uint64_t started_at_ms;     /* as dated by the node, like exit_at_ms */
     uint64_t started_steady_ms; /* when that start was reported */
     const char *reported_reason;
     Brood__ChildState reported_state;
@@ -434,7 +434,7 @@ struct cluster_settings {
     int64_t lease_ms, kill_budget_ms, max_outage_ms;
     int64_t retention_ms, node_retention_ms; /* see raft_fsm/commands/retention.c */
     int64_t maintenance_ms;     /* length of the maintenance window; 0: there is none */
-    uint64_t maintenance_until; /* its end, in milliseconds since 1970; it may have passed */
+    uint64_t maintenance_until; /* its end, in steady time; it may have passed */
     Brood__RebalancePolicy rebalance;
     uint32_t format; /* in use: see format.h */
 };

@@ -40,11 +40,11 @@ static void expect_last_event(const char *name, const char *reason)
     ck_assert_str_eq(event->reason, reason);
 }
 
-START_TEST(a_clock_that_was_ahead_does_not_prolong_maintenance)
+START_TEST(a_recovery_does_not_resume_a_past_maintenance_window)
 {
-    succeed(at(86400000, put_settings("{'maintenance_ms':60000}")));
-    succeed(at(5000, put_settings("{}")));
-    ck_assert_uint_eq(state_settings(state).maintenance_until, 65000);
+    succeed(at(5000, put_settings("{'maintenance_ms':60000}")));
+    succeed(era_command_new(state, 86400000, NULL));
+    ck_assert_uint_eq(state_steady_ms(state), state_settings(state).maintenance_until);
 }
 END_TEST
 
@@ -220,7 +220,7 @@ Suite *suite_lease_settings(void)
     Suite *suite = suite_create("lease settings");
     TCase *tests = tcase_create("lease settings");
     tcase_add_checked_fixture(tests, set_up, tear_down);
-    tcase_add_test(tests, a_clock_that_was_ahead_does_not_prolong_maintenance);
+    tcase_add_test(tests, a_recovery_does_not_resume_a_past_maintenance_window);
     tcase_add_test(tests, the_terms_follow_the_settings_at_once_only_until_a_node_registers);
     tcase_add_test(tests, a_setting_out_of_range_is_named_and_changes_nothing);
     tcase_add_test(tests, terms_replace_only_the_version_that_they_were_planned_from);

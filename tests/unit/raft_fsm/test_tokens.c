@@ -273,16 +273,28 @@ START_TEST(a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin)
 }
 END_TEST
 
-START_TEST(a_revocation_follows_the_clock_but_covers_the_nodes_certificate)
+START_TEST(a_clock_that_is_behind_does_not_weaken_a_revocation)
 {
     Brood__Command *command = register_node("n1", "a", "b");
-    command->at_ms = 86400000;
     command->caller = message_of(&brood__caller__descriptor, "{'name':'n1'}");
     MESSAGE_SET(command->caller, certified_at, 5000);
     DO(command);
     DO(revoke_token("node-n1")); /* at 1000 */
     ck_assert(!state_check_certificate(state, "n1", 5000, NULL));
     ck_assert(state_check_certificate(state, "n1", 5001, NULL));
+
+    /* A rotated certificate, of which the state knows nothing. */
+    static const struct {
+        uint64_t date_ms, steady_ms, covered_ms;
+    } steps[] = {{9000, 9000, 9000}, {2000, 9500, 9500}, {9100, 16600, 9500}};
+    for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
+        command = revoke_token("node-n1");
+        command->at_ms = steps[i].date_ms;
+        MESSAGE_SET(command, steady_ms, steps[i].steady_ms);
+        DO(command);
+        ck_assert(!state_check_certificate(state, "n1", steps[i].covered_ms, NULL));
+        ck_assert(state_check_certificate(state, "n1", steps[i].covered_ms + 1, NULL));
+    }
 }
 END_TEST
 
@@ -341,7 +353,7 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list);
     tcase_add_test(tests, a_join_token_can_be_used_only_once);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
-    tcase_add_test(tests, a_revocation_follows_the_clock_but_covers_the_nodes_certificate);
+    tcase_add_test(tests, a_clock_that_is_behind_does_not_weaken_a_revocation);
     tcase_add_test(tests, a_full_token_table_refuses_new_tokens_and_still_revokes);
     tcase_add_loop_test(tests, a_bad_request_for_a_token_names_its_field, 0,
                         G_N_ELEMENTS(bad_requests));

@@ -55,6 +55,7 @@ def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
     cluster.put(hourly, wait=None)
     set_clock(cluster, "server-1", 50 * DAY_S)
     restart_with_own_clock(cluster, "server-1")
+    cluster.api("PATCH", "/v1/cluster", {"maintenance_ms": 3600000})
     for days in (100, 0):
         set_clock(cluster, "server-1", days * DAY_S)
         wait_until("the schedule follows the clock", lambda: is_due_in(days))
@@ -62,6 +63,15 @@ def test_dates_follow_the_leaders_clock_and_durations_do_not(cluster):
         wait_removed(cluster, "brief")
         expect_equal(days_ahead(cluster.events()[-1]["at"]), days, "the date of the last event")
         expect(cluster.child("kept"), "a job was removed before its time")
+        expect("maintenance" in cluster.problems(), "maintenance ended before its time")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_start_is_dated_by_the_servers_clock(cluster):
+    set_clock(cluster, "agent-n1", -2 * DAY_S)
+    restart_with_own_clock(cluster, "agent-n1")
+    cluster.put({"name": "web", "command": ["/bin/sleep", "1000"]})
+    expect_equal(days_ahead(cluster.child("web")["started_at"]), 0, "the date of the start")
 
 
 @pytest.mark.cluster(kind=Cluster, agents=1)
