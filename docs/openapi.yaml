@@ -4470,7 +4470,7 @@ components:
         renew_ms: {"type": "integer", "format": "int64", "description": "The time between two renewals."}
         max_outage_ms: {"type": "integer", "format": "int64"}
         maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none."}
-        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, in milliseconds since 1970."}
+        maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, by the servers' measure of elapsed time."}
         witnesses:
           type: "object"
           properties:
