@@ -3337,7 +3337,7 @@ paths:
       operationId: getStatus
       tags: ["cluster"]
       summary: "Get the health of the cluster"
-      description: "Returns everything that `brood status` prints. The status code is 200 even if there are problems; check `ok`."
+      description: "Returns everything that `brood status` prints. The status code is 200 even if there are problems; check `ok`. With `stale`, a follower lists what it knows, and `ok` is false."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}

@@ -172,8 +172,9 @@ void problems_status(struct request *request)
 
     message_autofree Brood__ClusterProblems *found =
         problems_find(request, request->caller.rules, SEVERITY(INFO));
-    Brood__ClusterStatus response = *status; /* borrows from both messages */
-    response.ok = found->n_items == 0 || found->items[0]->severity != SEVERITY(ERROR);
+    Brood__ClusterStatus response = *status;       /* borrows from both messages */
+    response.ok = request->thread->status.leads && /* no other server's list is complete */
+                  (found->n_items == 0 || found->items[0]->severity != SEVERITY(ERROR));
     response.problems = found->items;
     response.n_problems = found->n_items;
     MESSAGE_BORROW(&response, counts, found);

@@ -54,6 +54,8 @@ START_TEST(a_follower_shows_its_own_state_on_request)
     response = expect(200, "GET", "/v1/events?follow=false", NULL); /* alike on every server */
     ck_assert_ptr_nonnull(strstr(response->body, "\"type\":\"created\""));
     expect(200, "GET", "/v1/nodes?stale", NULL);
+    response = expect(200, "GET", "/v1/status?stale", NULL); /* it cannot know that all is well */
+    ck_assert(cJSON_IsFalse(cJSON_GetObjectItem(response->json, "ok")));
     while ((response = send_request("GET", "/readyz", "", NULL))->status == 503)
         g_usleep(10 * 1000); /* it is catching up; the test has a time limit */
     ck_assert_ptr_nonnull(strstr(response->body, "[+] leader: ok"));
