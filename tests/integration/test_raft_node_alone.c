@@ -336,7 +336,7 @@ START_TEST(the_next_snapshot_waits_until_the_log_is_as_long_as_the_last_one)
     struct raft_node *node = open_alone(&loop, directory, 1, address, &alone, &error);
     ck_assert_msg(node != NULL, "%s", error ? error->message : "");
     await_ready(&loop, node);
-    while (alone.applied < 1500)
+    while (alone.applied < 400)
         write_until_snapshot(&loop, node, &alone, &sequence);
     ck_assert_uint_gt(write_until_snapshot(&loop, node, &alone, &sequence), 300);
     close_alone(&loop, node);

@@ -27,5 +27,8 @@ if any(map(os.path.exists, sys.argv[3:])):
     sys.exit(f"opening the database\nversion {sys.argv[2]}: no such column: price")
 time.sleep(0.1)
 with Server(("", int(sys.argv[1])), Answer) as server:
-    signal.signal(signal.SIGTERM, lambda *_: threading.Thread(target=server.shutdown).start())
-    server.serve_forever(0.02)
+    # Not a signal handler: one that starts a thread can deadlock with the code that it interrupts.
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+    signal.sigwait([signal.SIGTERM])
+    server.shutdown()

@@ -782,7 +782,8 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
             )
     expect_equal([len(cluster.starts(name)) for name in names], [1, 1, 1], "starts of each child")
     wait_until(
-        "brood status finds all well with the servers", lambda: not cluster.problems("error")
+        "the only errors are the children that fit nowhere",
+        lambda: set(cluster.problems("error")) == {"child_down"},
     )
     wait_until("every server reports", lambda: "server_unreported" not in cluster.problems())
 

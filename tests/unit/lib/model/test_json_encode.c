@@ -165,7 +165,8 @@ START_TEST(hidden_fields_are_left_out)
 {
     Brood__Command command = BROOD__COMMAND__INIT;
     expect_text(&command.base,
-                "{'at_ms':null,'idempotency_key':null,'received_revision':null,'caller':null}");
+                "{'at_ms':null,'idempotency_key':null,'received_revision':null,'caller':null,"
+                "'steady_ms':null}");
     Brood__SnapshotRecord record = BROOD__SNAPSHOT_RECORD__INIT;
     expect_text(&record.base, "{}");
 }
