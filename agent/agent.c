@@ -468,11 +468,8 @@ static bool open_link(struct agent *agent, GError **error)
 bool agent_open(struct agent *agent, const struct agent_options *options, GError **error)
 {
     g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
-    struct agent_http_hooks http_hooks = {.data = agent,
-                                          .node = options->name,
-                                          .knows = knows_child,
-                                          .runs = runs_child,
-                                          .ended = has_ended};
+    struct agent_http_hooks http_hooks = {
+        .data = agent, .knows = knows_child, .runs = runs_child, .ended = has_ended};
     const char *http = options->http != NULL ? options->http : HTTP_DEFAULT;
     agent->options = options;
     open_timers(agent);
@@ -508,6 +505,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
         return false;
     open_cleanups(agent);
     http_hooks.channels = agent->channels;
+    http_hooks.instance = store_identity(agent->store)->instance;
     http_hooks.usage = agent->usage;
     agent->http =
         agent_http_open(&agent->loop, http, options->tls, agent->logs, &http_hooks, error);

@@ -163,17 +163,16 @@ static void on_files(const Brood__NodeData *list, const struct fault *fault, voi
 static enum MHD_Result begin_files(struct agent_http *http, struct MHD_Connection *connection,
                                    const char *method, void **slot)
 {
-    const char *node = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "node");
+    const char *given = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "instance");
     const char *name = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "name");
-    if (g_strcmp0(node, http->hooks.node) != 0)
-        return respond_problem(connection, FAULT_INVALID, "/node", "another node has its address");
+    size_t size = strlen(http->hooks.instance);
+    if (given == NULL || strlen(given) != size || gnutls_memcmp(given, http->hooks.instance, size))
+        return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
+    if (strcmp(method, name != NULL ? MHD_HTTP_METHOD_DELETE : MHD_HTTP_METHOD_GET) != 0)
+        return respond_problem(connection, FAULT_NOT_ALLOWED, "", "method not allowed");
     struct pending *pending = *slot =
         pending_open(http, connection, (struct pending){.http = http});
-    if (strcmp(method, MHD_HTTP_METHOD_GET) == 0)
-        child_files_list(http->hooks.files, on_files, pending);
-    else if (strcmp(method, MHD_HTTP_METHOD_DELETE) != 0 || name == NULL || !name_is_valid(name))
-        return respond_problem(connection, FAULT_INVALID, "", "invalid method or child name");
-    else if (!child_files_delete(http->hooks.files, name, on_files, pending))
+    if (!child_files_begin(http->hooks.files, name, on_files, pending))
         return respond_problem(connection, FAULT_CONFLICT, "",
                                "the files are in use, or are already being deleted");
     pending->suspended = connection;

@@ -5,7 +5,7 @@
  *     GET /v1/children/{name}/logs?stream=stdout|stderr|both&tail=100&follow&epoch=N&until=N
  *     GET /v1/messages, which upgrades the connection: see server_link.h
  *     GET /v1/usage?name=CHILD&history=0|1
- *     GET /v1/data?node=NODE, and DELETE /v1/data?node=NODE&name=CHILD
+ *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
  *     GET /metrics
  *     GET /livez
  *
@@ -32,7 +32,7 @@ struct agent_http_hooks {
     bool (*ended)(const char *name, uint64_t epoch, void *data);
     struct channels *channels;
     const struct usage *usage;
-    const char *node;
+    const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_files *files; /* none of its callbacks may follow agent_http_close */
 };
 

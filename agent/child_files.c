@@ -2,11 +2,13 @@
 #include "agent/artifacts/tree.h"
 #include "agent/logs/log_file.h"
 #include "lib/base/clock.h"
+#include "lib/base/fail_errno.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,6 +18,7 @@
 #define SWEEP_BATCH 5000 /* names that surely fit into one request */
 #define MEASURE_MS 2000  /* after this time, a listing leaves out the sizes */
 #define THREADS 4
+#define DELETED ".deleted-" /* before the name of a data directory whose deletion has begun */
 
 struct child_files {
     struct agent *agent;
@@ -46,11 +49,11 @@ static bool has_expired(const struct job *job, const char *directory)
            status.st_mtime < job->expired_ms / 1000;
 }
 
-/* A sweep lists only what it could remove. */
+/* A sweep lists only what it could remove, and completes interrupted deletions. */
 static void scan(void *data)
 {
     struct job *job = data;
-    uint64_t measure_until_ms = job->done != NULL ? clock_boot_ms() + MEASURE_MS : 0;
+    uint64_t until_ms = job->done != NULL ? clock_boot_ms() + MEASURE_MS : 0;
     for (int is_logs = 0; is_logs <= 1; is_logs++) {
         g_autofree char *parent = g_build_filename(job->top, is_logs ? "logs" : "data", NULL);
         g_autoptr(GError) error = NULL;
@@ -60,32 +63,41 @@ static void scan(void *data)
         for (const char *name; names != NULL && (name = g_dir_read_name(names)) != NULL;
              job->scanned++) {
             g_autofree char *path = g_build_filename(parent, name, NULL);
+            if (job->done == NULL && g_str_has_prefix(name, DELETED)) folder_remove(path, NULL);
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
             if (!is_listed || !name_is_valid(name)) continue;
             Brood__DataItem *entry = message_new(&brood__data_item__descriptor);
             entry->name = g_strdup(name);
             entry->kind = g_path_get_basename(parent);
-            if (clock_boot_ms() < measure_until_ms)
-                MESSAGE_SET(entry, size_bytes, tree_bytes(path));
+            if (clock_boot_ms() < until_ms) entry->size_bytes = tree_bytes(path, until_ms);
+            entry->has_size_bytes = clock_boot_ms() < until_ms;
             MESSAGE_APPEND(job->list, items, entry);
         }
     }
 }
 
-/* A sweep uses only rmdir on the data directory, so it cannot delete data. */
+/* A sweep uses only rmdir on the data directory, so it cannot delete data. A deletion renames it
+ * first, so that no child ever starts with half of its files. */
 static void remove_directories(void *argument)
 {
     struct job *job = argument;
     g_autofree char *data = g_build_filename(job->top, "data", job->name, NULL);
     g_autofree char *logs = g_build_filename(job->top, "logs", job->name, NULL);
+    g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED, job->name, NULL);
     g_autofree char *mark = launch_owner_mark(data);
     g_autoptr(GError) error = NULL;
-    bool is_sweep = job->done == NULL;
-    if (!is_sweep && access(data, F_OK) != 0 && access(logs, F_OK) != 0)
-        fault_set(&job->fault, FAULT_NOT_FOUND, "", "no files of '%s' were found", job->name);
-    if (is_sweep ? rmdir(data) == 0 : folder_remove(data, &error)) rmdir(mark);
-    if (is_sweep ? has_expired(job, logs) : error == NULL) folder_remove(logs, &error);
+    if (job->done == NULL) {
+        if (rmdir(data) == 0) rmdir(mark);
+        if (has_expired(job, logs)) folder_remove(logs, &error);
+    } else if (folder_remove(deleted, &error)) {
+        int cause = rename(data, deleted) == 0 ? 0 : errno;
+        if (cause != 0 && cause != ENOENT) fail_errno(&error, "remove", data);
+        else if (cause != 0 && access(logs, F_OK) != 0)
+            fault_set(&job->fault, FAULT_NOT_FOUND, "", "no files of '%s' were found", job->name);
+        if (error == NULL) rmdir(mark);
+        if (error == NULL && folder_remove(deleted, &error)) folder_remove(logs, &error);
+    }
     if (error != NULL) fault_set(&job->fault, FAULT_INTERNAL, "", "%s", error->message);
 }
 
@@ -101,7 +113,7 @@ static void on_permitted(struct call_response *response, void *files)
     const Brood__Sweep *permitted = response->message;
     if (permitted == NULL) return;
     EACH_REPEATED (const char, name, permitted, names)
-        if (name_is_valid(name)) child_files_delete(files, name, NULL, NULL);
+        child_files_begin(files, name, NULL, NULL);
 }
 
 /* Only the servers know whether a child that is not running still exists. */
@@ -145,31 +157,20 @@ static void on_finished(void *data, bool abandoned)
     g_free(job);
 }
 
-static struct job *job_new(struct child_files *files, child_files_done *done, void *data)
+bool child_files_begin(struct child_files *files, const char *name, child_files_done *done,
+                       void *data)
 {
+    if (name != NULL && (!name_is_valid(name) || may_be_on_node(files->agent, name) ||
+                         child_files_are_busy(files, name)))
+        return false;
     const struct agent_options *options = files->agent->options;
-    struct job job = {files,
-                      done,
-                      data,
-                      g_strdup(options->data_dir),
-                      .expired_ms = (int64_t)clock_wall_ms() - options->log_retention_ms,
-                      .list = message_new(&brood__node_data__descriptor)};
-    return g_memdup2(&job, sizeof job);
-}
-
-void child_files_list(struct child_files *files, child_files_done *done, void *data)
-{
-    job_pool_submit(files->readers, scan, on_finished, job_new(files, done, data));
-}
-
-bool child_files_delete(struct child_files *files, const char *name, child_files_done *done,
-                        void *data)
-{
-    if (may_be_on_node(files->agent, name) || child_files_are_busy(files, name)) return false;
-    struct job *job = job_new(files, done, data);
-    job->name = g_strdup(name);
-    g_hash_table_add(files->busy, job->name);
-    job_pool_submit(files->removers, remove_directories, on_finished, job);
+    struct job *job = g_new(struct job, 1);
+    *job = (struct job){files, done, data, g_strdup(options->data_dir), .name = g_strdup(name)};
+    job->expired_ms = (int64_t)clock_wall_ms() - options->log_retention_ms;
+    job->list = message_new(&brood__node_data__descriptor);
+    if (name != NULL) g_hash_table_add(files->busy, job->name);
+    if (name != NULL) job_pool_submit(files->removers, remove_directories, on_finished, job);
+    else job_pool_submit(files->readers, scan, on_finished, job);
     return true;
 }
 
@@ -183,8 +184,7 @@ static void on_sweep(void *data)
     struct child_files *files = data;
     int64_t interval_ms = CLAMP(files->agent->options->log_retention_ms, 1000, SWEEP_MS);
     deadline_set(&files->sweep, clock_boot_ms() + (uint64_t)interval_ms + files->pause_ms);
-    if (!files->is_scanning) child_files_list(files, NULL, NULL);
-    files->is_scanning = true;
+    if (!files->is_scanning) files->is_scanning = child_files_begin(files, NULL, NULL, NULL);
 }
 
 void child_files_sweep_soon(struct child_files *files)

@@ -18,11 +18,9 @@ bool child_files_are_busy(const struct child_files *files, const char *name);
 
 /* Both are borrowed. On success, the fault's code is FAULT_NONE. A deletion has an empty list. */
 typedef void child_files_done(const Brood__NodeData *list, const struct fault *fault, void *data);
-/* Lists and measures all directories, and calls `done` from the loop. */
-void child_files_list(struct child_files *files, child_files_done *done, void *data);
-/* Deletes both directories of a valid `name`, and calls `done` from the loop. Returns false instead
- * if the child may be on the node, or its files are already being removed. */
-bool child_files_delete(struct child_files *files, const char *name, child_files_done *done,
-                        void *data);
+/* Deletes both directories of `name`, or lists all if that is NULL, and calls `done` from the loop.
+ * Returns false instead if the name is invalid or busy, or the child may be on the node. */
+bool child_files_begin(struct child_files *files, const char *name, child_files_done *done,
+                       void *data);
 
 #endif

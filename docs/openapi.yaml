@@ -2965,7 +2965,6 @@ paths:
       summary: "List the data and output that children keep on a node"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"name": "unused", "in": "query", "description": "Only what is not in use", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":

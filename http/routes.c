@@ -172,7 +172,7 @@ const struct route routes[] = {
     ROUTE(POST, NODE "/undrain", OPERATE, ALL, ON_NODE(UNDRAIN)),
     ROUTE(POST, NODE "/revoke", ADMIN, ALL, nodes_revoke, .parameters = {"force"}),
     ROUTE(POST, NODE "/confirm-dead", ADMIN, ALL, nodes_confirm_dead),
-    ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list, .parameters = {"unused"}),
+    ROUTE_AT(HERE, GET, NODE "/data", READ, ALL, data_list),
     ROUTE(DELETE, NODE "/data/{child}", ADMIN, ALL, data_delete, .parameters = {"force"}),
 
     ROUTE(GET, "/v1/blobs", READ, ALL, blobs_list, .servers_too = true, .leader_knows_more = true,

@@ -82,7 +82,8 @@ static void measure(struct artifact_cache *cache)
         if (size == 0 || lstat(path, &status) != 0) continue;
         struct entry *entry = g_new(struct entry, 1);
         entry->folder = g_strndup(name, size);
-        entry->bytes = known != NULL && name[size] == '\0' ? known->bytes : tree_bytes(path);
+        entry->bytes =
+            known != NULL && name[size] == '\0' ? known->bytes : tree_bytes(path, UINT64_MAX);
         entry->made_ns = (int64_t)status.st_ctim.tv_sec * 1000000000 + status.st_ctim.tv_nsec;
         g_hash_table_insert(cache->entries, g_strdup(name), entry);
     }

@@ -1,4 +1,5 @@
 #include "agent/artifacts/tree.h"
+#include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/model/spec/artifact.h"
@@ -13,7 +14,7 @@
 static _Thread_local struct {
     const char *root;
     GError **error;
-    uint64_t bytes;
+    uint64_t bytes, until_ms;
 } walking;
 
 /* Returns 0 to continue, or 1 after setting the error. */
@@ -93,11 +94,12 @@ static int measure_one(const char *path, const struct stat *status, int kind, st
 {
     (void)path, (void)place;
     if (kind != FTW_NS) walking.bytes += (uint64_t)status->st_blocks * 512;
-    return 0;
+    return clock_boot_ms() >= walking.until_ms;
 }
 
-uint64_t tree_bytes(const char *root)
+uint64_t tree_bytes(const char *root, uint64_t until_ms)
 {
+    walking.until_ms = until_ms;
     walk(root, measure_one, NULL);
     return walking.bytes;
 }

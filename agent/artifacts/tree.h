@@ -12,7 +12,7 @@
 bool tree_sanitize(const char *root, GError **error);
 /* Syncs all files and directories to disk. */
 bool tree_sync(const char *root, GError **error);
-/* Returns the disk usage in bytes, ignoring entries that cannot be read. */
-uint64_t tree_bytes(const char *root);
+/* The disk usage of the entries that can be read before clock_boot_ms reaches `until_ms`. */
+uint64_t tree_bytes(const char *root, uint64_t until_ms);
 
 #endif

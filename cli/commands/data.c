@@ -2,6 +2,9 @@
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
+#include "cli/pages.h"
+#include "lib/model/spec/spec.h"
+#include <stdio.h>
 
 #define LIST_MS 15000
 
@@ -13,6 +16,7 @@ static const struct cli_option data_options[] = {
 };
 
 static const struct column columns[] = {
+    {"NODE", "node", cell_text},
     {"NAME", "name", cell_text},
     {"KIND", "kind", cell_text},
     {"SIZE", "size_bytes", cell_bytes},
@@ -21,20 +25,47 @@ static const struct column columns[] = {
     {0},
 };
 
+/* Appends the node's items, and prints their names for -o name. Returns the exit code. */
+static int list_node(struct api *api, const char *node, cJSON *items)
+{
+    g_autofree char *path = api_path("/v1/nodes/", node, "/data");
+    g_auto(api_response) response = {0};
+    if (!api_send(api, &(struct api_request){"GET", path, .wait_ms = LIST_MS}, &response))
+        return api_fail(&response);
+    const char *last = "";
+    JSON_EACH (item, pages_items(&response)) {
+        const char *name = json_string_or_empty(item, "name"); /* a node may be compromised */
+        if (!name_is_valid(name) || (only_unused && json_true(item, "in_use"))) continue;
+        if (global_options.output == OUTPUT_NAME && strcmp(name, last) != 0) puts(last = name);
+        cJSON_AddStringToObject(item, "node", node);
+        cJSON_AddItemToArray(items, cJSON_Duplicate(item, true));
+    }
+    return EXIT_DONE;
+}
+
 static int run_data(const struct invocation *call)
 {
-    g_autofree char *path =
-        api_path("/v1/nodes/", call->arguments[0], only_unused ? "/data?unused" : "/data");
-    return show_list(call->api, &(struct listing){path, columns, .unpaged_ms = LIST_MS});
+    g_autoptr(cJSON) list = cJSON_CreateObject();
+    cJSON *items = cJSON_AddArrayToObject(list, "items");
+    g_auto(api_response) nodes = {0};
+    if (call->count == 0 && !pages_get(call->api, "/v1/nodes", 0, 0, &nodes))
+        return api_fail(&nodes);
+    int exit_code = call->count > 0 ? list_node(call->api, call->arguments[0], items) : EXIT_DONE;
+    if (exit_code != EXIT_DONE) return exit_code;
+    JSON_EACH (node, pages_items(&nodes))
+        exit_code = exit_code_worse(exit_code, list_node(call->api, name_of(node), items));
+    if (global_options.output == OUTPUT_JSON) show_json(list);
+    if (output_is_for_people()) show_table(columns_table(columns, items));
+    return exit_code;
 }
 
 const struct command data_command = {
     .name = "data",
-    .summary = "List the data and output that children keep on a node",
-    .usage = "NODE [OPTION...]",
-    .description = "Lists each child's BROOD_DATA_DIR (data) and output (logs) on the node, and\n"
-                   "the bindings of removed children to the node.",
-    .arguments = {1, 1},
+    .summary = "List the data and output that children keep on the nodes",
+    .usage = "[NODE] [OPTION...]",
+    .description = "Lists each child's BROOD_DATA_DIR (data) and output (logs), and the bindings\n"
+                   "of removed children. If a node is down, it lists the others and then fails.",
+    .arguments = {0, 1},
     .options = {data_options},
     .run = run_data,
 };

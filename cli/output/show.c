@@ -103,10 +103,7 @@ int show_list(struct api *api, const struct listing *listing)
 {
     const char *key = listing->key != NULL ? listing->key : "items";
     g_auto(api_response) response = {0};
-    struct api_request whole = {"GET", listing->path, .wait_ms = listing->unpaged_ms};
-    if (whole.wait_ms != 0) api_send(api, &whole, &response);
-    else pages_get_under(api, listing->path, key, &response);
-    if (response.exit_code != EXIT_DONE) return api_fail(&response);
+    if (!pages_get_under(api, listing->path, key, &response)) return api_fail(&response);
     cJSON *items = json_member(response.json, key);
     if (global_options.output == OUTPUT_JSON) {
         puts(response.body);

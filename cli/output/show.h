@@ -18,7 +18,6 @@ struct listing {
     const struct column *columns;
     const char *key;     /* of the array in a page; NULL: "items" */
     bool problems_first; /* the order of the table; see sort_problems_first */
-    uint64_t unpaged_ms; /* not 0: the list has no pages, and the server may take this long */
 };
 /* Gets all pages of the list, and prints it as -o says. Returns the exit code. */
 int show_list(struct api *api, const struct listing *listing);

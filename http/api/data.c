@@ -6,6 +6,7 @@
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -13,15 +14,17 @@
 #define AGENT_MS 12000 /* less than a follower waits for a request that it has forwarded */
 #define RESPONSE_BYTES_MAX ((size_t)64 << 20)
 
-/* Sends the request on to the node's agent, or responds with a problem. */
+/* Sends the request on to the node's agent, or responds with a problem. A list has no `child`. */
 static void ask_agent(struct request *request, const char *child,
                       void (*done)(const struct client_response *response, void *request))
 {
     const char *name = request->arguments[0];
-    g_autofree char *path = g_strconcat("/v1/data?node=", name, "&name=", child, NULL);
     const struct state *state = request_read_lock(request);
     const struct node_record *node = state_node(state, name);
-    bool is_gone = node == NULL || node_is_gone(node);
+    bool is_gone = node == NULL || node_is_gone(node) || node->registration->instance == NULL;
+    g_autofree char *id = g_uri_escape_string(is_gone ? "" : node->registration->instance, "", 0);
+    g_autofree char *path =
+        g_strconcat("/v1/data?instance=", id, child != NULL ? "&name=" : "", child, NULL);
     g_autofree char *bound = claims_describe_node(state, name);
     request_read_unlock(request);
     struct client_request call = {.method = http_method_name(request->method),
@@ -36,7 +39,7 @@ static void ask_agent(struct request *request, const char *child,
 
 static void respond_failure(struct request *request, const struct client_response *response)
 {
-    cJSON *document = cJSON_ParseWithLength(response->body, response->size);
+    g_autoptr(cJSON) document = cJSON_ParseWithLength(response->body, response->size);
     const char *detail = response->outcome == CLIENT_RESPONDED ? call_problem_read(document).detail
                                                                : response->error;
     enum fault_code code =
@@ -47,7 +50,6 @@ static void respond_failure(struct request *request, const struct client_respons
                    : FAULT_UNKNOWN_OUTCOME;
     response_problem(request, code, "", "node '%s': %s", request->arguments[0],
                      detail != NULL ? detail : "the response of its agent is malformed");
-    cJSON_Delete(document);
 }
 
 static int compare_entries(const void *a, const void *b)
@@ -69,37 +71,46 @@ static void on_listed(const struct client_response *response, void *data)
         respond_failure(request, response);
         return;
     }
-    const struct state *state = request_read_lock(request);
-    data_complete_list(state, request->arguments[0], list);
+    data_complete_list(request_read_lock(request), request->arguments[0], list);
     request_read_unlock(request);
-    size_t count = 0;
-    EACH_REPEATED (Brood__DataItem, entry, list, items) {
-        if (entry->in_use && request->number != 0) message_free(entry);
-        else list->items[count++] = entry;
-    }
-    list->n_items = count;
-    if (count > 0) qsort(list->items, count, sizeof(Brood__DataItem *), compare_entries);
+    if (list->n_items > 0) qsort(list->items, list->n_items, sizeof(void *), compare_entries);
     response_message(request, MHD_HTTP_OK, &list->base);
 }
 
 void data_list(struct request *request)
 {
-    bool only_unused = false;
-    if (!request_flag(request, "unused", &only_unused)) return;
-    request->number = only_unused;
-    ask_agent(request, "", on_listed);
+    ask_agent(request, NULL, on_listed);
 }
 
 /* The binding goes last, so that it still protects the data if the agent has failed. */
 static void on_deleted(const struct client_response *response, void *data)
 {
     struct request *request = data;
-    bool has_binding = request->number != 0;
     if (g_steal_pointer(&request->call) == NULL) return; /* cancelled */
-    if (response->status == MHD_HTTP_OK || (response->status == MHD_HTTP_NOT_FOUND && has_binding))
-        request_write(request, COMMAND(FORGET_DATA, .forget_data = request->data),
-                      response_deleted);
+    Brood__ForgetData *forget = request->data;
+    bool is_bound = data_retained(request_read_lock(request), forget->name, forget->node) != NULL;
+    request_read_unlock(request);
+    if (is_bound && (response->status == MHD_HTTP_OK || response->status == MHD_HTTP_NOT_FOUND))
+        request_write(request, COMMAND(FORGET_DATA, .forget_data = forget), response_deleted);
+    else if (response->status == MHD_HTTP_OK) response_empty(request, MHD_HTTP_NO_CONTENT);
     else respond_failure(request, response);
+}
+
+static void delete_if_unused(struct request *request, struct operation *barrier)
+{
+    Brood__ForgetData *forget = request->data;
+    Brood__Command *command = COMMAND(FORGET_DATA, .forget_data = forget);
+    struct apply_result *tried = &barrier->result;
+    const struct state *state = request_read_lock(request);
+    const struct node_record *node = state_node(state, forget->node);
+    bool is_forced = forget->force && data_retained(state, forget->name, forget->node) != NULL;
+    bool skips_agent = node == NULL || node_is_gone(node) ? is_forced : request->dry_run;
+    if (tried->fault.code == FAULT_NONE) state_try(state, command, tried);
+    request_read_unlock(request);
+    if (tried->fault.code != FAULT_NONE || !name_check(forget->name, "/child", &tried->fault))
+        response_fault(request, &tried->fault);
+    else if (skips_agent) request_write(request, command, response_deleted);
+    else ask_agent(request, forget->name, on_deleted);
 }
 
 void data_delete(struct request *request)
@@ -111,18 +122,5 @@ void data_delete(struct request *request)
     forget->name = g_strdup(request->arguments[1]);
     forget->force = force;
     request_set_data(request, forget, message_free);
-    Brood__Command *command = COMMAND(FORGET_DATA, .forget_data = forget);
-    struct apply_result tried;
-    const struct state *state = request_read_lock(request);
-    const struct node_record *node = state_node(state, forget->node);
-    request->number = data_retained(state, forget->name, forget->node) != NULL;
-    bool skips_agent =
-        node == NULL || node_is_gone(node) ? force && request->number != 0 : request->dry_run;
-    state_try(state, command, &tried);
-    request_read_unlock(request);
-    if (tried.fault.code != FAULT_NONE || !name_check(forget->name, "/child", &tried.fault))
-        response_fault(request, &tried.fault);
-    else if (skips_agent) request_write(request, command, response_deleted);
-    else ask_agent(request, forget->name, on_deleted);
-    apply_result_clear(&tried);
+    request_barrier(request, delete_if_unused); /* a deposed leader may not know of a new child */
 }

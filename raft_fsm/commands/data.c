@@ -8,8 +8,9 @@ bool check_forget_data(const struct state *state, const Brood__ForgetData *comma
     const Brood__DataLocation *data = data_retained(state, command->name, command->node);
     if (data_is_in_use(state, command->name, command->node))
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "'%s' still uses its files on '%s'; remove or move the child first",
-                         command->name, command->node);
+                         "'%s' may still use its files on '%s'; remove or move the child first%s",
+                         command->name, command->node,
+                         state->era.number > 1 ? ", and complete the recovery" : "");
     return data == NULL || data->n_paths == 0 || command->force ||
            fault_set(&result->fault, FAULT_CONFLICT, "",
                      "'%s' had the state directory '%s', which brood does not delete; delete it on "

@@ -173,11 +173,12 @@ static bool has_new_credentials(const struct state *state, const struct node_rec
            caller->certified_at + LIMIT_BACKDATED_MS > state_date_of(state, old->departed_ms);
 }
 
-/* Labels and weight decide which children, and so which secrets, a node is given. */
+/* Labels, weight and a cordon decide which children, and so which secrets, a node is given. */
 static void reject_claims(struct state *state, const struct node_record *old,
                           struct node_record *next)
 {
     const Brood__AgentRegistration *granted = old->registration, *claimed = next->registration;
+    next->eligible = old->eligible;
     bool same = claimed->weight == granted->weight && claimed->n_labels == granted->n_labels;
     for (size_t i = 0; same && i < granted->n_labels; i++)
         same = message_equal(&claimed->labels[i]->base, &granted->labels[i]->base);

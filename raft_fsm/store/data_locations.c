@@ -59,7 +59,9 @@ bool child_awaits_data(const struct child_record *child)
 bool data_is_in_use(const struct state *state, const char *name, const char *node)
 {
     const struct child_record *child = state_child(state, name);
-    if (child == NULL) return false;
+    /* After a recovery, the state may not know the child, or where it ran last. */
+    if (!state_knows_all_nodes(state) || state_stray(state, name) != NULL) return true;
+    if (child == NULL || child_is_in_doubt(child)) return child != NULL;
     for (size_t i = 0; i < child->rare->n_runs; i++)
         if (g_strcmp0(child->rare->runs[i]->node, node) == 0) return true;
     return g_strcmp0(child->node != NULL ? child->node : child->previous_node, node) == 0 ||

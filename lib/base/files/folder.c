@@ -11,7 +11,7 @@
  * not ENOTEMPTY. */
 static int remove_tree(int parent, const char *name, unsigned depth)
 {
-    if (unlinkat(parent, name, 0) == 0 || errno == ENOENT) return 0;
+    if (unlinkat(parent, name, 0) == 0) return 0;
     if (errno == EISDIR && unlinkat(parent, name, AT_REMOVEDIR) == 0) return 0;
     if (errno != ENOTEMPTY || depth == DEPTH_MAX) return errno;
     int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), cause = 0;
@@ -20,7 +20,7 @@ static int remove_tree(int parent, const char *name, unsigned depth)
     for (const struct dirent *entry; (entry = readdir(entries)) != NULL;) {
         if (g_str_equal(entry->d_name, ".") || g_str_equal(entry->d_name, "..")) continue;
         int result = remove_tree(fd, entry->d_name, depth + 1);
-        if (cause == 0) cause = result;
+        if (cause == 0 && result != ENOENT) cause = result;
     }
     closedir(entries);
     return cause != 0 || unlinkat(parent, name, AT_REMOVEDIR) == 0 ? cause : errno;
@@ -28,11 +28,11 @@ static int remove_tree(int parent, const char *name, unsigned depth)
 
 bool folder_remove_at(int parent, const char *name)
 {
-    return (errno = remove_tree(parent, name, 0)) == 0;
+    return (errno = remove_tree(parent, name, 0)) == 0 || errno == ENOENT;
 }
 
 bool folder_remove(const char *path, GError **error)
 {
-    if (access(path, F_OK) != 0 && errno == ENOENT) return true;
+    if (faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) return true;
     return folder_remove_at(AT_FDCWD, path) || fail_errno(error, "remove", path);
 }

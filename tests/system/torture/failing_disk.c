@@ -349,3 +349,11 @@ int fdatasync(int file)
 {
     return failing_sync(file, real_fdatasync);
 }
+
+/* Hangs at a file called "hangs", until another process removes that. */
+int unlinkat(int parent, const char *name, int flags)
+{
+    while (strcmp(name, "hangs") == 0 && faccessat(parent, name, F_OK, 0) == 0)
+        usleep(SLOW_US);
+    return (int)real_syscall(SYS_unlinkat, parent, name, flags);
+}

@@ -447,6 +447,22 @@ START_TEST(a_recovery_learns_of_a_rebind_that_the_copy_has_missed)
 }
 END_TEST
 
+START_TEST(files_that_the_lost_history_may_have_used_are_kept)
+{
+    start_on_n1(STATE_DIRECTORY);
+    must(era_command_new(state, state_steady_ms(state) + 60000, NULL));
+    must(register_node("n1", "n1", "boot"));
+    must(register_node("n2", "n2", "boot"));
+    must(settle_era_command(state));
+    ck_assert(data_is_in_use(state, "unknown", "n1"));
+    must(put_settings("{'confirm_nodes':true}"));
+    ck_assert(!data_is_in_use(state, "unknown", "n1"));
+    ck_assert(data_is_in_use(state, "db", "n2")); /* it may have been rebound */
+    must(REQUEST(START));
+    ck_assert(!data_is_in_use(state, "db", "n2"));
+}
+END_TEST
+
 START_TEST(a_recovery_learns_where_a_child_ran_that_the_copy_lacks)
 {
     enum { CREATED_EARLY, CREATED_LATE, WITHOUT_DATA };
@@ -570,6 +586,7 @@ TCase *data_tests(void)
     tcase_add_test(tests, a_node_that_is_lost_before_its_first_report_may_have_data);
     tcase_add_loop_test(tests, a_new_child_of_the_same_name_finds_the_data_of_the_removed_one, 0,
                         2);
+    tcase_add_test(tests, files_that_the_lost_history_may_have_used_are_kept);
     tcase_add_test(tests, a_name_whose_data_was_deleted_starts_anywhere);
     tcase_add_test(tests, only_the_newest_locations_of_removed_children_are_kept);
     tcase_add_test(tests, a_replica_of_a_per_node_service_waits_on_a_reinstalled_node);

@@ -153,6 +153,10 @@ START_TEST(a_new_machine_is_ready_and_needs_new_credentials_to_choose_its_weight
 {
     join(_i, "a", 2);
     run(NODE("n1", DRAIN));
+    Brood__Command *cordon = NODE("n1", PATCH);
+    cordon->node_change->patch = message_new(&brood__node_patch__descriptor);
+    MESSAGE_SET(cordon->node_change->patch, eligible, false);
+    run(cordon);
     sweep_after(HOUR_MS);
     run(NODE("n1", LOST));
     sweep_after(1000);
@@ -160,6 +164,7 @@ START_TEST(a_new_machine_is_ready_and_needs_new_credentials_to_choose_its_weight
     const struct node_record *node = state_node(state, "n1");
     ck_assert_str_eq(state_node_state_name(state, node), "ready");
     ck_assert_uint_eq(node->registration->weight, _i < OLD_TOKEN ? 9 : 2);
+    ck_assert_int_eq(node->eligible, _i < OLD_TOKEN);
 }
 END_TEST
 

@@ -1,6 +1,8 @@
 """What children leave on a node: empty directories, data and output."""
 
+import concurrent.futures
 import datetime
+import json
 import os
 import pathlib
 import signal
@@ -8,7 +10,8 @@ import signal
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import assert_stays, expect, expect_equal, wait_until
+from tests.lib.programs import fetch
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.security.test_authorization import holder
 
@@ -28,8 +31,8 @@ def run_job(cluster, name, script=":", remove=True, **fields):
     return epoch
 
 
-def listed(cluster, query=""):
-    items = cluster.api("GET", f"/v1/nodes/n1/data{query}")["items"]
+def listed(cluster, *options):
+    items = json.loads(brood(cluster, "data", "-o", "json", *options))["items"]
     return " ".join(f"{item['kind']}/{item['name']}" for item in items)
 
 
@@ -45,7 +48,9 @@ def test_a_sweep_removes_only_unused_empty_directories_and_unused_old_output(clu
     cluster.programs["agent-n1"].flags += ("--log-retention", "1s")
     cluster.start()
     kept = "data/filled data/monthly logs/monthly logs/recent"
-    wait_until("a sweep", lambda: expect_equal(listed(cluster), kept, "the files") or True)
+    wait_until(
+        "a sweep", lambda: expect_equal(listed(cluster), kept, "the files") or True, every=0.5
+    )
     expect_equal(brood(cluster, "logs", "monthly", "--run", "1"), "monthly\n", "the kept output")
 
     for days, permitted in ((0, ["empty"]), (8, [])):
@@ -59,8 +64,8 @@ def test_a_sweep_removes_only_unused_empty_directories_and_unused_old_output(clu
 def test_what_a_removed_child_has_left_can_be_listed_read_and_deleted(cluster):
     epoch = run_job(cluster, "db", "mkdir a; touch a/rows; ln -s ../kept link", **BOUND)
     run_job(cluster, "kept", "touch rows", remove=False, **BOUND)
-    expect_equal(listed(cluster, "?unused"), "binding/db data/db logs/db", "what is unused")
-    expect_equal(set(brood(cluster, "data", "n1", "-o", "name").split()), {"db", "kept"}, "all")
+    expect_equal(listed(cluster, "--unused"), "binding/db data/db logs/db", "what is unused")
+    expect_equal(brood(cluster, "data", "n1", "-o", "name"), "db\nkept\n", "all")
     tenant = holder(cluster, "tenant", "read supervisor:other")
     for option, value in (("epoch", epoch), ("node", "n1")):
         expect_equal(brood(cluster, "logs", "db", f"--{option}={value}"), "db\n", option)
@@ -82,3 +87,80 @@ def test_what_a_removed_child_has_left_can_be_listed_read_and_deleted(cluster):
     wait_until("n1 has left", lambda: cluster.node("n1")["state"] == "left")
     cluster.api("DELETE", "/v1/nodes/n1/data/db", status=409)
     brood(cluster, "data", "rm", "n1", "db", "--force")
+
+
+def leave_files(cluster, node, *paths):
+    """Returns the node's directory `data`, with these files in it."""
+    top = pathlib.Path(cluster.data, f"agent-{node}", "data")
+    for path in paths:
+        staged = pathlib.Path(cluster.data, path)  # a sweep would remove an empty directory
+        staged.parent.mkdir()
+        staged.touch()
+        top.mkdir(exist_ok=True)
+        staged.parent.rename((top / path).parent)
+    return top
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
+def test_all_nodes_are_listed_and_only_their_servers_may_delete_files(cluster):
+    leave_files(cluster, "n1", "a/rows")
+    top = leave_files(cluster, "n2", "b/rows")
+    (top / "link").symlink_to("nowhere")
+    brood(cluster, "data", "rm", "n2", "link")
+    node = cluster.node("n2")
+    for query in ("", "&instance=", f"&instance={node['id']}"):
+        expect_equal(fetch(node["http"], "DELETE", f"/v1/data?name=b{query}").status, 403, query)
+    expect_equal(os.listdir(top), ["b"], "what is left")
+    rows = [line.split()[:2] for line in brood(cluster, "data").splitlines()]
+    expect_equal(rows, [["NODE", "NAME"], ["n1", "a"], ["n2", "b"]], "the table")
+    cluster.programs["agent-n1"].stop()
+    wait_until("n1 is gone", lambda: cluster.node("n1")["state"] in ("left", "lost"))
+    text = brood(cluster, "data", "-o", "name", exits=4)
+    expect(text.startswith("b\n") and "'n1' has no running agent" in text, text)
+
+
+@pytest.mark.cluster(kind=Cluster, servers=2, agents=1)
+def test_a_leader_without_a_quorum_deletes_nothing(cluster):
+    top = leave_files(cluster, "n1", "db/rows")
+    leader = cluster.wait_leader()
+    cluster.server(3 - leader).end(signal.SIGKILL)
+    cluster.api("DELETE", "/v1/nodes/n1/data/db", status=(503, 504), server=leader, again=False)
+    expect((top / "db/rows").exists(), "the data is still there")
+    cluster.start()
+
+
+class HangingDeletions(Cluster):
+    def new_agent(self, node):
+        agent = super().new_agent(node)
+        agent.environment["LD_PRELOAD"] = f"{self.build}/tests/system/torture/failing_disk.so"
+        return agent
+
+
+@pytest.mark.cluster(kind=HangingDeletions, servers=1, agents=1)
+def test_no_child_starts_with_the_files_of_a_slow_or_interrupted_deletion(cluster):
+    top = leave_files(cluster, "n1", "slow/hangs", "cut/hangs")
+    agent = cluster.programs["agent-n1"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+
+        def begin_deletion(name):
+            deletion = pool.submit(cluster.request, "DELETE", f"/v1/nodes/n1/data/{name}")
+            wait_until("the deletion has begun", (top / f".deleted-{name}").exists)
+            return deletion
+
+        deletion = begin_deletion("slow")
+        cluster.put({"name": "slow", "command": ["true"], "restart": "temporary"}, wait=None)
+        cluster.wait_state("slow", "starting")
+        assert_stays("the start waits", (top / "slow").exists, 0.5, equal_to=False)
+        (top / ".deleted-slow/hangs").unlink()
+        response = deletion.result()  # on a stalled machine, the server stops waiting
+        expect(response.status in (204, 504), response)
+        cluster.wait_state("slow", "completed")
+
+        deletion = begin_deletion("cut")
+        agent.stop()
+        expect_equal(deletion.result().status, 504, "the outcome is unknown")
+    agent.environment.clear()
+    agent.flags += ("--log-retention", "1s")
+    cluster.start()
+    run_job(cluster, "cut", "test ! -e hangs", remove=False)
+    wait_until("a sweep completes the deletion", lambda: not (top / ".deleted-cut").exists())
