@@ -119,19 +119,16 @@ static void on_permitted(struct call_response *response, void *files)
 /* Only the servers know whether a child that is not running still exists. */
 static void ask_servers(struct child_files *files, const Brood__NodeData *list)
 {
+    struct call_request request = {"POST", .path = "/sweep", .data = files, .done = on_permitted};
+    request.response_type = &brood__sweep__descriptor;
+    request.timeout_ms = SWEEP_MS;
     for (size_t i = 0; i < list->n_items;) {
         message_autofree Brood__Sweep *sweep = message_new(&brood__sweep__descriptor);
         MESSAGE_SET(sweep, sent_at, clock_wall_ms());
         for (; i < list->n_items && sweep->n_names < SWEEP_BATCH; i++)
             if (!may_be_on_node(files->agent, list->items[i]->name))
                 MESSAGE_APPEND(sweep, names, g_strdup(list->items[i]->name));
-        struct call_request request = {"POST",
-                                       .path = "/sweep",
-                                       .message = &sweep->base,
-                                       .response_type = &brood__sweep__descriptor,
-                                       .timeout_ms = SWEEP_MS,
-                                       .data = files,
-                                       .done = on_permitted};
+        request.message = &sweep->base;
         if (sweep->n_names > 0) session_send(files->agent->session, request);
     }
 }

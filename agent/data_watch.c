@@ -1,5 +1,6 @@
 #include "agent/data_watch.h"
 #include "lib/base/files/directory_files.h"
+#include "lib/base/handles.h"
 #include <fcntl.h>
 
 #define SWEEP_MS 2000
@@ -15,7 +16,7 @@ struct data_watch {
     uv_work_t work;
     GPtrArray *batch; /* names; belongs to the other thread during a sweep, else NULL */
     char *after;      /* the last name of a full batch; NULL: begin with the first */
-    bool closing, timer_closed;
+    bool closing;
 };
 
 static bool read_directory(const struct data_watch *watch, const char *name)
@@ -24,9 +25,9 @@ static bool read_directory(const struct data_watch *watch, const char *name)
     return directory_has_files(AT_FDCWD, path);
 }
 
-static void free_if_unused(struct data_watch *watch)
+static void watch_free(void *data)
 {
-    if (!watch->timer_closed || watch->batch != NULL) return;
+    struct data_watch *watch = data;
     g_hash_table_unref(watch->with_files);
     g_free(watch->directory);
     g_free(watch->after);
@@ -51,7 +52,7 @@ static void on_swept(uv_work_t *work, int status)
         if (supervisor_status(watch->supervisor, names->pdata[i]) != NULL &&
             g_hash_table_add(watch->with_files, g_strdup(names->pdata[i])))
             watch->found(names->pdata[i], watch->data);
-    free_if_unused(watch);
+    if (watch->closing) data_watch_close(watch);
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -88,18 +89,11 @@ struct data_watch *data_watch_open(uv_loop_t *loop, const char *data_dir,
     return watch;
 }
 
-static void on_closed(uv_handle_t *timer)
-{
-    struct data_watch *watch = timer->data;
-    watch->timer_closed = true;
-    free_if_unused(watch);
-}
-
 void data_watch_close(struct data_watch *watch)
 {
     if (watch == NULL) return;
     watch->closing = true;
-    uv_close((uv_handle_t *)&watch->timer, on_closed);
+    if (watch->batch == NULL) HANDLES_CLOSE(watch_free, watch, &watch->timer); /* else on_swept */
 }
 
 bool data_watch_has_files(struct data_watch *watch, const Brood__ChildStatus *status)

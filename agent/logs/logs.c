@@ -9,6 +9,7 @@
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/handles.h"
 #include "lib/model/limits.h"
 #include <errno.h>
 #include <string.h>
@@ -27,7 +28,6 @@ struct logs {
      * the memory and the system calls. */
     int pipes;
     uv_poll_t poll; /* of `pipes`; active while there are streams */
-    unsigned open_handles;
     char *directory;
     struct log_writer *writer;
     struct log_journal *journal; /* NULL: none */
@@ -340,12 +340,6 @@ struct logs *logs_open(uv_loop_t *loop, const char *directory, struct logs_optio
     return logs;
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    struct logs *logs = handle->data;
-    if (--logs->open_handles == 0) g_free(logs);
-}
-
 void logs_detach_all(struct logs *logs)
 {
     if (logs == NULL) return;
@@ -369,10 +363,7 @@ void logs_close(struct logs *logs)
     g_ptr_array_free(logs->watches, TRUE);
     g_string_free(logs->text, TRUE);
     g_free(logs->directory);
-    logs->open_handles = 2;
-    logs->recheck.timer.data = logs;
-    uv_close((uv_handle_t *)&logs->recheck.timer, on_closed);
-    uv_close((uv_handle_t *)&logs->poll, on_closed);
+    HANDLES_CLOSE(g_free, logs, &logs->recheck.timer, &logs->poll);
     close(logs->pipes);
 }
 

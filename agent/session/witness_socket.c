@@ -1,6 +1,7 @@
 #include "agent/session/witness_socket.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
+#include "lib/base/handles.h"
 #include "lib/base/message.h"
 #include <errno.h>
 #include <netdb.h>
@@ -134,8 +135,9 @@ static bool listen_on(struct witness_socket *self, const char *listen, const cha
     return true;
 }
 
-static void socket_free(struct witness_socket *self)
+static void socket_free(void *data)
 {
+    struct witness_socket *self = data;
     if (self->fd >= 0) close(self->fd);
     message_free(self->identity);
     g_free(self->secret);
@@ -165,15 +167,10 @@ void witness_socket_fill_note(const struct witness_socket *self, Brood__LeaseNot
     MESSAGE_SET(note, witness_port, self->port);
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    socket_free(handle->data);
-}
-
 void witness_socket_close(struct witness_socket *self)
 {
     if (self == NULL) return;
-    if (self->poll.data != NULL) uv_close((uv_handle_t *)&self->poll, on_closed);
+    if (self->poll.data != NULL) HANDLES_CLOSE(socket_free, self, &self->poll);
     else socket_free(self);
 }
 

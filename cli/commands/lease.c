@@ -13,16 +13,10 @@
 #define HOUR_MS (60 * MINUTE_MS)
 #define DAY_MS (24 * HOUR_MS)
 
+/* -1: not given. */
 static struct {
-    int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms,
-        node_retention_ms; /* -1: not given */
-    int64_t timeout_ms;
-} options = {.retention_ms = -1,
-             .node_retention_ms = -1,
-             .lease_ms = -1,
-             .max_outage_ms = -1,
-             .maintenance_ms = -1,
-             .timeout_ms = TIMEOUT_DEFAULT_MS};
+    int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms, node_retention_ms, timeout_ms;
+} options = {-1, -1, -1, -1, -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option wait_options[] = {
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),

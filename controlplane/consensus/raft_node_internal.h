@@ -98,7 +98,6 @@ struct raft_node {
     bool started; /* libraft has its configuration */
     bool closing, raft_closed;
     int overdue_code; /* exit code if closing times out */
-    bool handles_closed;
     void (*closed)(void *data);
     void *closed_data;
 };

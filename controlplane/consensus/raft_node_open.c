@@ -335,7 +335,7 @@ free_node:
 /* Completes the close once libraft, the handles and the disk test have all finished. */
 void raft_node_maybe_closed(struct raft_node *node)
 {
-    if (!node->raft_closed || !node->handles_closed || node->trying) return;
+    if (!node->raft_closed || node->trying) return;
     if (node->batch != NULL) {
         bool lost = !node->batch->done;
         g_clear_pointer(&node->batch, g_free);
@@ -347,14 +347,13 @@ void raft_node_maybe_closed(struct raft_node *node)
 static void node_handles_closed(void *data)
 {
     struct raft_node *node = data;
-    node->handles_closed = true;
+    node->raft_closed = true;
     raft_node_maybe_closed(node);
 }
 
 static void node_raft_closed(struct raft *raft)
 {
     struct raft_node *node = node_of(raft);
-    node->raft_closed = true;
     HANDLES_CLOSE(node_handles_closed, node, &node->prepare, &node->check, &node->trial_timer,
                   &node->leader_timer.timer, &node->watchdog, &node->election_timer,
                   &node->idle_timer);

@@ -49,8 +49,7 @@ static bool collect_events(struct request *request, struct stream *stream, GPtrA
     bool whole = request->caller.denial == NULL && events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
-    /* Not with `follow`, because a client could not resume after an event that has left the ring.
-     */
+    /* Not with `follow`: a client could not resume after an event that has left the ring. */
     if (stream->name != NULL && !stream->resumes && !stream->follow) {
         g_autoptr(GPtrArray) own = state_child_events(state, stream->name);
         EACH_POINTER (const struct event, event, own)
