@@ -15,6 +15,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/test_check_command.c \
 	tests/unit/agent/test_checks.c \
 	tests/unit/agent/test_launch.c \
+	tests/unit/agent/test_tree.c \
 	tests/unit/agent/test_lease_holder.c \
 	tests/unit/agent/test_logs.c \
 	tests/unit/agent/test_main.c \

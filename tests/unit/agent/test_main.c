@@ -26,6 +26,7 @@ int main(void)
         suite_store,
         suite_logs,
         suite_launch,
+        suite_tree,
         suite_exit_reason,
         suite_port_owner,
         suite_http_response,

@@ -5,6 +5,7 @@ import datetime
 import json
 import os
 import pathlib
+import re
 import signal
 
 import pytest
@@ -106,7 +107,7 @@ def test_all_nodes_are_listed_and_only_their_servers_may_delete_files(cluster):
     leave_files(cluster, "n1", "a/rows")
     top = leave_files(cluster, "n2", "b/rows")
     (top / "link").symlink_to("nowhere")
-    brood(cluster, "data", "rm", "n2", "link")
+    wait_until("no sweep holds the name", lambda: brood(cluster, "data", "rm", "n2", "link"))
     node = cluster.node("n2")
     for query in ("", "&instance=", f"&instance={node['id']}"):
         expect_equal(fetch(node["http"], "DELETE", f"/v1/data?name=b{query}").status, 403, query)
@@ -158,6 +159,7 @@ def test_no_child_starts_with_the_files_of_a_slow_or_interrupted_deletion(cluste
 
         deletion = begin_deletion("cut")
         agent.stop()
+        expect(not re.search("killed by signal (6|11)", agent.log_text()), "it has not crashed")
         expect_equal(deletion.result().status, 504, "the outcome is unknown")
     agent.environment.clear()
     agent.flags += ("--log-retention", "1s")
