@@ -1,7 +1,6 @@
 #include "controlplane/peer_reports.h"
 #include "lib/base/clock.h"
 #include "lib/base/lock_scope.h"
-
 #include "lib/base/message.h"
 
 struct peer_reports {
@@ -65,6 +64,5 @@ struct peer_report *peer_reports_get(struct peer_reports *reports, uint64_t serv
     LOCK_SCOPE(&reports->lock);
     struct peer_report *report = g_hash_table_lookup(reports->by_server, &server);
     bool is_fresh = report != NULL && now_ms <= report->received_ms + PEER_REPORT_MAX_AGE_MS;
-    report = is_fresh ? g_atomic_rc_box_acquire(report) : NULL;
-    return report;
+    return is_fresh ? g_atomic_rc_box_acquire(report) : NULL;
 }

@@ -37,7 +37,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->options.hosts = (const char *const *)g_strdupv((char **)options->hosts);
     server->options.trusted_proxies =
         (const char *const *)g_strdupv((char **)options->trusted_proxies);
-    server->agent_certificates = agent_certificates_new();
+    server->agent_facts = agent_facts_new();
     server->foreign_agents = foreign_agents_new();
     server->plane = plane;
     server->opened_ms = clock_wall_ms();
@@ -87,7 +87,7 @@ void http_server_free(struct http_server *server)
         http_thread_clear(&server->threads[i]);
     blob_store_free(server->blobs);
     g_free(server->threads);
-    agent_certificates_free(server->agent_certificates);
+    agent_facts_free(server->agent_facts);
     foreign_agents_free(server->foreign_agents);
     g_strfreev((char **)server->options.hosts);
     g_strfreev((char **)server->options.trusted_proxies);

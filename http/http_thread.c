@@ -150,6 +150,7 @@ static void on_tick(void *data)
     struct http_thread *thread = data;
     metrics_set_waiting(&thread->metrics, thread->suspended_count);
     gate_review(thread); /* tokens expire, and children leave scopes */
+    if (thread == thread->server->threads) agent_facts_tick(thread->server->agent_facts, thread);
     http_thread_arm_waiters(thread);
 }
 

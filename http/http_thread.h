@@ -6,7 +6,7 @@
 #include "controlplane/controlplane.h"
 #include "controlplane/decide/agent_responses.h"
 #include "controlplane/decide/waiters.h"
-#include "http/auth/certificate_expiry.h"
+#include "http/agent_facts.h"
 #include "http/auth/foreign_agents.h"
 #include "http/http_server.h"
 #include "http/metrics.h"
@@ -75,7 +75,7 @@ struct http_server {
     struct http_options options; /* strings are owned */
     struct controlplane *plane;
     uint64_t opened_ms; /* since 1970 */
-    struct agent_certificates *agent_certificates;
+    struct agent_facts *agent_facts;
     struct foreign_agents *foreign_agents;
     struct blob_store *blobs;
     struct blob_upkeep *blob_upkeep;

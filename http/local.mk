@@ -1,6 +1,7 @@
 # http: the REST API; api/ has one file for each resource.
 noinst_LIBRARIES += http/libhttp.a
 http_libhttp_a_SOURCES = \
+	http/agent_facts.c http/agent_facts.h \
 	http/agent_links.c http/agent_links.h \
 	http/forward.c http/forward.h \
 	http/http_server.c http/http_server.h \
@@ -52,7 +53,6 @@ http_libhttp_a_SOURCES = \
 	http/api/blobs/blob_transfer.c http/api/blobs/blob_transfer.h \
 	http/api/blobs/server_removal.c http/api/blobs/server_removal.h \
 	http/auth/audit.c http/auth/audit.h \
-	http/auth/certificate_expiry.c http/auth/certificate_expiry.h \
 	http/auth/foreign_agents.c http/auth/foreign_agents.h \
 	http/auth/gate.c http/auth/gate.h \
 	http/auth/sender.c http/auth/sender.h

@@ -135,19 +135,18 @@ static void append_counts(GString *out, struct request *request)
 
     const struct state *locked = request_read_lock(request);
     state_child_counts(locked, children, G_N_ELEMENTS(children));
+    int64_t first_s = INT64_MAX;
     EACH_NODE (node, locked, NULL) {
+        int64_t end_s = agent_facts_get(request->thread->server->agent_facts, node->name).expires_s;
+        if (end_s != 0) first_s = MIN(first_s, end_s);
         const char *name = state_node_state_name(locked, node);
         for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++)
             nodes[i] += strcmp(name, node_states[i]) == 0;
     }
-    struct tls_identity agent =
-        agent_certificates_first(request->thread->server->agent_certificates, locked);
     request_read_unlock(request);
-    if (agent.role != TLS_NOBODY) {
+    if (first_s != INT64_MAX)
         append_value(out, "brood_agent_certificate_expiry_timestamp_seconds", "gauge",
-                     "Earliest expiry time of the agents' certificates.",
-                     (uint64_t)agent.expires_s);
-    }
+                     "Earliest expiry time of the agents' certificates.", (uint64_t)first_s);
     append_head(out, "brood_children", "gauge", "Children by state.");
     for (int state = 0; state < CHILD_STATES; state++) {
         g_string_append_printf(out, "brood_children{state=\"%s\"} %zu\n",

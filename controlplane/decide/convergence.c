@@ -146,6 +146,24 @@ void log_progress_update(struct log_progress *log, bool reachable, uint64_t stor
     if (is_known) log->catching_up = stored < log->missed;
 }
 
+enum difference convergence_of_node(const struct state *state, const struct node_record *node,
+                                    uint64_t now_ms)
+{
+    if (node->state == BROOD__NODE_STATE__NODE_SILENT) return DIFFERENCE_UNKNOWN;
+    if (node->state == BROOD__NODE_STATE__NODE_LOST) return DIFFERENCE_FAILING;
+    bool drains = node->draining && state_node_child_count(state, node->name) > 0;
+    if (node_is_gone(node) || (!node->leaving && !drains)) return DIFFERENCE_NONE;
+    uint64_t since_ms = MAX(node_progress_ms(state, node), drains ? node->drain_until_ms : 0);
+    int64_t late_ms = (int64_t)now_ms - (int64_t)since_ms - CONVERGENCE_UNSPECIFIED_MS;
+    /* A child may have to finish its work, wait for a peer to start, and stop. */
+    EACH_CHILD (child, walk_assigned(state, node->name, 0))
+        if (late_ms < specified_ms(child, DIFFERENCE_WORKING) +
+                          specified_ms(child, DIFFERENCE_STARTING) +
+                          specified_ms(child, DIFFERENCE_STOPPING))
+            return DIFFERENCE_NONE;
+    return late_ms < 0 ? DIFFERENCE_NONE : DIFFERENCE_STOPPING;
+}
+
 const char *convergence_of_server(const Brood__ServerRecord *server, bool votes,
                                   uint64_t stalled_ms, uint64_t now_ms)
 {

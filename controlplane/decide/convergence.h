@@ -44,6 +44,11 @@ struct log_progress {
 void log_progress_update(struct log_progress *log, bool reachable, uint64_t stored, uint64_t last,
                          uint64_t now_ms);
 
+/* A node's difference: UNKNOWN if it is silent, FAILING if it is lost, and STOPPING if its drain or
+ * shutdown has made no progress for longer than its children's specs explain. */
+enum difference convergence_of_node(const struct state *state, const struct node_record *node,
+                                    uint64_t now_ms);
+
 /* What the server should have done by now, as a static phrase; NULL if it has converged.
  * `stalled_ms` is how long it has lacked log entries without storing any. */
 const char *convergence_of_server(const Brood__ServerRecord *server, bool votes,

@@ -137,6 +137,10 @@ ROW(NODE_LOST, ERROR, NODE, "A node is lost",
 ROW(AGENT_WAITS, ERROR, NODE, "An agent is blocked", "check the node's disk and its agent's log")
 ROW(NODE_CONDITION, ERROR, NODE, "A node is avoided",
     "check the agent's log, the disk of its data directory, and its limit on processes")
+ROW(AGENT_UNREACHABLE, WARNING, NODE, "The leader cannot reach an agent",
+    "allow TCP from the servers to the agent's --http address; if that has changed, restart it")
+ROW(NODE_STUCK, WARNING, NODE, "A drain or shutdown makes no progress",
+    "run 'brood ps --node {}' to see what remains, and check the agent's log")
 ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop children",
     "run 'brood agent status' on a node to see which witnesses it reaches")
 ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on", "to end it, run 'brood maintenance off'")

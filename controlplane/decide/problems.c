@@ -54,9 +54,12 @@ static bool may_continue(struct problem_search *search, const char *name, size_t
 /* A node should renew its lease, but once it is lost, that matters only to what depends on it. */
 static bool judge_node(const struct node_record *node, struct problem_search *search)
 {
-    bool lost = node->state == BROOD__NODE_STATE__NODE_LOST;
-    if (!lost && node->state != BROOD__NODE_STATE__NODE_SILENT)
-        return may_continue(search, node->name, 1);
+    enum difference difference = convergence_of_node(search->state, node, search->now_ms);
+    if (difference == DIFFERENCE_STOPPING)
+        problem_raise(search->list, PROBLEM_NODE_STUCK, node->name, "still %s, without progress",
+                      state_node_state_name(search->state, node));
+    bool lost = difference == DIFFERENCE_FAILING;
+    if (!lost && difference != DIFFERENCE_UNKNOWN) return may_continue(search, node->name, 1);
     const GPtrArray *children = g_hash_table_lookup(search->affected, node->name);
     bool may_run = state_node_may_run_children(search->state, node);
     g_autofree char *data = claims_describe_node(search->state, node->name);

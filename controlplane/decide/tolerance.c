@@ -29,14 +29,6 @@ static bool is_same_machine(const char *address, char **hosts)
     return false;
 }
 
-static unsigned count_slots(uint32_t slots)
-{
-    unsigned count = 0;
-    for (; slots != 0; slots >>= 1)
-        count += slots & 1;
-    return count;
-}
-
 static uint32_t witnesses_beside(const Brood__LeaseTerms *terms, char **hosts)
 {
     uint32_t slots = 0;
@@ -57,7 +49,8 @@ static bool shares_machines(const struct tolerance_input *input, uint32_t down)
         uint32_t most = 0;
         EACH_IN (const struct tolerance_server, server, input->servers, input->server_count) {
             uint32_t slots = witnesses_beside(input->terms, server->hosts) & ~down;
-            if (!server->reachable || count_slots(slots) <= count_slots(most)) continue;
+            if (!server->reachable || __builtin_popcount(slots) <= __builtin_popcount(most))
+                continue;
             worst = server->hosts;
             most = slots;
         }

@@ -138,10 +138,8 @@ void agents_lease(struct request *request)
     message_autofree Brood__LeaseRequest *body =
         request_decode_tolerant(request, &brood__lease_request__descriptor);
     if (body == NULL) return;
-    const struct http_server *server = request->thread->server;
-    if (server->options.tls != NULL)
-        agent_certificates_note(server->agent_certificates, request->arguments[0],
-                                &request->certificate, body->credentials_error);
+    agent_facts_note(request->thread->server->agent_facts, request->arguments[0],
+                     &request->certificate, body->credentials_error);
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     else request_renew(request, request->arguments[0], body, lease_done);

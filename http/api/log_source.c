@@ -3,30 +3,25 @@
 #include "http/http_thread.h"
 
 #define BUFFER_BYTES ((size_t)128 * 1024) /* held here before the agent is made to wait */
-#define CONNECT_MS 2000
-#define RESPONSE_MS 10000 /* for the first agent to begin its response */
-#define SILENCE_MS 2000   /* of an agent whose child has moved on, until it is considered lost */
-#define RETRY_MS 1000     /* before a broken connection to an agent is retried */
+#define RESPONSE_MS 10000                 /* for the first agent to begin its response */
+#define SILENCE_MS 2000 /* of an agent whose child has moved on, until it is considered lost */
+#define RETRY_MS 1000   /* before a broken connection to an agent is retried */
 #define TAIL_ALL 1000000000
 
-static bool has_agent(const struct node_record *node)
+bool node_has_agent(const struct node_record *node)
 {
     return node != NULL && node->registration->http != NULL && *node->registration->http != '\0';
 }
 
-/* Returns NULL if the node is not known any more. */
-static struct client_call *send_to_agent(struct client *client, const struct node_record *node,
-                                         const char *path, struct client_request call)
+struct client_call *send_to_agent(struct client *client, const struct node_record *node,
+                                  const char *path, struct client_request call)
 {
-    static const char *const headers[] = {"Accept: text/plain", NULL};
-    if (!has_agent(node)) return NULL;
+    if (!node_has_agent(node)) return NULL;
     g_autofree char *url =
         g_strdup_printf("%s://%s%s", client_scheme(client), node->registration->http, path);
     if (call.method == NULL) call.method = "GET";
     call.url = url;
     call.pinned_key = node->registration->http_key;
-    call.headers = headers;
-    call.connect_timeout_ms = CONNECT_MS;
     return client_send(client, &call);
 }
 
@@ -186,7 +181,7 @@ bool log_source_seek(struct log_source *source, const struct state *state, struc
         source->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
                                                      (!query->follow || child->node != NULL));
     }
-    if (node == NULL || !has_agent(state_node(state, node))) return false;
+    if (node == NULL || !node_has_agent(state_node(state, node))) return false;
     source->begun = source->over = false;
     /* `since` leaves out the output of a removed child of the same name. */
     g_autoptr(GString) range = g_string_new(epoch > 0 ? "epoch=" : "since=");
@@ -207,7 +202,7 @@ static enum log_next find_next_epoch(const struct log_source *source, const stru
     next->epoch = source->epoch;
     do {
         outcome = log_place_next(state, source->name, source->created, next->epoch, next);
-    } while (outcome == LOG_NEXT_EPOCH && !has_agent(state_node(state, next->node)));
+    } while (outcome == LOG_NEXT_EPOCH && !node_has_agent(state_node(state, next->node)));
     return outcome;
 }
 

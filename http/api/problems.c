@@ -6,6 +6,7 @@
 #include "controlplane/decide/problems.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
+#include "http/api/log_source.h"
 #include "http/api/peer_limits.h"
 #include "http/http_thread.h"
 #include "http/response.h"
@@ -49,32 +50,28 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
     server_problems_find(list, &facts);
 }
 
-static void add_follower(struct problem_list *list, struct http_thread *thread,
-                         const struct server_peer *peer)
-{
-    struct peer_report *report =
-        peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
-    const struct follower_facts facts = {
-        .id = peer->id,
-        .reachable = peer->reachable,
-        .catching_up = peer->log.catching_up && g_str_equal(peer->role, "voter"),
-        .role = peer->role,
-        .refusal = peer->refusal,
-        .problems = report != NULL ? report->problems : NULL,
-        .clock_skew_ms = report != NULL ? report->clock_skew_ms : 0,
-        .round_trip_ms = report != NULL ? peer_report_round_trip_ms(report) : 0};
-    follower_problems_find(list, &facts);
-    g_clear_pointer(&report, peer_report_unref);
-}
-
-/* A server that has not joined yet has a record, but is no peer. */
 static void add_servers(struct problem_list *list, struct http_thread *thread,
                         const struct state *state)
 {
     struct server_peer peers[PEERS_MAX];
     size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
-    for (size_t i = 0; i < count; i++)
-        if (peers[i].id != thread->status.id) add_follower(list, thread, &peers[i]);
+    for (const struct server_peer *peer = peers; peer < peers + count; peer++) {
+        if (peer->id == thread->status.id) continue;
+        struct peer_report *report =
+            peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
+        const struct follower_facts facts = {
+            .id = peer->id,
+            .reachable = peer->reachable,
+            .catching_up = peer->log.catching_up && g_str_equal(peer->role, "voter"),
+            .role = peer->role,
+            .refusal = peer->refusal,
+            .problems = report != NULL ? report->problems : NULL,
+            .clock_skew_ms = report != NULL ? report->clock_skew_ms : 0,
+            .round_trip_ms = report != NULL ? peer_report_round_trip_ms(report) : 0};
+        follower_problems_find(list, &facts);
+        g_clear_pointer(&report, peer_report_unref);
+    }
+    /* A server that has not joined yet has a record, but is no peer. */
     for (size_t i = 0; i < state_server_count(state); i++) {
         const Brood__ServerRecord *server = state_server(state, i);
         const struct server_peer *peer = NULL;
@@ -103,10 +100,12 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
     cluster_problems_find(list, state, &facts);
     add_servers(list, thread, state);
     EACH_NODE (node, state, NULL) {
-        g_autofree char *error = NULL;
-        int64_t expires_s =
-            agent_certificates_get(thread->server->agent_certificates, node->name, &error);
-        node_credential_problems_find(list, node, expires_s, error, facts.wall_ms);
+        struct agent_fact agent = agent_facts_get(thread->server->agent_facts, node->name);
+        g_autofree char *error = *agent.error != '\0' ? g_utf8_make_valid(agent.error, -1) : NULL;
+        node_credential_problems_find(list, node, agent.expires_s, error, facts.wall_ms);
+        if (agent.failed_probes >= AGENT_UNREACHABLE_PROBES && node_has_agent(node))
+            problem_raise(list, PROBLEM_AGENT_UNREACHABLE, node->name,
+                          "no response from %s, so logs and calls fail", node->registration->http);
     }
 }
 

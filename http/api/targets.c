@@ -1,6 +1,7 @@
 /* targets.c — ready children and agents as scrape targets, in the format of Prometheus' HTTP
  * service discovery. docs/guides/monitoring.md lists the labels. */
 #include "http/api/handlers.h"
+#include "http/api/log_source.h"
 #include "http/render.h"
 #include "http/response.h"
 #include "lib/base/compare.h"
@@ -152,11 +153,8 @@ void targets_children(struct request *request)
 void targets_agents(struct request *request)
 {
     g_autoptr(GPtrArray) nodes = g_ptr_array_new_with_free_func((GDestroyNotify)node_unref);
-    EACH_NODE (node, request_read_lock(request), NULL) {
-        const char *http = node->registration->http;
-        if (!node_is_gone(node) && http != NULL && *http != '\0')
-            g_ptr_array_add(nodes, node_ref(node));
-    }
+    EACH_NODE (node, request_read_lock(request), NULL)
+        if (!node_is_gone(node) && node_has_agent(node)) g_ptr_array_add(nodes, node_ref(node));
     request_read_unlock(request);
     GString *out = g_string_new("[");
     EACH_POINTER (const struct node_record, node, nodes) {

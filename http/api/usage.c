@@ -2,6 +2,7 @@
  * asks the agents concerned, concurrently, and returns what has arrived by its deadline. */
 
 #include "http/api/handlers.h"
+#include "http/api/log_source.h"
 #include "http/http_thread.h"
 #include "http/response.h"
 #include "lib/base/message.h"
@@ -174,13 +175,11 @@ static void on_response(const struct client_response *response, void *data)
 /* Why the agent is not asked; NULL if it is. */
 static const char *find_obstacle(const struct surveyed_node *node, uint64_t now_ms)
 {
-    const char *address = node->record->registration->http;
     if (node->record->state == BROOD__NODE_STATE__NODE_LEFT) return "the node has left";
     if (node_is_gone(node->record)) return "the node is lost";
-    if (address == NULL || address[0] == '\0') return "its agent has no HTTP address";
-    return now_ms >= node->survey->deadline_ms
-               ? "timed out before the request was sent to its agent"
-               : NULL;
+    if (!node_has_agent(node->record)) return "its agent has no HTTP address";
+    if (now_ms < node->survey->deadline_ms) return NULL;
+    return "timed out before the request was sent to its agent";
 }
 
 static void ask(struct surveyed_node *node)
@@ -190,21 +189,14 @@ static void ask(struct surveyed_node *node)
     uint64_t now_ms = http_thread_now_ms(thread);
     node->error = g_strdup(find_obstacle(node, now_ms));
     if (node->error != NULL) return;
-    g_autofree char *url = g_strdup_printf(
-        "%s://%s/v1/usage?history=%d%s%s", client_scheme(thread->client),
-        node->record->registration->http, survey->with_history,
-        survey->name != NULL ? "&name=" : "", survey->name != NULL ? survey->name : "");
+    g_autofree char *path = g_strdup_printf("/v1/usage?history=%d%s%s", survey->with_history,
+                                            survey->name != NULL ? "&name=" : "",
+                                            survey->name != NULL ? survey->name : "");
     survey->calls++;
-    node->call = client_send(thread->client, &(struct client_request){
-                                                 .method = "GET",
-                                                 .url = url,
-                                                 .pinned_key = node->record->registration->http_key,
-                                                 .connect_timeout_ms = survey->deadline_ms - now_ms,
-                                                 .timeout_ms = survey->deadline_ms - now_ms,
-                                                 .body_size_max = RESPONSE_BYTES_MAX,
-                                                 .data = node,
-                                                 .done = on_response,
-                                             });
+    struct client_request call = {
+        .body_size_max = RESPONSE_BYTES_MAX, .data = node, .done = on_response};
+    call.connect_timeout_ms = call.timeout_ms = survey->deadline_ms - now_ms;
+    node->call = send_to_agent(thread->client, node->record, path, call);
 }
 
 /* Asks further agents, and responds once none is left. */

@@ -109,6 +109,11 @@ struct record_walk walk_unconverged(const struct state *state, const char *after
     return child_map_walk(state->unconverged, after);
 }
 
+uint64_t node_progress_ms(const struct state *state, const struct node_record *node)
+{
+    return state_node_slot(state, node->name)->progress_ms;
+}
+
 void difference_index(struct state *state, const struct child_record *child)
 {
     if (child_is_unconverged(child, state->steady_ms))

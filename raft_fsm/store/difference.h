@@ -37,6 +37,10 @@ bool child_is_unconverged(const struct child_record *child, uint64_t now_ms);
  * after `after` (NULL: from the beginning). */
 struct record_walk walk_unconverged(const struct state *state, const char *after);
 
+/* When the node's record or one of its assignments last changed. A snapshot replaces this by its
+ * own time, so no command may depend on it. */
+uint64_t node_progress_ms(const struct state *state, const struct node_record *node);
+
 /* ---- For raft_fsm/ alone. `next` is an edited copy, and `old` may be NULL. */
 
 /* Records harm that the child's state does not show. Copies `text`. */

@@ -28,6 +28,7 @@ struct node_slot {
     GTree *assigned;
     uint64_t wanted_index;
     uint64_t report_sequence; /* of the newest report in the node's session */
+    uint64_t progress_ms;     /* see node_progress_ms */
     GPtrArray *penalties;
 };
 

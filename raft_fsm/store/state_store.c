@@ -100,6 +100,13 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
         g_tree_insert(state->restarting, g_strdup(supervisor->record->name), NULL);
 }
 
+static void unindex_assignment(struct state *state, struct child_slot *slot)
+{
+    struct node_slot *node = state_node_slot(state, slot->record->node);
+    g_tree_remove(node->assigned, slot);
+    node->progress_ms = state->steady_ms;
+}
+
 static void unindex_child(struct state *state, struct child_slot *slot)
 {
     const struct child_record *child = slot->record;
@@ -109,7 +116,7 @@ static void unindex_child(struct state *state, struct child_slot *slot)
     name_set_remove(supervisor->children, slot->name);
     supervisor->used_ms = state->steady_ms;
     groups_remove(state->groups, child);
-    if (child->node != NULL) g_tree_remove(state_node_slot(state, child->node)->assigned, slot);
+    if (child->node != NULL) unindex_assignment(state, slot);
 }
 
 static void index_assignment(struct state *state, struct child_slot *slot)
@@ -162,8 +169,7 @@ static void change_slot(struct state *state, struct child_slot *slot, struct chi
     groups_remove(state->groups, old);
     groups_add(state->groups, next);
     bool stays = g_strcmp0(old->node, next->node) == 0 && old->wanted_index == next->wanted_index;
-    if (!stays && old->node != NULL)
-        g_tree_remove(state_node_slot(state, old->node)->assigned, slot);
+    if (!stays && old->node != NULL) unindex_assignment(state, slot);
     slot->record = next;
     if (!stays) index_assignment(state, slot);
 }
@@ -301,6 +307,7 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
         node_unref(slot->record);
     }
     slot->record = node;
+    slot->progress_ms = state->steady_ms;
     g_tree_insert(state->nodes, node->name, slot);
     g_hash_table_insert(state->node_names, node->name, slot);
     g_tree_insert(state->nodes_by_session, node, node);

@@ -1,24 +1,40 @@
 /* deployment_verdict.c — the verdict on a deployment. */
 #include "controlplane/decide/verdict/judges.h"
+#include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workload.h"
 
-/* A stopped workload accepts a new revision without running it, so that revision may be broken. A
- * first revision is exempt, because only its own manifest can have created it stopped. */
+/* Whether more than `meta` has changed since a revision that ran well, or since the first one. That
+ * is exempt, because only its own manifest can have created it stopped. */
+static bool needs_trial(const struct generation *newest)
+{
+    g_autoptr(GArray) history = history_list(newest);
+    message_autofree Brood__ChildSpec *wanted = spec_unpack(newest->spec);
+    EACH_ELEMENT (const struct generation, earlier, history) {
+        message_autofree Brood__ChildSpec *known = spec_unpack(earlier->spec);
+        Brood__ChildSpec relabelled = *known;
+        MESSAGE_BORROW(&relabelled, meta, wanted);
+        if (!message_equal(&relabelled.base, &wanted->base)) break;
+        if (earlier->number == 1 || earlier->lineage.ran_well) return false;
+    }
+    return true;
+}
+
+/* A stopped workload accepts a new revision without running it, so that revision may be broken. */
 static bool is_untried(const struct state *state, const struct change *change)
 {
     struct workload workload;
     if (change->target == NULL || change->target->scheduled ||
         !state_workload(state, change->name, &workload) || workload.newest.lineage.ran_well ||
-        workload.newest.number == 1 || !spec_is_same_release(workload.newest.spec, change->target))
+        !spec_is_same_release(workload.newest.spec, change->target))
         return false;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
         if (child->has_run || child->desired == BROOD__DESIRED__DESIRED_RUNNING) return false;
     }
-    return children->len > 0;
+    return children->len > 0 && workload.newest.number > 1 && needs_trial(&workload.newest);
 }
 
 /* Whether it is a per-node service whose revision has never had a node. */

@@ -145,6 +145,11 @@ class Wires:
             self.rules.append((*pair, 100, f"meta length > {size} "))
         self._apply()
 
+    def block_http_port(self, machine):
+        """Drops what other machines send to its HTTP port, like a firewall."""
+        self.rules.append((None, machine, 100, f"tcp dport {HTTP_PORT} "))
+        self._apply()
+
     def cut(self, *machines):
         """Cuts these off from all other machines. The test itself still reaches them."""
         self.sever([pair for machine in machines for pair in ((machine, None), (None, machine))])

@@ -47,6 +47,17 @@ def set_round_trip(cluster, milliseconds):
         cluster.wires.slow_down(machine, f"delay={milliseconds // 4}")
 
 
+@pytest.mark.extended
+@pytest.mark.timeout(300)
+@machines(DEFAULT_LEASE, servers=1, agents=1)
+def test_an_agent_behind_a_firewall_is_reported_until_its_port_is_open(cluster):
+    cluster.wires.block_http_port("n1")
+    wait_until("the warning", lambda: "agent_unreachable" in cluster.problems(), 150, every=1)
+    expect(cluster.node("n1")["state"] == "ready", cluster.node("n1"))
+    cluster.wires.mend()
+    wait_until("its end", lambda: "agent_unreachable" not in cluster.problems(), 90, every=1)
+
+
 # ------------------------------------------------------------ slow and lossy links
 
 

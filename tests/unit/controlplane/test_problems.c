@@ -533,6 +533,42 @@ START_TEST(a_service_that_runs_nowhere_is_incomplete)
 }
 END_TEST
 
+START_TEST(a_drain_must_make_progress)
+{
+    lowest = SEVERITY(WARNING);
+    place("a", ",'restart':'temporary'");
+    place("b", ",'restart':'temporary','time_limit_ms':864000000");
+    submit(start("a", CHILD(RUNNING)));
+    submit(start("b", CHILD(RUNNING)));
+    submit(NODE_CHANGE("n1", DRAIN));
+    now_ms += DAY;
+    ck_problems("");
+    submit(report(state, "b", CHILD(COMPLETED), true));
+    now_ms += CONVERGENCE_UNSPECIFIED_MS;
+    ck_problems("");
+    now_ms += 60 * SECOND;
+    ck_problems("node/n1/node_stuck=node_stuck");
+    submit(report(state, "a", CHILD(COMPLETED), true));
+    now_ms += DAY;
+    ck_problems("");
+}
+END_TEST
+
+START_TEST(a_shutdown_must_end_even_if_the_node_is_empty)
+{
+    lowest = SEVERITY(WARNING);
+    place("a", ",'restart':'temporary'");
+    Brood__Command *last = report(state, "a", CHILD(COMPLETED), true);
+    MESSAGE_SET(last->report->report, shutting_down, true);
+    now_ms += DAY;
+    submit(last);
+    now_ms += CONVERGENCE_UNSPECIFIED_MS - 1;
+    ck_problems("");
+    now_ms += 1;
+    ck_problems("node/n1/node_stuck=node_stuck");
+}
+END_TEST
+
 START_TEST(a_server_must_vote_and_store_the_log)
 {
     Brood__ServerRecord server = {.changed_ms = now_ms};
@@ -618,7 +654,7 @@ START_TEST(a_move_that_waits_for_a_job_without_a_limit_becomes_a_warning)
     lowest = SEVERITY(WARNING);
     ck_problems("");
     now_ms += CONVERGENCE_DELAY_MS;
-    ck_problems("child/db/child_delayed=child_delayed");
+    ck_problems("child/db/child_delayed=child_delayed node/n1/node_stuck=node_stuck");
 }
 END_TEST
 
@@ -729,6 +765,8 @@ TCase *problem_tests(void)
                         G_N_ELEMENTS(allowances));
     tcase_add_test(tests, a_schedule_whose_run_hangs_is_overdue);
     tcase_add_test(tests, a_service_that_runs_nowhere_is_incomplete);
+    tcase_add_test(tests, a_drain_must_make_progress);
+    tcase_add_test(tests, a_shutdown_must_end_even_if_the_node_is_empty);
     tcase_add_test(tests, a_server_must_vote_and_store_the_log);
     tcase_add_test(tests, only_the_sibling_that_others_wait_for_is_a_problem);
     tcase_add_test(tests, the_time_for_a_stop_begins_when_the_dependents_have_stopped);

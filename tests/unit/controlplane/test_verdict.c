@@ -127,6 +127,22 @@ START_TEST(a_release_of_a_stopped_service_is_not_tried_however_often_it_is_appli
 }
 END_TEST
 
+START_TEST(new_metadata_needs_no_trial_and_does_not_replace_one)
+{
+    DO(WEB("'stop'"));
+    report_stop("web-0", false), report_stop("web-1", false), report_stop("web-2", false);
+    for (int i = 0; i < 4; i++) {
+        Brood__Command *command = release(i < 2 ? 1 : 2, "");
+        g_autofree char *text = g_strdup_printf("{'meta':{'round':'%d'}}", i);
+        message_autofree Brood__ChildSpec *other = message_of(&brood__child_spec__descriptor, text);
+        MESSAGE_APPEND(command->apply_manifest->children[0], meta,
+                       message_copy(&other->meta[0]->base));
+        await(command, GOAL_DEPLOYED, NULL);
+        ck_assert_int_eq(outcome_after(0), i < 2 ? OUTCOME(SUCCEEDED) : OUTCOME(NOT_TRIED));
+    }
+}
+END_TEST
+
 START_TEST(a_rollback_is_a_success_only_for_whoever_requested_it)
 {
     await(release(2, "'canary':1"), GOAL_DEPLOYED, NULL);
@@ -238,6 +254,7 @@ int main(void)
     tcase_add_loop_test(tests, a_kill_is_reported_by_a_stop_and_by_a_removal, 0, 4);
     tcase_add_test(tests, a_kill_is_reported_by_its_own_deployment_only);
     tcase_add_test(tests, a_release_of_a_stopped_service_is_not_tried_however_often_it_is_applied);
+    tcase_add_test(tests, new_metadata_needs_no_trial_and_does_not_replace_one);
     tcase_add_test(tests, a_rollback_is_a_success_only_for_whoever_requested_it);
     tcase_add_loop_test(tests, a_pause_is_pending_and_an_abort_is_a_failure, 0, 2);
     tcase_add_test(tests, a_blocked_drain_differs_from_one_that_has_emptied_its_node);

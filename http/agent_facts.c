@@ -1,0 +1,88 @@
+#include "http/agent_facts.h"
+#include "http/api/log_source.h"
+#include "http/http_thread.h"
+#include "lib/base/clock.h"
+#include "lib/base/lock_scope.h"
+
+#define RETRY_MS 10000             /* also the timeout, and the delay of a node's first probe */
+#define SPACING_MS UINT64_C(30000) /* handshakes are expensive, so healthy nodes take turns */
+
+struct agent_facts {
+    GMutex mutex;
+    GHashTable *by_node;       /* struct agent_fact */
+    struct agent_fact *probed; /* NULL: no probe is in progress */
+};
+
+struct agent_facts *agent_facts_new(void)
+{
+    struct agent_facts *facts = g_new0(struct agent_facts, 1);
+    g_mutex_init(&facts->mutex);
+    facts->by_node = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    return facts;
+}
+
+void agent_facts_free(struct agent_facts *facts)
+{
+    g_hash_table_unref(facts->by_node);
+    g_mutex_clear(&facts->mutex);
+    g_free(facts);
+}
+
+void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
+                      const char *error)
+{
+    LOCK_SCOPE(&facts->mutex);
+    struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
+    if (fact == NULL) {
+        fact = g_new0(struct agent_fact, 1);
+        fact->probe_due_ms = clock_boot_ms() + RETRY_MS;
+        g_hash_table_insert(facts->by_node, g_strdup(node), fact);
+    }
+    fact->expires_s = shown->role == TLS_AGENT ? shown->expires_s : 0;
+    g_strlcpy(fact->error, error != NULL ? error : "", sizeof fact->error);
+}
+
+struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node)
+{
+    LOCK_SCOPE(&facts->mutex);
+    const struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
+    return fact != NULL ? *fact : (struct agent_fact){0};
+}
+
+static void on_probed(const struct client_response *response, void *data)
+{
+    struct agent_facts *facts = data;
+    LOCK_SCOPE(&facts->mutex);
+    struct agent_fact *fact = g_steal_pointer(&facts->probed);
+    fact->failed_probes = response->status == MHD_HTTP_OK ? 0 : fact->failed_probes + 1;
+    uint64_t round_ms = SPACING_MS * g_hash_table_size(facts->by_node);
+    fact->probe_due_ms = clock_boot_ms() + (fact->failed_probes > 0 ? RETRY_MS : round_ms);
+}
+
+void agent_facts_tick(struct agent_facts *facts, struct http_thread *thread)
+{
+    bool leads = http_thread_status(thread)->leads;
+    const struct state *state = shared_state_read(thread->plane->state);
+    const struct node_record *first = NULL;
+    uint64_t first_ms = clock_boot_ms();
+    LOCK_SCOPE(&facts->mutex);
+    GHashTableIter each;
+    g_hash_table_iter_init(&each, facts->by_node);
+    for (void *key, *value; facts->probed == NULL && g_hash_table_iter_next(&each, &key, &value);) {
+        const struct node_record *node = state_node(state, key);
+        struct agent_fact *fact = value;
+        if (node == NULL) {
+            g_hash_table_iter_remove(&each);
+        } else if (!leads || node->state != BROOD__NODE_STATE__NODE_READY) {
+            fact->probe_due_ms = fact->failed_probes = 0;
+        } else if (fact->probe_due_ms < first_ms && node_has_agent(node)) {
+            first = node;
+            first_ms = fact->probe_due_ms;
+        }
+    }
+    struct client_request call = {.body_size_max = 1024, .data = facts, .done = on_probed};
+    call.connect_timeout_ms = call.timeout_ms = RETRY_MS;
+    if (first != NULL && send_to_agent(thread->client, first, "/livez", call) != NULL)
+        facts->probed = g_hash_table_lookup(facts->by_node, first->name);
+    shared_state_done(thread->plane->state);
+}

@@ -1,0 +1,29 @@
+/* agent_facts.h — what the leader knows about each agent's certificate and HTTP port. Renewals show
+ * the former. The latter needs probes, because the agent opens the connection for its renewals.
+ * Not replicated. Any thread; take the state's lock first. */
+#ifndef BROOD_HTTP_AGENT_FACTS_H
+#define BROOD_HTTP_AGENT_FACTS_H
+
+#include "http/request.h"
+#include "lib/tls/watch.h"
+
+#define AGENT_UNREACHABLE_PROBES 2 /* one may fail while the agent restarts */
+
+struct agent_fact {
+    int64_t expires_s;          /* of its certificate, since 1970; 0: unknown */
+    char error[TLS_ERROR_SIZE]; /* why it does not use the files on its disk, or "" */
+    unsigned failed_probes;     /* in a row */
+    uint64_t probe_due_ms;
+};
+struct agent_facts *agent_facts_new(void);
+void agent_facts_free(struct agent_facts *facts);
+
+/* The agent of `node` has shown this certificate, or none. Copies `error`, which may be NULL. */
+void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
+                      const char *error);
+/* A copy; all zero if the node has not renewed its lease here. */
+struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node);
+/* Forgets removed nodes, and begins at most one probe. Takes the state's read lock. */
+void agent_facts_tick(struct agent_facts *facts, struct http_thread *thread);
+
+#endif
