@@ -252,7 +252,7 @@ static void on_measured(uv_work_t *work, int status)
 {
     struct agent *agent = work->data;
     if (status != 0 || agent->link == NULL) return; /* the agent is exiting */
-    session_set_resources(agent->session, &agent->measurement.result);
+    renewer_set_resources(session_renewer(agent->session), &agent->measurement.result);
     /* An avoided node may never have another download that would make room. */
     Brood__Machine__Condition condition =
         machine_condition(&agent->measurement.result, MACHINE(NONE));
@@ -420,7 +420,7 @@ static char *describe_status(void *data)
 {
     const struct agent *agent = data;
     if (!agent->ready) return g_strdup("");
-    struct lease_view view = session_lease_view(agent->session);
+    struct lease_view view = renewer_view(session_renewer(agent->session));
     message_autofree Brood__LeaseNote *note = lease_note_unpack(&view.message);
     const struct local_status_input input = {.node = agent->options->name,
                                              .supervisor = agent->supervisor,
@@ -597,8 +597,8 @@ static int acquire_warden_lock(const char *data_dir)
 static void keep_lease(struct agent *agent)
 {
     g_autoptr(GError) error = NULL;
-    struct warden_lease lease =
-        agent->ready ? session_lease_view(agent->session).message : agent->inherited_lease;
+    struct warden_lease lease = agent->ready ? renewer_view(session_renewer(agent->session)).message
+                                             : agent->inherited_lease;
     /* A node without a warden may be confirmed dead. So the saved lease expires after one normal
      * lease period, even if a maintenance window had granted a longer one. */
     uint64_t now_ms = clock_boot_ms(), expires_ms = MIN(lease.end_ms, now_ms + lease.lease_ms);

@@ -466,7 +466,7 @@ static void carry_out_runner_request(struct agent *agent, const struct superviso
 static void note_unsaved(struct agent *agent, const char *name, const char *why, bool is_stale)
 {
     agent->records_stale |= is_stale;
-    if (is_stale) session_set_records_stale(agent->session, true);
+    if (is_stale) renewer_set_records_stale(session_renewer(agent->session), true);
     if (!g_hash_table_contains(agent->unsaved, name)) {
         g_warning("cannot update the child's record name=%s error=%s", name, why);
         g_hash_table_add(agent->unsaved, g_strdup(name));
@@ -488,8 +488,8 @@ static bool save_or_note(struct agent *agent, const char *name)
     const Brood__ChildStatus *status = supervisor_status(agent->supervisor, name);
     bool noted = status != NULL && status->ended && store_note_end(agent->store, status, &unnoted);
     /* A child may never exhaust its restart limit, and so never reach the end of its epoch. */
-    bool cannot_restart = status != NULL && status->state == BROOD__CHILD_STATE__BACKOFF &&
-                          !noted && !error_is(unsaved, ERROR_NO_SPACE);
+    bool cannot_restart =
+        status != NULL && !status->has_pid && !noted && !error_is(unsaved, ERROR_NO_SPACE);
     note_unsaved(agent, name, unnoted != NULL ? unnoted->message : unsaved->message,
                  unnoted != NULL || cannot_restart);
     return noted;
@@ -729,7 +729,7 @@ void agent_save_again(void *data)
         if (status == NULL) forget_record(agent, saved);
         else if (save_or_note(agent, saved)) put_report(agent, status);
     }
-    session_set_records_stale(agent->session, agent->records_stale);
+    renewer_set_records_stale(session_renewer(agent->session), agent->records_stale);
     session_report(agent->session, 0);
 }
 

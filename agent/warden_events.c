@@ -279,7 +279,7 @@ static void on_empty(const struct warden_exited *message, void *data)
         logs_last_words(agent->logs, message->identity.name, message->identity.epoch,
                         message->identity.incarnation);
     event.exit = exit_of(message);
-    if (event.exit.fenced) session_note_fence(agent->session);
+    if (event.exit.fenced) renewer_note_fence(session_renewer(agent->session));
     event.exit.last_words = last_words;
     g_autofree char *taken_port = find_taken_port(agent, message);
     event.exit.taken_port = taken_port;

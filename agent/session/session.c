@@ -1,5 +1,4 @@
 #include "agent/session/session.h"
-#include "agent/session/renewer.h"
 #include "agent/session/request_slot.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
@@ -714,24 +713,9 @@ void session_start(struct session *session, const char *cluster_id,
     request_slot_schedule(&session->registering, 0);
 }
 
-struct lease_view session_lease_view(const struct session *session)
+struct renewer *session_renewer(const struct session *session)
 {
-    return renewer_view(session->renewer);
-}
-
-void session_note_fence(struct session *session)
-{
-    renewer_note_fence(session->renewer);
-}
-
-void session_set_resources(struct session *session, const Brood__MachineResources *resources)
-{
-    renewer_set_resources(session->renewer, resources);
-}
-
-void session_set_records_stale(struct session *session, bool stale)
-{
-    renewer_set_records_stale(session->renewer, stale);
+    return session->renewer;
 }
 
 uint64_t session_id(const struct session *session)

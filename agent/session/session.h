@@ -4,7 +4,7 @@
 #define BROOD_AGENT_SESSION_SESSION_H
 
 #include "agent/decide/reports.h"
-#include "agent/session/lease_holder.h"
+#include "agent/session/renewer.h"
 #include "lib/client/call.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include "lib/tls/watch.h"
@@ -64,13 +64,8 @@ void session_close(struct session *session);
  * as for witness_socket_open. */
 void session_start(struct session *session, const char *cluster_id,
                    const struct warden_lease *inherited, const char *listen, const char *advertise);
-/* The lease at this moment. */
-struct lease_view session_lease_view(const struct session *session);
-/* Lets the leader know that a child has just been stopped because the lease was expiring. */
-void session_note_fence(struct session *session);
-/* As the functions of renewer.h. */
-void session_set_resources(struct session *session, const Brood__MachineResources *resources);
-void session_set_records_stale(struct session *session, bool stale);
+/* Borrowed, for reading the lease and for adding facts to the renewals. */
+struct renewer *session_renewer(const struct session *session);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);

@@ -101,10 +101,11 @@ void bad_nodes_evaluate(const struct state *state, const struct leases *leases, 
 bool bad_node_may_fail_over(const struct state *state, const struct node_record *node)
 {
     if (!machine_is_broken(node->condition)) return false;
-    EACH_CHILD (child, walk_assigned(state, node->name, 0)) {
-        if (child_is_held(state, child)) continue;
-        g_auto(fit_scope) fit = fit_open(state, child, child);
-        if (fit_find(&fit, node->name, NULL) != NULL) return true;
-    }
+    int balance = 0;
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (!node_is_gone(at.node)) balance += machine_is_broken(at.node->condition) ? -1 : 1;
+    if (balance < 0) return false; /* the others may share the fault, and not have written yet */
+    EACH_CHILD (child, walk_assigned(state, node->name, 0))
+        if (!child_is_held(state, child) && child_fits_healthy_node(state, child)) return true;
     return false;
 }

@@ -15,9 +15,9 @@
  * penalties). */
 void bad_nodes_evaluate(const struct state *state, const struct leases *leases, uint64_t at_ms,
                         GPtrArray *commands);
-/* Whether the node is broken, and the end of its lease would let a child run elsewhere. Otherwise
- * the fence would stop children for nothing. The committed condition also proves that it is not the
- * leader that cannot write. O(1) unless the node is broken. */
+/* Whether the node is broken, most nodes are not, and one of its children could run on a healthy
+ * node. Otherwise the fence would stop children for nothing. The committed condition also proves
+ * that it is not the leader that cannot write. O(1) unless the node is broken. */
 bool bad_node_may_fail_over(const struct state *state, const struct node_record *node);
 
 #endif

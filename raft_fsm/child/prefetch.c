@@ -5,6 +5,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/deployments.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -56,14 +57,19 @@ void prefetch_apply_status(struct state *state, struct child_record *next,
                            const Brood__ChildStatus *status)
 {
     if (!prefetch_has_changes(next, status)) return;
-    if (status->fetch_trouble == NULL && !waits_for_rollout(state, next)) {
+    /* A child on a full node goes on to stop, and fetches where it is placed next. */
+    Brood__Machine__Condition condition = state_node(state, next->node)->condition;
+    bool leaves = (condition == MACHINE(LOW_SPACE) || condition == MACHINE(LOW_INODES)) &&
+                  child_fits_healthy_node(state, state_child(state, next->name));
+    const char *error = leaves ? NULL : status->fetch_trouble;
+    if (error == NULL && !waits_for_rollout(state, next)) {
         child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
         return;
     }
-    string_set(&next->prefetch->error, status->fetch_trouble);
-    next->prefetch->done = status->fetch_trouble == NULL;
+    string_set(&next->prefetch->error, error);
+    next->prefetch->done = error == NULL;
     child_settle(state, next);
-    if (!next->prefetch->done) state_note_child(state, next, "fetch_failed", status->fetch_trouble);
+    if (error != NULL) state_note_child(state, next, "fetch_failed", error);
 }
 
 bool prefetch_has_failed(const struct child_record *child)

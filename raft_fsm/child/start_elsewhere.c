@@ -1,25 +1,23 @@
 #include "raft_fsm/child/start_elsewhere.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/store/fit.h"
-
-static void add_tried(struct child_record *next, const char *node)
-{
-    Brood__ChildRare *rare = next->rare;
-    if (child_has_tried(next, node)) return;
-    MESSAGE_APPEND(rare, tried_nodes, g_strdup(node));
-}
 
 bool child_tries_elsewhere(const struct state *state, struct child_record *next,
                            const Brood__ChildStatus *status)
 {
+    const struct child_record *old = state_child(state, next->name);
+    message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(old));
+    bool may_have_run_hooks = status->incarnation > 0 && spec_hooks(spec)->n_before_start > 0;
     bool is_job = next->spec->restart == BROOD__RESTART_POLICY__TEMPORARY;
-    if (is_job && status->has_started_at) return false;
+    if (is_job && (status->has_started_at || may_have_run_hooks)) return false;
     /* An agent does not repeat the start of a job, even after a passing fault like a taken port. */
     if (!failure_is_of_node(next->failure) && !(is_job && status->incarnation == 0)) return false;
-    add_tried(next, next->previous_node);
+    if (!child_has_tried(next, next->previous_node))
+        MESSAGE_APPEND(next->rare, tried_nodes, g_strdup(next->previous_node));
     if (next->rare->n_tried_nodes >= LIMIT_TRIED_NODES) return false;
-    g_auto(fit_scope) fit = fit_open(state, state_child(state, next->name), next);
+    g_auto(fit_scope) fit = fit_open(state, old, next);
     return fit_find(&fit, NULL, NULL) != NULL;
 }
 

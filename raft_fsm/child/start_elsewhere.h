@@ -5,7 +5,7 @@
 #include "raft_fsm/store/state.h"
 
 /* Records the failed node, and returns whether another one should try. A job is tried again
- * only if `status` shows that its program was not executed. */
+ * only if `status` shows that neither its program nor a before_start hook was executed. */
 bool child_tries_elsewhere(const struct state *state, struct child_record *next,
                            const Brood__ChildStatus *status);
 /* Whether a failure to start may be transient, because the child has run with this spec before. */

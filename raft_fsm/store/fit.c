@@ -134,6 +134,14 @@ const struct node_record *fit_find(struct fit *fit, const char *except, GHashTab
     return NULL;
 }
 
+bool child_fits_healthy_node(const struct state *state, const struct child_record *child)
+{
+    g_auto(fit_scope) fit = fit_open(state, child, child);
+    for (struct node_cursor at = {0}; state_next_node(state, &at);)
+        if (!node_is_avoided(at.node) && fit_allows(&fit, at.node)) return true;
+    return false;
+}
+
 void fit_plan(const struct fit *fit, struct node_load *load)
 {
     load->children += fit->children;

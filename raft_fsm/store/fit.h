@@ -60,6 +60,8 @@ bool fit_allows(const struct fit *fit, const struct node_record *node);
 /* The first node by name, other than `except`, that fits; or NULL. `except` and `loads` may be
  * NULL. Cost: O(nodes). */
 const struct node_record *fit_find(struct fit *fit, const char *except, GHashTable *loads);
+/* Whether a stored child fits on a node that has no condition. Cost: O(nodes). */
+bool child_fits_healthy_node(const struct state *state, const struct child_record *child);
 /* Adds the child to the load as a planned placement. */
 void fit_plan(const struct fit *fit, struct node_load *load);
 

@@ -204,7 +204,8 @@ struct child_exit child_exit_of_program(const struct child *child, const struct 
         result.sent_signal = signal_from_name(spec->stop_signal);
         result.limit_ms = warden_rest_ms(spec->shutdown_ms, exit->code);
     }
-    if (runner->left != NULL && (result.late || !spec_process(spec)->forking)) {
+    bool is_daemon = spec_process(spec)->forking && !assignment_is_temporary(child->assignment);
+    if (runner->left != NULL && (result.late || !is_daemon)) {
         result.left = 1;
         result.left_names = runner->left;
     }

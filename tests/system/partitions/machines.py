@@ -150,6 +150,12 @@ class Wires:
         self.rules.append((None, machine, 100, f"tcp dport {HTTP_PORT} "))
         self._apply()
 
+    def drop_requests(self, machine, start):
+        """Drops the machine's TCP segments that begin with this text. Only without TLS."""
+        words = (f"@th,{(32 + at) * 8},8 {byte} " for at, byte in enumerate(start.encode()))
+        self.rules.append((machine, None, 100, "meta l4proto tcp " + "".join(words)))
+        self._apply()
+
     def cut(self, *machines):
         """Cuts these off from all other machines. The test itself still reaches them."""
         self.sever([pair for machine in machines for pair in ((machine, None), (None, machine))])

@@ -463,3 +463,16 @@ def test_a_firewall_that_drops_udp_is_reported_before_an_outage(cluster):
     cluster.wires.mend()
     wait_at_risk({})
     expect_equal(pids(cluster), before, "pids and epochs")
+
+
+@pytest.mark.manual
+@pytest.mark.timeout(150)
+@pytest.mark.cluster(servers=1)
+def test_children_fail_over_if_only_the_reports_of_their_node_are_lost(cluster):
+    spec = cluster.witness_spec("w", "beat=0", placement={"prefer": ["node == n3"]})
+    expect_equal(cluster.put(spec)["node"], "n3", "the first node")
+    cluster.wires.drop_requests("n3", "POST /v1/agents/n3/reports")
+    cluster.request("POST", "/v1/children/w/restart")
+    wait_until("the condition", lambda: cluster.node("n3")["condition"] == "exits_blocked", 60, 0.5)
+    wait_until("the failover", lambda: cluster.children()[0]["node"] in ("n1", "n2"), 60, 0.5)
+    cluster.wait_state("w", "running")

@@ -417,7 +417,7 @@ START_TEST(new_terms_shorten_the_lease)
     UNTIL(lease_end_ms != 0);
     lease_ms = 4000;
     UNTIL(lease_end_ms < first_lease_end_ms);
-    ck_assert_uint_eq(session_lease_view(session).message.lease_ms, 4000);
+    ck_assert_uint_eq(renewer_view(session_renewer(session)).message.lease_ms, 4000);
 }
 END_TEST
 

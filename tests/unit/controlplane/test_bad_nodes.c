@@ -157,7 +157,11 @@ START_TEST(a_broken_node_fails_over_only_if_a_child_can_move)
     ck_assert(!bad_node_may_fail_over(state, state_node(state, "n1")));
     apply_code(state, node_condition("n1", MACHINE(EXITS_BLOCKED)));
     ck_assert(bad_node_may_fail_over(state, state_node(state, "n1")));
-    apply_code(state, node_condition("n2", MACHINE(EXITS_BLOCKED)));
+    apply_code(state, node_condition("n2", MACHINE(LOW_SPACE)));
+    ck_assert(!bad_node_may_fail_over(state, state_node(state, "n1")));
+    add_node("n3", "b");
+    ck_assert(bad_node_may_fail_over(state, state_node(state, "n1")));
+    apply_code(state, node_condition("n2", MACHINE(EXITS_BLOCKED))); /* now most are broken */
     ck_assert(!bad_node_may_fail_over(state, state_node(state, "n1")));
 }
 END_TEST

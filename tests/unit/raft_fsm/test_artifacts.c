@@ -68,6 +68,18 @@ START_TEST(reverting_to_the_running_spec_cancels_a_prefetch_without_restart)
 }
 END_TEST
 
+START_TEST(a_child_leaves_a_full_node_for_its_artifacts_only_if_another_has_room)
+{
+    bool is_full = _i & 1, other_is_full = _i & 2;
+    DONE(register_node("n2", "n2", "boot"));
+    if (is_full) DONE(node_condition("n1", MACHINE(LOW_SPACE)));
+    if (other_is_full) DONE(node_condition("n2", MACHINE(LOW_SPACE)));
+    DONE(with_blob(put_child("web", "/run"), B));
+    DONE(report_fetched(state, "web", "no space"));
+    ck_assert_int_eq((int)web()->want_down, is_full && !other_is_full);
+}
+END_TEST
+
 START_TEST(a_job_that_completes_during_a_prefetch_runs_its_new_spec)
 {
     DONE(with_blob(put_child("web", "/run"), B));
@@ -121,6 +133,8 @@ Suite *suite_artifacts(void)
     tcase_add_test(tests, a_push_that_began_before_a_removal_is_refused);
     tcase_add_test(tests, the_number_of_blobs_is_bounded);
     tcase_add_test(tests, a_blob_is_used_until_its_generation_leaves_the_history);
+    tcase_add_loop_test(
+        tests, a_child_leaves_a_full_node_for_its_artifacts_only_if_another_has_room, 0, 4);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,6 +1,7 @@
 """Nodes and servers whose disks are full or cannot be written."""
 
 import contextlib
+import json
 import os
 import pathlib
 import resource
@@ -120,6 +121,34 @@ def test_old_artifacts_make_room_for_a_download(cluster):
         blob = cluster.run("push", str(build)).stdout.strip()
         cluster.put({"name": "web", "artifacts": [{"blob": blob, "to": "build"}], **ON_N1})
         expect(not old.exists(), "the old artifacts are still there")
+
+
+@pytest.mark.manual
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
+def test_a_release_moves_a_replica_from_a_full_node(cluster):
+    if not isolate_mounts():
+        remark("not tried: it needs the right to mount")
+        return
+
+    def release(size):
+        build = pathlib.Path(cluster.directory, "build")
+        build.write_bytes(bytes(size))
+        artifact = {"blob": cluster.run("push", str(build)).stdout.strip(), "to": "build"}
+        web = {"name": "web", "count": 1, "artifacts": [artifact], **ON_N1}
+        manifest = pathlib.Path(cluster.directory, "web.json")
+        manifest.write_text(json.dumps({"children": [web]}))
+        done = cluster.run("apply", "-f", str(manifest))
+        expect_equal(done.returncode, 0, done.stderr)
+        return cluster.wait_all_running(1)[0]["node"]
+
+    disk = os.path.join(cluster.data, "agent-n1")
+    with on_small_disk(cluster.programs["agent-n1"], disk, "size=8m"):
+        wait_until("n1 is ready", lambda: cluster.node("n1")["state"] == "ready")
+        expect_equal(release(1), "n1", "the first node")
+        pathlib.Path(disk, "filler").write_bytes(bytes(7500 << 10))
+        wait_condition(cluster, "low_space")
+        expect_equal(release(2 << 20), "n2", "the node of the second release")
 
 
 @pytest.mark.manual

@@ -104,3 +104,23 @@ def test_a_job_succeeds_only_if_its_subprocesses_finish(cluster):
         expect(slow["state"] == "succeeded" and result.exists(), slow)
         cut = run(f"cut-{mode}", "sleep 1000 &", stop_mode=mode, shutdown_ms=100)
         expect_equal((cut["state"], cut["failure"]), ("failed", "unfinished"), cut["reason"])
+    pid_file = pathlib.Path(cluster.directory, "pid")
+    forks = f"sleep 1000 & (until [ -e {pid_file}.go ]; do sleep 0.05; done) & echo $! >{pid_file}"
+    cut = run(
+        "cut-forking",
+        forks,
+        process={"forking": True, "pid_file": str(pid_file)},
+        hooks={"after_start": [{"command": ["/bin/touch", f"{pid_file}.go"]}]},
+        shutdown_ms=100,
+    )
+    expect_equal((cut["state"], cut["failure"]), ("failed", "unfinished"), cut["reason"])
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_a_job_whose_hooks_have_run_is_not_tried_on_another_node(cluster):
+    trace = pathlib.Path(cluster.directory, "trace")
+    hooks = {"before_start": [{"command": ["/bin/sh", "-c", f"echo ran >>{trace}"]}]}
+    job = {"name": "job", "command": ["/no/such/program"], "restart": "temporary", "hooks": hooks}
+    cluster.put(job, wait=None)
+    expect_equal(cluster.wait_state("job", "failed")["failure"], "bad_command", "the failure")
+    expect_equal(trace.read_text(), "ran\n", "the runs of its hook")
