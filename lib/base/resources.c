@@ -7,6 +7,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#define PID_MAX_LIMIT (1 << 22) /* the largest pid_max of Linux */
+
 /* The number that follows `prefix` in the file; 0 if there is none, as for "max". */
 static uint64_t read_number(const char *directory, const char *name, const char *prefix)
 {
@@ -58,6 +60,9 @@ struct resources resources_measure(const char *data_dir)
     int file = open(path, O_WRONLY | O_CLOEXEC);
     struct resources resources = {.read_only = file < 0 &&
                                                (errno == EROFS || errno == EIO || errno == ENOENT)};
+    /* Without a file descriptor no process can be started, and the real limit cannot be read. */
+    if (file < 0 && (errno == EMFILE || errno == ENFILE))
+        resources.pids = (struct supply){0, PID_MAX_LIMIT};
     if (file >= 0) close(file);
     static const char *const parts[] = {".", "logs", "data", "artifacts"};
     for (size_t i = 0; i < G_N_ELEMENTS(parts); i++) {

@@ -51,7 +51,7 @@ const char *machine_describe(Brood__Machine__Condition condition)
     case MACHINE(EXITS_BLOCKED): return "its agent cannot record or report exits";
     case MACHINE(LOW_SPACE): return "its disk is almost out of space";
     case MACHINE(LOW_INODES): return "its disk is almost out of inodes";
-    case MACHINE(LOW_PIDS): return "it has almost reached its limit on processes";
+    case MACHINE(LOW_PIDS): return "it has almost reached its limit on processes or on open files";
     case MACHINE(UNRELIABLE): return "it was lost repeatedly, or while its agent was connected";
     case MACHINE(CHILDREN_FAIL): return "several children failed there, but run on other nodes";
     default: return "";

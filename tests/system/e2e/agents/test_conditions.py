@@ -166,3 +166,17 @@ def test_a_node_that_cannot_record_an_exit_fails_over_and_keeps_its_held_child(c
     expect_equal(cluster.wait_state("held", "running")["pid"], held["pid"], "the held process")
     resource.prlimit(agent, resource.RLIMIT_FSIZE, (hard, hard))
     wait_condition(cluster, "unreliable")
+
+
+@pytest.mark.cluster(servers=1, agents=1)
+def test_an_agent_without_file_descriptors_is_a_problem(cluster):
+    cluster.put({"name": "web", **ON_N1})
+    pid = cluster.pid("agent-n1")
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+    try:
+        wait_condition(cluster, "low_pids")
+        expect("open files" in cluster.problems()["node_condition"], cluster.problems())
+    finally:
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+    wait_condition(cluster, "none")
