@@ -348,10 +348,11 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
     else if (!state_knows_all_nodes(state)) judge_awaited_nodes(list, state);
     judge_secrets_keys(list, state);
     judge_nodes(list, state, facts);
+    judge_tokens(list, state, facts);
+    if (!state_schedules_may_be_ahead(state, facts->wall_ms)) return;
     EACH_CHILD (child, walk_scheduled(state))
         if (schedule_is_ahead(child, facts->wall_ms))
             problem_raise_child(list, PROBLEM_SCHEDULES_AHEAD, child,
                                 "does not run, because the leader's clock is behind a time that "
                                 "the schedule has already reached");
-    judge_tokens(list, state, facts);
 }

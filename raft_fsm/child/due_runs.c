@@ -86,11 +86,11 @@ static void handle_older(struct state *state, struct child_record *next,
     omit(state, next, &omission);
 }
 
-/* Whether a due time in this range already has a run. Possible only after rewind_to_present. */
-static bool has_run(const struct child_record *child, uint64_t first_ms, uint64_t last_ms)
+/* Whether this due time already has a run. Possible only after rewind_to_present. */
+static bool has_run(const struct child_record *child, uint64_t due_at_ms)
 {
     EACH_REPEATED (const Brood__Run, run, child->rare, runs)
-        if (run->due_at >= first_ms && run->due_at <= last_ms && run->due_count == 0) return true;
+        if (run->due_at == due_at_ms && run->due_count == 0) return true;
     return false;
 }
 
@@ -100,7 +100,7 @@ static void handle_newest(struct state *state, struct child_record *next, uint64
     const char *suspension = suspension_of(next), *overlap = overlap_refusal(next, spec->schedule);
     if (due_at_ms <= next->rare->schedule->unknown_until_at) {
         omit_one(state, next, due_at_ms, RUN(MISSED), REASON_RECOVERED);
-    } else if (has_run(next, due_at_ms, due_at_ms)) {
+    } else if (has_run(next, due_at_ms)) {
         omit_one(state, next, due_at_ms, RUN(SKIPPED),
                  "this run was already started earlier, when the leader's clock was ahead");
     } else if (suspension != NULL) {
@@ -149,10 +149,11 @@ void schedule_advance(struct state *state, const struct child_record *child,
     record->utc_offset_s = item->utc_offset_s;
     string_set(&record->error, item->error);
     record->retry_at = item->error != NULL ? state->stamp_ms + ERROR_RETRY_MS : 0;
-    /* A clock that was behind and is corrected passes due times for the second time. */
-    bool repeats =
-        item->older_count > 0 && has_run(child, item->older_first_at, record->last_due_at);
-    if (!repeats && expects_success(next)) record->unmet += item->older_count + (item->due_at != 0);
+    /* If the due times span more time than the job has had, the clock has jumped over them. */
+    uint64_t had_ms =
+        state->steady_ms - MAX(next->rare->succeeded_steady_ms, next->lineage.steady_ms);
+    uint64_t older = item->older_last_at - item->older_first_at <= had_ms ? item->older_count : 0;
+    if (expects_success(next)) record->unmet += older + (item->due_at != 0);
     child_store(state, next, item->older_count > 0 || item->due_at != 0 ? "due" : "schedule");
 }
 
@@ -253,7 +254,7 @@ static void rewind_to_present(struct state *state, struct child_record *next)
     record->handled_until_at = state->stamp_ms;
     record->discarded_due_at = MIN(record->discarded_due_at, state->stamp_ms);
     record->last_due_at = 0;
-    record->unmet = 0; /* it includes the due times that the wrong clock jumped over */
+    record->unmet = 0; /* it includes due times of the wrong clock */
     schedule_reset(state, next);
 }
 

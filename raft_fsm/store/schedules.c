@@ -25,6 +25,11 @@ bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms)
     return MAX(record->handled_until_at, record->unknown_until_at) > now_ms + SCHEDULE_AHEAD_MS;
 }
 
+bool state_schedules_may_be_ahead(const struct state *state, uint64_t now_ms)
+{
+    return state->latest_date_ms > now_ms + SCHEDULE_AHEAD_MS;
+}
+
 static int compare_wake(const void *a, const void *b)
 {
     const struct child_record *left = a, *right = b;

@@ -32,5 +32,7 @@ const char *schedule_error(const struct child_record *child);
 /* Whether this child's schedule can start no run for more than SCHEDULE_AHEAD_MS after `now_ms`,
  * because an earlier clock was ahead of the present one. */
 bool schedule_is_ahead(const struct child_record *child, uint64_t now_ms);
+/* False if that holds for no child. O(1). */
+bool state_schedules_may_be_ahead(const struct state *state, uint64_t now_ms);
 
 #endif

@@ -195,6 +195,7 @@ START_TEST(only_resume_sets_a_schedule_back_past_a_discarded_run)
     ck_assert_int_eq(request(REQUEST(PAUSE)), FAULT_NONE);
     ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE); /* this only ends the pause */
     ck_assert(schedule_is_ahead(job(), now_ms));
+    ck_assert(state_schedules_may_be_ahead(state, now_ms));
     ck_assert_int_eq(request(REQUEST(RESUME)), FAULT_NONE);
     lead_at(MIDNIGHT + 2 * MINUTE);
     ck_runs_for(now_ms);
@@ -335,6 +336,24 @@ START_TEST(a_clock_that_was_behind_makes_no_job_overdue)
     ck_assert(!schedule_is_overdue(job()));
     lead_at(MIDNIGHT + 9 * DAY); /* these due times have really been missed */
     ck_assert(schedule_is_overdue(job()));
+}
+END_TEST
+
+START_TEST(due_times_that_the_clock_jumps_over_make_no_job_overdue)
+{
+    apply_job("/bin/a", "'cron':'@daily'");
+    if (_i == 1) {
+        now_ms -= 365 * DAY;
+        submit(put_settings("{}"));
+        lead_at(now_ms);
+    }
+    now_ms += 365 * DAY;
+    Brood__Command *command = proposal();
+    MESSAGE_SET(command, steady_ms, state_steady_ms(state) + MINUTE);
+    submit(command);
+    ck_assert_uint_ge(job()->rare->schedule->missed, 364);
+    ck_assert(!schedule_is_overdue(job()));
+    ck_assert(!state_schedules_may_be_ahead(state, now_ms));
 }
 END_TEST
 
@@ -585,6 +604,7 @@ TCase *schedule_tests(void)
     tcase_add_loop_test(tests, one_due_time_queues_behind_a_run_or_replaces_it, 0, 2);
     tcase_add_loop_test(tests, a_run_that_gets_no_node_by_its_deadline_is_missed, 0, 2);
     tcase_add_test(tests, a_queued_run_waits_for_the_whole_deadline);
+    tcase_add_loop_test(tests, due_times_that_the_clock_jumps_over_make_no_job_overdue, 0, 2);
     tcase_add_test(tests, a_clock_that_was_behind_makes_no_job_overdue);
     tcase_add_test(tests, a_retry_has_no_start_deadline);
     tcase_add_loop_test(tests, a_job_is_overdue_after_three_due_times_without_a_success, 0, 2);
