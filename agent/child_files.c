@@ -17,6 +17,7 @@
 #define SWEEP_PAUSE_MS 5 /* added for each directory, which bounds the sweeps' share of the CPU */
 #define SWEEP_BATCH 5000 /* names that surely fit into one request */
 #define MEASURE_MS 2000  /* after this time, a listing leaves out the sizes */
+#define STEP_MS 60000    /* a smaller change of the clock is followed at once */
 #define THREADS 4
 #define DELETED ".deleted-" /* before the name of a data directory whose deletion has begun */
 
@@ -26,6 +27,7 @@ struct child_files {
     GHashTable *busy;                    /* names, borrowed from their jobs */
     struct deadline sweep;
     uint64_t pause_ms;
+    int64_t boot_date_ms, agreed_ms; /* the accepted date of the boot; when the clock last agreed */
     bool is_scanning;
 };
 
@@ -154,6 +156,20 @@ static void on_finished(void *data, bool abandoned)
     g_free(job);
 }
 
+/* The date up to which output has expired. A clock that jumps ahead is accepted only after one
+ * retention period, when all output from before the jump has expired anyway. */
+static int64_t advance_expiry(struct child_files *files)
+{
+    int64_t retention_ms = files->agent->options->log_retention_ms;
+    int64_t now_ms = (int64_t)clock_boot_ms(), boot_date_ms = (int64_t)clock_wall_ms() - now_ms;
+    if (files->agreed_ms == 0 || boot_date_ms < files->boot_date_ms + STEP_MS ||
+        now_ms - files->agreed_ms >= retention_ms) {
+        files->boot_date_ms = boot_date_ms;
+        files->agreed_ms = now_ms;
+    }
+    return files->boot_date_ms + now_ms - retention_ms;
+}
+
 bool child_files_begin(struct child_files *files, const char *name, child_files_done *done,
                        void *data)
 {
@@ -163,7 +179,7 @@ bool child_files_begin(struct child_files *files, const char *name, child_files_
     const struct agent_options *options = files->agent->options;
     struct job *job = g_new(struct job, 1);
     *job = (struct job){files, done, data, g_strdup(options->data_dir), .name = g_strdup(name)};
-    job->expired_ms = (int64_t)clock_wall_ms() - options->log_retention_ms;
+    job->expired_ms = advance_expiry(files);
     job->list = message_new(&brood__node_data__descriptor);
     if (name != NULL) g_hash_table_add(files->busy, job->name);
     if (name != NULL) job_pool_submit(files->removers, remove_directories, on_finished, job);
@@ -194,6 +210,7 @@ struct child_files *child_files_open(struct agent *agent)
 {
     struct child_files *files = g_new0(struct child_files, 1);
     files->agent = agent;
+    advance_expiry(files);
     files->readers = job_pool_open(&agent->loop, THREADS);
     files->removers = job_pool_open(&agent->loop, THREADS);
     files->busy = g_hash_table_new(g_str_hash, g_str_equal);

@@ -9,6 +9,8 @@
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
+#define CLOCK_STEP_MS 1000 /* a smaller difference between two clocks is ignored */
+
 /* ------------------------------------------------------------------ records */
 
 static Brood__Run *last_record(const struct child_record *child)
@@ -106,7 +108,7 @@ static void end_run(const struct state *state, struct child_record *next, Brood_
     if (outcome != RUN(SUCCEEDED)) return;
     if (next->rare->schedule != NULL) next->rare->schedule->unmet = 0;
     next->rare->failed_run = 0;
-    next->rare->succeeded_at_ms = run->ended_at;
+    next->rare->succeeded_at_ms = has_exited ? next->exit_at_ms : state->stamp_ms;
     next->rare->succeeded_steady_ms = state->steady_ms;
 }
 
@@ -286,6 +288,12 @@ void run_note_status(struct child_record *next, const Brood__ChildStatus *status
     if (status->last_exit == NULL) return;
     message_free(run->exit);
     run->exit = message_copy(&status->last_exit->base);
+    /* After a step of the clock, date the exit by the clock of the start, so that the difference is
+     * elapsed time. After a restart, started_at and ran_ms may describe different processes. */
+    if (status->incarnation != 1 || !status->has_started_at || status->ran_ms == 0) return;
+    uint64_t at_ms = status->started_at + status->ran_ms;
+    if (MAX(at_ms, run->exit->at) - MIN(at_ms, run->exit->at) > CLOCK_STEP_MS)
+        run->exit->at = at_ms;
 }
 
 static void begin_attempt(const struct child_record *next, Brood__Run *run)

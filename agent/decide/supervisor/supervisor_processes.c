@@ -291,6 +291,8 @@ bool supervisor_step_alive(struct supervisor *supervisor, const struct superviso
     child->executed = false;
     child->started_ms = event->started_ms;
     if (event->executed) note_started(child, event->pid, event->started_ms, started_at);
+    if (child->status->runner != NULL) /* time spent in hooks is not run time */
+        child->started_ms = MAX(child->started_ms, child->status->runner->executed_ms);
     limits_in_force_set(child->status, event->limits);
     /* The record says what the previous agent had found out by its checks. */
     if (status_is_marked_unready(child->status))

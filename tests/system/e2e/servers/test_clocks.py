@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import expect, expect_equal, wait_until
+from tests.lib.harness import assert_stays, expect, expect_equal, wait_until
 
 DAY_S = 86400
 
@@ -91,3 +91,29 @@ def test_clock_skew_is_reported_until_it_is_corrected(cluster):
     for unit in ("server-3", "agent-n1"):
         set_clock(cluster, unit, 0)
     wait_until("neither is reported", lambda: not skews())
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_jump_of_all_clocks_lengthens_no_run_and_expires_no_output(cluster):
+    units = ("server-1", "agent-n1")
+    top, go = pathlib.Path(cluster.data, "agent-n1"), pathlib.Path(cluster.directory, "go")
+    for unit in units:
+        restart_with_own_clock(cluster, unit)
+    script = f"echo up; until test -e {go}; do sleep 0.2; done"
+    cluster.put({"name": "job", "command": ["sh", "-c", script], "restart": "temporary"})
+    for unit in units:
+        set_clock(cluster, unit, 30 * DAY_S)
+
+    def agent_has_followed():
+        name = f"probe-{time.monotonic_ns()}"
+        run_job(cluster, name, DAY_S * 1000, wait="completed")
+        return days_ahead(cluster.child(name)["started_at"]) == 30
+
+    wait_until("the agent uses the new date", agent_has_followed, every=0.5)
+    go.touch()
+    ended_at = wait_until("the run has ended", lambda: cluster.child("job")["run"]["ended_at"])
+    expect_equal(days_ahead(ended_at), 0, "the end, by the clock of the start")
+    cluster.api("DELETE", "/v1/children/job?wait")
+    wait_until("a sweep", lambda: not (top / "data/job").exists(), every=0.2)
+    assert_stays("the output is kept", (top / "logs/job/output.log").exists, 0.5)

@@ -1,4 +1,5 @@
 /* Children whose readiness and health are checked: what the supervisor makes of the answers. */
+#include "lib/base/message.h"
 #include "tests/unit/agent/decide/scenario.h"
 #include "tests/unit/agent/suites.h"
 #include <signal.h>
@@ -159,6 +160,25 @@ START_TEST(a_time_limit_holds_for_the_next_agent)
 }
 END_TEST
 
+START_TEST(the_next_agent_does_not_count_hooks_as_run_time)
+{
+    running("job restart=temporary ready=notify time_limit=500", "job");
+    Brood__RunnerReport *report = message_new(&brood__runner_report__descriptor);
+    MESSAGE_SET(report, stage, BROOD__RUNNER_REPORT__STAGE__STARTED);
+    MESSAGE_SET(report, executed_ms, 300);
+    ((Brood__ChildStatus *)status_of(s, "job"))->runner = report;
+    at(s, 400), agent_restarts(s, true);
+    step(s, &(struct supervisor_event){.kind = EVENT_ALIVE,
+                                       .name = "job",
+                                       .epoch = 1,
+                                       .incarnation = 1,
+                                       .pid = 4001,
+                                       .executed = true,
+                                       .started_ms = 10});
+    listed(s), expect_wake(s, 800);
+}
+END_TEST
+
 START_TEST(a_child_that_was_not_ready_is_asked_again_by_the_next_agent)
 {
     want_up(s, "web ready=notify"), started(s, "web", 4001);
@@ -240,6 +260,7 @@ Suite *suite_checked(void)
     tcase_add_test(tests, the_status_text_is_reported_until_the_process_exits);
     tcase_add_test(tests, readiness_survives_an_agent_restart);
     tcase_add_loop_test(tests, a_job_over_its_time_limit_fails_regardless_of_its_exit_code, 0, 2);
+    tcase_add_test(tests, the_next_agent_does_not_count_hooks_as_run_time);
     tcase_add_test(tests, a_time_limit_holds_for_the_next_agent);
     tcase_add_test(tests, a_child_that_was_not_ready_is_asked_again_by_the_next_agent);
     tcase_add_test(tests, the_time_since_it_was_ready_counts_for_the_next_agent);
