@@ -27,6 +27,15 @@ bool reading_refuses_lost(struct request *request, uint64_t index, const char *f
     return lost;
 }
 
+bool reading_refuses_empty(struct request *request)
+{
+    const struct route *route = request->route;
+    bool empty = request->stale && route->where != HERE && !route->describes_server &&
+                 request_revision(request) == 0;
+    if (empty) response_problem(request, FAULT_UNAVAILABLE, "", "this server has no state yet");
+    return empty;
+}
+
 /* ------------------------------------------------------------------ blocking queries */
 
 /* Adds up to 1/16, so that clients that began together do not all repeat their requests together.
@@ -214,7 +223,7 @@ static void on_revision_wake(struct request *request, enum wake_reason reason)
 static void check_revision(struct request *request)
 {
     if (request->min_index == 0 || request_revision(request) >= request->min_index) {
-        block(request);
+        if (!reading_refuses_empty(request)) block(request);
         return;
     }
     request->waiter.interest = (struct waiter_interest){.kind = WAITER_REVISION, .state = -1};

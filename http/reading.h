@@ -21,6 +21,11 @@ void reading_reach(struct request *request, uint64_t revision);
  * the client must start over. `field` names the parameter. */
 bool reading_refuses_lost(struct request *request, uint64_t index, const char *field);
 
+/* Is this a ?stale read at a server that has no state yet, because it is starting or joining? If
+ * so, responds with 503: an empty list or a 404 would tell the client that everything was deleted.
+ * The routes that report the server's own condition are exempt. */
+bool reading_refuses_empty(struct request *request);
+
 /* ---- lists: {"items":[…],"next_cursor":…}, written item by item, since most items are cached text
  */
 

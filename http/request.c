@@ -246,6 +246,7 @@ void request_dispatch(struct request *request)
                request_flag(request, "dry_run", &request->dry_run) &&
                request_flag(request, "redirect", &request->redirect)) {
         if (route->where == ON_LEADER && !admit_write(request)) return;
+        if (reading_refuses_empty(request)) return;
         if (request->stale || !forward_unless_leader(request)) route->handle(request);
     }
 }

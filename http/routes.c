@@ -188,7 +188,7 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/rebalance/outcome", READ, ALL, outcome_of_rebalance, .goal = GOAL_REBALANCED,
           .parameters = {WAIT, "since"}),
 
-    ROUTE(GET, "/v1/cluster", READ, ANY, cluster_get, .servers_too = true,
+    ROUTE(GET, "/v1/cluster", READ, ANY, cluster_get, .describes_server = true, .servers_too = true,
           .leader_knows_more = true, WATCHES(CLUSTER)),
     ROUTE(PATCH, "/v1/cluster", ADMIN, ALL, cluster_patch),
     ROUTE_AT(HERE, GET, "/v1/cluster/trace", ADMIN, ALL, cluster_trace),
@@ -207,9 +207,10 @@ const struct route routes[] = {
 
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
-    ROUTE(GET, "/v1/problems", READ, EACH, problems_list, .leader_knows_more = true,
-          .parameters = {"severity"}),
-    ROUTE(GET, "/v1/status", READ, EACH, problems_status, .leader_knows_more = true),
+    ROUTE(GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,
+          .leader_knows_more = true, .parameters = {"severity"}),
+    ROUTE(GET, "/v1/status", READ, EACH, problems_status, .describes_server = true,
+          .leader_knows_more = true),
     ROUTE(GET, "/v1/targets/children", METRICS, EACH, targets_children,
           .parameters = {"supervisor", "service", "group", "port"}),
     ROUTE(GET, "/v1/targets/agents", METRICS, ANY, targets_agents),

@@ -68,6 +68,7 @@ struct route {
     bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
     enum route_where where;
     bool leader_knows_more; /* needs the leader's own data, so ?consistent is forwarded too */
+    bool describes_server;  /* its ?stale response is meaningful even without a state */
     /* Responds now or later. For a read, the state is as recent as the request requires. */
     void (*handle)(struct request *request);
     int action; /* for a handler that several routes share: the `kind` of its command */

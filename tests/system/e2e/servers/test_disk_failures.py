@@ -267,11 +267,14 @@ def test_a_lost_quorum_is_recovered_from_the_longest_log(cluster):
 
 
 @pytest.mark.cluster(servers=0, agents=0, kind=Cluster)
-def test_a_server_that_waits_for_the_others_stops_cleanly(cluster):
+def test_a_server_that_waits_for_the_others_shows_no_state_and_stops_cleanly(cluster):
     with FirstServers(cluster, "waits") as servers:
         server = servers[0]
         server.start()
         wait_until("it waits", lambda: "waiting for the initial servers" in server.log_text())
+        for path in ("children", "names/web", "names/web/outcome", "targets/children", "export"):
+            expect_equal(server.get(f"/v1/{path}?stale").status, 503, f"a stale read of {path}")
+        expect_equal(server.get("/v1/cluster?stale").status, 200, "the server's own condition")
         expect_equal(server.end(signal.SIGTERM), 0, "exit code")
         expect(
             not os.path.exists(os.path.join(server.directory, "server.pid")), "server.pid was left"
