@@ -10,6 +10,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import threading
 
 import pytest
 
@@ -40,7 +41,9 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.pluginmanager.register(forked)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # Now and then execnet 1.9 runs a worker of xdist in another thread, which cannot set a handler.
+    if threading.current_thread() is threading.main_thread():
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
     if hasattr(config, "workerinput"):  # a worker of xdist inherits the environment
         return
     shared = os.environ["TEST_RUN_DIRECTORY"] = tempfile.mkdtemp(prefix="brood-run.")

@@ -105,6 +105,8 @@ class Program:
             "ASAN_OPTIONS", ""
         )
         environment.pop("BROOD_ADDR", None)
+        # Counted first: another thread can get a response from the process before Popen returns.
+        self.frozen, self.runs = False, self.runs + 1
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 [*self.wrapper, *self.arguments, *self.flags],
@@ -114,7 +116,6 @@ class Program:
                 env=environment,
                 **self.options,
             )
-        self.frozen, self.runs = False, self.runs + 1
         return self
 
     def alive(self):

@@ -551,8 +551,8 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
 @pytest.mark.timeout(400)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(cluster):
-    """The first round fills the allocator's pools; memory is compared over the others, of which
-    there are BROOD_MALFORMED_ROUNDS."""
+    """The first round fills the allocator's pools. A leak shows in each later round, whereas a
+    periodic task enlarges the server only when it first runs."""
     server = cluster.server(1)
     with Api(cluster, 1) as api:
         furnish(api, cluster)
@@ -578,24 +578,22 @@ def test_malformed_requests_made_from_openapi_get_a_problem_and_change_nothing(c
                         f"the fault is in {field}",
                         f"{problem['field']}: {problem['detail']}",
                     )
-    resident_kib, warm = [server.rss_kib()], cluster.get("/v1/cluster").index
-    for _ in range(int(os.environ.get("BROOD_MALFORMED_ROUNDS", "1"))):
+    resident_kib = [server.rss_kib()]
+
+    def grows_in_a_round():
+        index = cluster.get("/v1/cluster").index
         for _, request, statuses, _ in cases:
             expect(
                 send_request(api.connection, *request).status in statuses,
                 f"another answer to {request.target}",
             )
         resident_kib.append(server.rss_kib())
+        # A write to a name that does not exist is refused by a log entry, which stays in memory
+        # until a snapshot.
+        entries = cluster.get("/v1/cluster").index - index
+        return resident_kib[-1] - resident_kib[-2] > 128 + entries
+
+    if not has_sanitizer(server.process.pid):  # it keeps what is freed, and reports leaks itself
+        expect(not all(grows_in_a_round() for _ in range(3)), f"a leak: {resident_kib} KiB")
     expect_equal(cluster.events(before), [], "what has happened")
-    # A write to a name that does not exist is refused by a log entry, which stays in memory until a
-    # snapshot.
-    entries = cluster.get("/v1/cluster").index - warm
-    # A sanitizer keeps what is freed, and reports leaks itself.
-    expect(
-        resident_kib[-1] - resident_kib[0] <= 128 + entries or has_sanitizer(server.process.pid),
-        f"the server grows: {resident_kib} KiB",
-    )
-    remark(
-        f"{len(cases)} requests; KiB after each round: {resident_kib}, "
-        f"with {entries} more log entries"
-    )
+    remark(f"{len(cases)} requests; KiB after each round: {resident_kib}")
