@@ -11,11 +11,12 @@ struct agent_options {
     const char *name;    /* of the node */
     const char *servers; /* "host:port,host:port" */
     const char *data_dir;
-    const char *http;              /* host:port to listen on; NULL: 127.0.0.1:0 */
-    const char *advertise;         /* host of the children's ports; NULL: the host of `http` */
-    const char *const *labels;     /* "key=value", NULL-terminated; may be NULL */
-    unsigned weight;               /* of the node, 1 … LIMIT_NODE_WEIGHT */
-    int64_t stop_within_ms;        /* how long a child may take to stop when the agent leaves */
+    const char *tls_dir;       /* holds the files of `tls`; NULL: the agent does not renew them */
+    const char *http;          /* host:port to listen on; NULL: 127.0.0.1:0 */
+    const char *advertise;     /* host of the children's ports; NULL: the host of `http` */
+    const char *const *labels; /* "key=value", NULL-terminated; may be NULL */
+    unsigned weight;           /* of the node, 1 … LIMIT_NODE_WEIGHT */
+    int64_t stop_within_ms;    /* how long a child may take to stop when the agent leaves */
     uint64_t artifact_cache_bytes; /* see artifact_cache_options */
     const char *unpacker;          /* the path of brood-unpack */
     int64_t log_retention_ms;      /* of output that is no longer in use */

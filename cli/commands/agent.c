@@ -30,6 +30,7 @@ static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
         *join_token_file, *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file,
         *log_group;
+    char *tls_dir;
     bool insecure, log_journal;
     int weight;
     char **labels;
@@ -52,8 +53,10 @@ static const struct cli_option agent_options[] = {
      "HTTP listen address (default: 127.0.0.1, any free port)"},
     {"advertise", 0, OPTION_TEXT(&options.advertise, "HOST"),
      "Address at which clients reach the children (default: the host of --http)"},
+    {"tls-dir", 0, OPTION_TEXT(&options.tls_dir, "DIR"),
+     "Directory of the credentials from 'brood join', which the agent renews; enables TLS"},
     {"tls-ca", 0, OPTION_TEXT(&options.tls_ca, "FILE"),
-     "CA certificate of the cluster; enables TLS"},
+     "CA certificate of your own PKI, instead of --tls-dir; enables TLS"},
     {"tls-cert", 0, OPTION_TEXT(&options.tls_cert, "FILE"),
      "This node's certificate (brood tls cert --agent NAME)"},
     {"tls-key", 0, OPTION_TEXT(&options.tls_key, "FILE"), "Private key for --tls-cert"},
@@ -181,6 +184,14 @@ static bool check_options(void)
             EXIT_USAGE,
             "--name: invalid node name '%s': only a-z, 0-9, '.', '_' and '-' are allowed",
             options.name);
+    if (options.tls_dir != NULL) {
+        if (options.tls_ca != NULL || options.tls_cert != NULL || options.tls_key != NULL)
+            return command_reject(
+                EXIT_USAGE, "--tls-dir cannot be used with --tls-ca, --tls-cert or --tls-key");
+        options.tls_ca = g_build_filename(options.tls_dir, "ca.pem", NULL);
+        options.tls_cert = g_build_filename(options.tls_dir, "cert.pem", NULL);
+        options.tls_key = g_build_filename(options.tls_dir, "key.pem", NULL);
+    }
     if (options.tls_ca != NULL && options.servers != NULL) {
         g_autofree char *given = options.servers;
         options.servers = endpoints_prefer_tls(given);
@@ -225,6 +236,7 @@ static bool prepare_options(void)
     if (!secret_read_keys(options.secrets_key_file, &secret_keys)) return false;
     make_absolute(&options.secrets_key_file);
     make_absolute(&options.data_dir);
+    make_absolute(&options.tls_dir);
     make_absolute(&options.tls_ca);
     make_absolute(&options.tls_cert);
     make_absolute(&options.tls_key);
@@ -383,9 +395,12 @@ static char **warden_arguments(const char *program, GError **error)
     add(arguments, "--data-dir", options.data_dir);
     add(arguments, "--http", options.http);
     add(arguments, "--advertise", options.advertise);
-    add(arguments, "--tls-ca", options.tls_ca);
-    add(arguments, "--tls-cert", options.tls_cert);
-    add(arguments, "--tls-key", options.tls_key);
+    add(arguments, "--tls-dir", options.tls_dir);
+    if (options.tls_dir == NULL) {
+        add(arguments, "--tls-ca", options.tls_ca);
+        add(arguments, "--tls-cert", options.tls_cert);
+        add(arguments, "--tls-key", options.tls_key);
+    }
     if (options.insecure) g_strv_builder_add(arguments, "--insecure");
     for (char **label = options.labels; label != NULL && *label != NULL; label++)
         add(arguments, "--label", *label);
@@ -540,6 +555,7 @@ static int run_agent_worker(const struct invocation *call)
     struct agent_options settings = {.name = options.name,
                                      .servers = options.servers,
                                      .data_dir = options.data_dir,
+                                     .tls_dir = options.tls_dir,
                                      .http = options.http,
                                      .advertise = options.advertise,
                                      .labels = (const char *const *)options.labels,
