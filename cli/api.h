@@ -5,6 +5,7 @@
 #ifndef BROOD_CLI_API_H
 #define BROOD_CLI_API_H
 
+#include "cli/context.h"
 #include "cli/exit_code.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/schema/api.pb-c.h"
@@ -21,6 +22,9 @@ struct api;
 struct api *api_open(int *exit_code);
 /* The same with this token instead of the user's own. NULL: with none. */
 struct api *api_open_as(const char *token, int *exit_code);
+/* For exactly the servers, CAs and credentials of `context`, which is not kept and needs no name.
+ * Options, the environment and the stored contexts are ignored. */
+struct api *api_open_at(const struct context *context, int *exit_code);
 void api_close(struct api *api);
 /* As g_autofree, for a local `struct api *`. */
 #define api_autoclose __attribute__((cleanup(api_cleanup)))

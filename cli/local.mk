@@ -3,6 +3,7 @@ noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
 	cli/command.c cli/command.h cli/command_list.h \
+	cli/context.h cli/trust.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
 	cli/foreground.c cli/foreground.h \

@@ -1,0 +1,45 @@
+/* context.h — the clusters that the user has logged in to. A context binds a token to the addresses
+ * and the CA of one cluster.
+ *
+ * All contexts are in $XDG_CONFIG_HOME/brood/contexts, with mode 0600. Each change is atomic and
+ * durable, and concurrent processes lose no update. The functions block and print nothing. */
+#ifndef BROOD_CLI_CONTEXT_H
+#define BROOD_CLI_CONTEXT_H
+
+#include <glib.h>
+#include <stdbool.h>
+
+/* Only `name` and `servers` are required. */
+typedef struct context {
+    char *name;
+    char *servers;           /* URL[,URL], as the user gave them */
+    char *known_servers;     /* those and the ones that the cluster has listed, the best first */
+    char *cluster_id;        /* NULL: the cluster has not been contacted yet */
+    char *authority;         /* the trusted CAs in PEM; NULL: those of the system */
+    char *token;             /* its secret */
+    char *certificate, *key; /* absolute paths of a client certificate and its key */
+} cli_context;
+/* Frees the strings, and sets them to NULL. */
+void context_clear(struct context *context);
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(cli_context, context_clear)
+
+/* Returns the names of all contexts, for g_strfreev, or NULL with an error. */
+char **context_names(GError **error);
+/* Fills the zeroed `context`. A NULL `name` means the current context; if there is none, the call
+ * succeeds and leaves `context` zeroed. An unknown name is ERROR_NOT_FOUND. */
+bool context_load(const char *name, struct context *context, GError **error);
+
+/* Stores a copy of `context`, and makes it current. It replaces a context of the same name only if
+ * that has the same cluster id or the same CAs, or has no token. Otherwise it fails with
+ * ERROR_STALE, because that token may be the only one of another cluster. */
+bool context_store(const struct context *context, GError **error);
+/* Saves what has been learned about a loaded context. Does nothing if that has been removed or has
+ * got another token or other `servers` in the meantime. */
+bool context_update(const struct context *context, GError **error);
+
+/* Both fail with ERROR_NOT_FOUND for an unknown name. After the removal of the current context,
+ * none is current. */
+bool context_use(const char *name, GError **error);
+bool context_remove(const char *name, GError **error);
+
+#endif
