@@ -1,6 +1,7 @@
 # controlplane: what the leader decides (decide/, pure), libraft (consensus/), its connections (peers/).
 noinst_LIBRARIES += controlplane/libcontrolplane.a
 controlplane_libcontrolplane_a_SOURCES = \
+	controlplane/authority.c controlplane/authority.h \
 	controlplane/controlplane.c controlplane/controlplane.h \
 	controlplane/disk_watch.c controlplane/disk_watch.h \
 	controlplane/peers/guard_switch.h \

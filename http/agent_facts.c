@@ -40,6 +40,7 @@ void agent_facts_note(struct agent_facts *facts, const char *node, const struct 
     }
     fact->expires_s = shown->role == TLS_AGENT ? shown->expires_s : 0;
     g_strlcpy(fact->error, error != NULL ? error : "", sizeof fact->error);
+    fact->authority_version = shown->authority_version;
 }
 
 struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node)

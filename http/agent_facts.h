@@ -12,6 +12,7 @@
 struct agent_fact {
     int64_t expires_s;          /* of its certificate, since 1970; 0: unknown */
     char error[TLS_ERROR_SIZE]; /* why it does not use the files on its disk, or "" */
+    uint64_t authority_version; /* of its certificate */
     unsigned failed_probes;     /* in a row */
     uint64_t probe_due_ms;
 };

@@ -15,6 +15,7 @@ http_libhttp_a_SOURCES = \
 	http/target.c http/target.h \
 	http/waiting.c http/waiting.h \
 	http/api/agents.c \
+	http/api/authority.c http/api/authority.h \
 	http/api/blobs.c \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c http/api/cluster.h \

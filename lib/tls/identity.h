@@ -14,6 +14,8 @@ enum tls_role { TLS_NOBODY, TLS_SERVER, TLS_AGENT, TLS_CLIENT };
 struct tls_identity {
     enum tls_role role;
     char name[TLS_NAME_SIZE]; /* "3", "n1", "ann"; "" for nobody */
+    /* Authority.version when the cluster issued the certificate; 0: it is from another PKI. */
+    uint64_t authority_version;
     /* Since 1970: when the certificate became valid, and when it or its chain expires. */
     int64_t issued_s, expires_s;
 };

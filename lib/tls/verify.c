@@ -10,6 +10,16 @@
 
 /* ---- names */
 
+static uint64_t authority_version_of(gnutls_x509_crt_t certificate)
+{
+    char unit[NAME_BYTES];
+    size_t size = sizeof unit;
+    if (gnutls_x509_crt_get_dn_by_oid(certificate, TLS_VERSION_OID, 0, 0, unit, &size) < 0 ||
+        !g_str_has_prefix(unit, TLS_VERSION_PREFIX))
+        return 0;
+    return g_ascii_strtoull(unit + strlen(TLS_VERSION_PREFIX), NULL, 10);
+}
+
 /* A name with a zero byte in it must not be mistaken for its prefix. */
 static char *text_of_name(const char *bytes, size_t size)
 {
@@ -48,6 +58,7 @@ static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
 {
     g_auto(GStrv) names = tls_certificate_names(certificate);
     struct tls_identity identity = tls_identity_of_names((const char *const *)names);
+    identity.authority_version = authority_version_of(certificate);
     identity.issued_s = gnutls_x509_crt_get_activation_time(certificate);
     identity.expires_s = gnutls_x509_crt_get_expiration_time(certificate);
     return identity;

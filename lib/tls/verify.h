@@ -8,6 +8,9 @@
 #include <gnutls/x509.h>
 
 #define TLS_CHAIN_MAX 8 /* certificates */
+/* The part of a certificate's subject that holds tls_identity.authority_version. */
+#define TLS_VERSION_OID GNUTLS_OID_X520_ORGANIZATIONAL_UNIT_NAME
+#define TLS_VERSION_PREFIX "brood CA version "
 
 G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_crt_t, gnutls_x509_crt_deinit, NULL)
 G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_privkey_t, gnutls_x509_privkey_deinit, NULL)

@@ -170,6 +170,31 @@ void apply_remove_server(struct state *state, const Brood__RemoveServer *command
     result->changed = true;
 }
 
+/* ---------------------------------------------------------------- the CA */
+
+bool check_put_authority(const struct state *state, const Brood__PutAuthority *command,
+                         struct apply_result *result)
+{
+    if (state->authority == NULL || command->authority->version > state->authority->version)
+        return true;
+    return fault_set(&result->fault, FAULT_CONFLICT, "",
+                     "the cluster's CA changed while this update was being prepared");
+}
+
+void apply_put_authority(struct state *state, const Brood__PutAuthority *command,
+                         struct apply_result *result)
+{
+    if (!check_put_authority(state, command, result)) return;
+    if (state->authority != NULL)
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "ca", -1, -1,
+                        command->authority->has_rotating_since_ms ? "rotating" : "rotated");
+    message_free(state->authority);
+    state->authority = message_copy(&command->authority->base);
+    state_note_secrets_key(state, state->authority->key->value->sealed_with);
+    state->cluster_index = state->revision;
+    result->changed = true;
+}
+
 /* ---------------------------------------------------------------- settings */
 
 /* The format can only rise, and only to one that every server understands. */

@@ -73,6 +73,8 @@
         no_specs)                                                                                  \
     ROW(RESEAL_SECRETS, reseal_secrets, apply_reseal_secrets, check_reseal_secrets, NEEDS_SPACE,   \
         permit_admin, no_specs)                                                                    \
+    ROW(PUT_AUTHORITY, put_authority, apply_put_authority, check_put_authority, USES_RESERVE,      \
+        permit_admin, no_specs)                                                                    \
     ROW(BEGIN_ERA, begin_era, apply_begin_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)   \
     ROW(SETTLE_ERA, settle_era, apply_settle_era, no_dry_run, USES_RESERVE, permit_admin, no_specs)
 

@@ -28,8 +28,14 @@ bool lease_settings_check(const struct state *state, const Brood__PutCluster *co
         !check_range(command->has_retention_ms, command->retention_ms, LIMIT_RETENTION_MIN_MS,
                      LIMIT_RETENTION_MAX_MS, "/retention_ms", fault) ||
         !check_range(command->has_node_retention_ms, command->node_retention_ms,
-                     LIMIT_RETENTION_MIN_MS, LIMIT_RETENTION_MAX_MS, "/node_retention_ms", fault))
+                     LIMIT_RETENTION_MIN_MS, LIMIT_RETENTION_MAX_MS, "/node_retention_ms", fault) ||
+        !check_range(command->has_certificate_lifetime_ms, command->certificate_lifetime_ms,
+                     LIMIT_CERTIFICATE_MIN_MS, LIMIT_CERTIFICATE_MAX_MS, "/certificate_lifetime_ms",
+                     fault))
         return false;
+    if (command->has_certificate_lifetime_ms && state->authority == NULL)
+        return fault_set(fault, FAULT_CONFLICT, "/certificate_lifetime_ms",
+                         "this cluster does not issue its own certificates");
     if (command->terms == NULL) return true;
     if (command->terms->version != state->terms->version || state->era.settling)
         return fault_set(fault, FAULT_CONFLICT, "/terms",
@@ -82,6 +88,11 @@ void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
     if (command->has_node_retention_ms)
         set_duration(state, &state->node_retention_ms, command->node_retention_ms,
                      "node_retention_ms");
+    if (command->has_certificate_lifetime_ms) {
+        set_duration(state, &state->authority->lifetime_ms, command->certificate_lifetime_ms,
+                     "certificate_lifetime_ms");
+        state->authority->version++;
+    }
     if (command->has_maintenance_ms) set_maintenance(state, command->maintenance_ms);
     if (command->terms != NULL) {
         store_terms(state, command->terms);

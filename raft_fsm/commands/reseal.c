@@ -43,19 +43,23 @@ bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets 
     return true;
 }
 
+/* False if the command does not replace this secret. */
+static bool replace_value(const struct reseal *reseal, Brood__SecretEntry *entry)
+{
+    g_autofree char *digest = secret_digest(entry);
+    const Brood__ResealSecrets__Item *item = g_hash_table_lookup(reseal->items, digest);
+    if (item == NULL) return false;
+    secret_set_value(entry->value, g_memdup2(item->value.data, item->value.len), item->value.len);
+    string_set(&entry->value->sealed_with, reseal->key);
+    return true;
+}
+
 /* False if the command replaces none of its secrets. */
 static bool replace_values(const struct reseal *reseal, Brood__ChildSpec *spec)
 {
     bool replaced = false;
-    for (size_t i = 0; i < spec->n_secrets; i++) {
-        g_autofree char *digest = secret_digest(spec->secrets[i]);
-        const Brood__ResealSecrets__Item *item = g_hash_table_lookup(reseal->items, digest);
-        if (item == NULL) continue;
-        Brood__Secret *secret = spec->secrets[i]->value;
-        secret_set_value(secret, g_memdup2(item->value.data, item->value.len), item->value.len);
-        string_set(&secret->sealed_with, reseal->key);
-        replaced = true;
-    }
+    for (size_t i = 0; i < spec->n_secrets; i++)
+        replaced |= replace_value(reseal, spec->secrets[i]);
     return replaced;
 }
 
@@ -136,6 +140,8 @@ static void reseal_all(struct state *state, const Brood__ResealSecrets *command)
     for (size_t i = 0; i < command->n_items; i++)
         g_hash_table_insert(items, command->items[i]->digest, command->items[i]);
 
+    if (state->authority != NULL && replace_value(&reseal, state->authority->key))
+        state->authority->version++;
     g_autoptr(GPtrArray) services = g_ptr_array_new();
     EACH_SERVICE (service, state, NULL)
         g_ptr_array_add(services, (void *)service);

@@ -187,6 +187,7 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
         g_memdup2(state->removed_servers->data, state->removed_servers->len * sizeof(uint64_t));
     header->secrets_keys = g_strdupv(state->secrets_keys);
     header->n_secrets_keys = g_strv_length(state->secrets_keys);
+    if (state->authority != NULL) header->authority = message_copy(&state->authority->base);
     header->era = era_new(state);
     return header;
 }

@@ -69,6 +69,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
         state_load_removed_server(state, header->removed_servers[i]);
     for (size_t i = 0; i < header->n_secrets_keys; i++)
         state_note_secrets_key(state, header->secrets_keys[i]);
+    if (header->authority != NULL) state->authority = message_copy(&header->authority->base);
     state->children_index = header->children_index;
     state->cluster_index = header->cluster_index;
     state->specs_index = header->specs_index;

@@ -12,6 +12,11 @@ char *const *state_secrets_keys(const struct state *state)
     return state->secrets_keys;
 }
 
+const Brood__Authority *state_authority(const struct state *state)
+{
+    return state->authority;
+}
+
 void state_note_secrets_key(struct state *state, const char *key)
 {
     if (key == NULL || g_strv_contains((const char *const *)state->secrets_keys, key)) return;
@@ -46,6 +51,7 @@ static void visit_generations(const struct walk *walk, const char *name, struct 
 void state_each_secret(const struct state *state, secret_visitor visit, void *data)
 {
     const struct walk *walk = &(struct walk){visit, data};
+    if (state->authority != NULL) visit("the cluster's CA", state->authority->key, data);
     EACH_SERVICE (service, state, NULL)
         visit_generations(walk, service->name, service_generation(service));
     EACH_CHILD (child, walk_children(state, NULL)) {

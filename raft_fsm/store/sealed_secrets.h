@@ -10,9 +10,14 @@
  * and those that have sealed a secret since. NULL-terminated; borrowed until the state changes. */
 char *const *state_secrets_keys(const struct state *state);
 
-/* Visits every secret that the state holds: in the specs of children and services, in their earlier
- * generations, and in the deployments that are kept. `name` is that of the service or child; both
- * arguments are valid only during the call. A secret may be visited many times. Cost: O(state). */
+/* The cluster's CA, with its sealed key. NULL if the cluster does not issue its certificates.
+ * Borrowed until the state changes. */
+const Brood__Authority *state_authority(const struct state *state);
+
+/* Visits every secret that the state holds: the CA's key, and those in the specs of children and
+ * services, in their earlier generations, and in the deployments that are kept. `name` says whose
+ * it is; both arguments are valid only during the call. A secret may be visited many times.
+ * Cost: O(state). */
 typedef void (*secret_visitor)(const char *name, const Brood__SecretEntry *secret, void *data);
 void state_each_secret(const struct state *state, secret_visitor visit, void *data);
 

@@ -151,6 +151,7 @@ void state_free(struct state *state)
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);
     g_strfreev(state->secrets_keys);
+    message_free(state->authority);
     g_hash_table_unref(state->idempotency);
     for (GList *link = state->idempotency_order.head, *next = NULL; link != NULL; link = next) {
         next = link->next;

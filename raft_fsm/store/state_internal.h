@@ -145,6 +145,7 @@ struct state {
     struct string_cache *strings; /* of children and events */
     struct tokens *tokens;
     char **secrets_keys;         /* see state_secrets_keys */
+    Brood__Authority *authority; /* see state_authority */
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
     uint32_t format;

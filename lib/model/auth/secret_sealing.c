@@ -120,7 +120,7 @@ static bool open_entry(const struct key *key, Brood__SecretEntry *entry)
     return true;
 }
 
-static bool make_plain(const struct secret_keys *keys, Brood__SecretEntry *entry)
+bool secret_keys_open_entry(const struct secret_keys *keys, Brood__SecretEntry *entry)
 {
     bool opened = entry->value->sealed_with == NULL;
     for (size_t i = 0; !opened && keys != NULL && i < keys->count; i++)
@@ -131,12 +131,13 @@ static bool make_plain(const struct secret_keys *keys, Brood__SecretEntry *entry
 void secret_keys_open(const struct secret_keys *keys, Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_secrets; i++)
-        if (!make_plain(keys, spec->secrets[i])) secret_set_value(spec->secrets[i]->value, NULL, 0);
+        if (!secret_keys_open_entry(keys, spec->secrets[i]))
+            secret_set_value(spec->secrets[i]->value, NULL, 0);
 }
 
 bool secret_keys_reseal(const struct secret_keys *keys, Brood__SecretEntry *entry)
 {
-    if (!entry->value->has_value || !make_plain(keys, entry)) return false;
+    if (!entry->value->has_value || !secret_keys_open_entry(keys, entry)) return false;
     seal_entry(&keys->keys[0], entry);
     return true;
 }

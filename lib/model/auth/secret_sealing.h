@@ -22,6 +22,8 @@ void secret_keys_seal(const struct secret_keys *keys, Brood__ChildSpec *spec);
 /* Makes every sealed value plain. One that is damaged, or whose key is not among `keys` (which may
  * be NULL), loses its value and keeps `sealed_with`. */
 void secret_keys_open(const struct secret_keys *keys, Brood__ChildSpec *spec);
+/* Makes one value plain. False, and it is unchanged, if it is damaged or its key is missing. */
+bool secret_keys_open_entry(const struct secret_keys *keys, Brood__SecretEntry *entry);
 /* Seals a stored secret, plain or sealed, with the first key. False, and it is unchanged, if it is
  * damaged or its key is not among `keys`. */
 bool secret_keys_reseal(const struct secret_keys *keys, Brood__SecretEntry *entry);

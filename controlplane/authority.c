@@ -1,0 +1,109 @@
+#include "controlplane/authority.h"
+#include "lib/base/clock.h"
+#include "lib/base/error.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
+#include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
+#include "lib/tls/directory.h"
+#include <string.h>
+
+/* Sealing authenticates this name. No variable can have it, so the sealed key cannot be passed off
+ * as a child's secret. */
+#define KEY_NAME "=ca"
+
+G_STATIC_ASSERT(AUTHORITY_PREDECESSORS_MAX < TLS_CHAIN_MAX);
+
+static bool open_pair(const Brood__Authority *authority, const struct secret_keys *keys,
+                      struct tls_pair *pair, GError **error)
+{
+    message_autofree Brood__SecretEntry *entry = message_copy(&authority->key->base);
+    if (!secret_keys_open_entry(keys, entry)) {
+        return error_set(error, ERROR_FAILED,
+                         "cannot decrypt the key of the cluster's CA: the server's "
+                         "--secrets-key-file must contain the key %s",
+                         entry->value->sealed_with);
+    }
+    g_autofree char *key = secret_text(entry->value);
+    return tls_pair_import(authority->certificate, key, pair, error);
+}
+
+static bool inherit(Brood__Authority *next, const struct tls_pair *next_pair,
+                    const Brood__Authority *previous, const struct secret_keys *keys,
+                    GError **error)
+{
+    g_auto(tls_pair) pair = {0};
+    if (!open_pair(previous, keys, &pair, error)) return false;
+    Brood__Authority__Predecessor *last = message_new(&brood__authority__predecessor__descriptor);
+    last->certificate = g_strdup(previous->certificate);
+    last->cross_certificate = tls_issue_cross(&pair, next_pair, error);
+    last->expires_at = previous->expires_at;
+    MESSAGE_APPEND(next, predecessors, last);
+    for (size_t i = 0; i < MIN(previous->n_predecessors, AUTHORITY_PREDECESSORS_MAX - 1); i++)
+        MESSAGE_APPEND(next, predecessors, message_copy(&previous->predecessors[i]->base));
+    next->version = previous->version + 1;
+    next->lifetime_ms = previous->lifetime_ms;
+    return last->cross_certificate != NULL;
+}
+
+Brood__Authority *authority_new(const Brood__Authority *previous, const struct secret_keys *keys,
+                                GError **error)
+{
+    g_auto(tls_pair) pair = {0};
+    g_autofree char *key = NULL;
+    message_autofree Brood__Authority *made = message_new(&brood__authority__descriptor);
+    made->version = 1;
+    made->lifetime_ms = LIMIT_CERTIFICATE_DEFAULT_MS;
+    if (!tls_issue_authority(AUTHORITY_LIFETIME_S, &pair, error) ||
+        !tls_pair_export(&pair, &made->certificate, &key, error) ||
+        (previous != NULL && !inherit(made, &pair, previous, keys, error))) {
+        return NULL;
+    }
+    made->first_version = made->version;
+    made->fingerprint = tls_fingerprint(made->certificate);
+    made->expires_at = (uint64_t)gnutls_x509_crt_get_expiration_time(pair.certificate) * 1000;
+    made->bundle =
+        g_strconcat(made->certificate, previous != NULL ? previous->certificate : "", NULL);
+    made->key = message_new(&brood__secret_entry__descriptor);
+    made->key->key = g_strdup(KEY_NAME);
+    made->key->value = message_new(&brood__secret__descriptor);
+    secret_set_value(made->key->value, g_strdup(key), strlen(key));
+    secret_keys_reseal(keys, made->key);
+    return g_steal_pointer(&made);
+}
+
+char *authority_sign(const Brood__Authority *authority, const struct secret_keys *keys,
+                     const struct tls_subject *subject, const char *public_key, GError **error)
+{
+    g_auto(tls_pair) pair = {0};
+    struct tls_subject complete = *subject;
+    complete.authority_version = authority->version;
+    if (complete.lifetime_s == 0) complete.lifetime_s = authority->lifetime_ms / 1000;
+    if (!open_pair(authority, keys, &pair, error)) return NULL;
+    g_autofree char *certificate = tls_issue_for_key(&pair, &complete, public_key, error);
+    if (certificate == NULL) return NULL;
+    GString *chain = g_string_new(certificate);
+    EACH_REPEATED (const Brood__Authority__Predecessor, earlier, authority, predecessors)
+        if (earlier->expires_at > clock_wall_ms())
+            g_string_append(chain, earlier->cross_certificate);
+    return g_string_free(chain, FALSE);
+}
+
+bool authority_write(const Brood__Authority *authority, const char *directory, GError **error)
+{
+    size_t size;
+    g_autofree char *path = g_build_filename(directory, TLS_DIRECTORY_AUTHORITY, NULL);
+    g_autofree uint8_t *bytes = message_pack(&authority->base, &size);
+    return new_file_replace(path, bytes, size, error);
+}
+
+Brood__Authority *authority_read(const char *directory, GError **error)
+{
+    size_t size;
+    g_autofree char *path = g_build_filename(directory, TLS_DIRECTORY_AUTHORITY, NULL);
+    g_autofree char *bytes = NULL;
+    if (!g_file_get_contents(path, &bytes, &size, error)) return NULL;
+    Brood__Authority *authority = brood__authority__unpack(NULL, size, (uint8_t *)bytes);
+    if (authority == NULL) error_set(error, ERROR_FAILED, "'%s' is damaged", path);
+    return authority;
+}
