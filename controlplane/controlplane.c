@@ -224,6 +224,7 @@ struct raft_node *controlplane_start(struct controlplane *plane,
                                           .recovered = on_recovered};
     leader_loop_start(plane->leader, plane->options.lease_ms, options->bootstrap,
                       options->bootstrap_count);
+    leader_loop_set_addresses(plane->leader, options->address, plane->options.http);
     plane->node = raft_node_open(options, &hooks, error);
     if (plane->node == NULL) return NULL;
     shared_state_attach(plane->state, plane->node);

@@ -39,6 +39,7 @@ struct leader_loop {
     struct terms_planner terms;
     bool witnesses_changing;        /* at the last tick */
     Brood__PutCluster *new_cluster; /* all but its id */
+    const char *raft, *http;        /* of this server */
     uv_timer_t timer;
     uv_timer_t due_timer; /* for a due time that comes before the next tick */
     bool leads;
@@ -124,6 +125,26 @@ static void name_cluster(struct leader_loop *loop)
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&loop->new_cluster->base);
     command->put_cluster->cluster_id = id;
+    propose(loop, command, &loop->in_flight);
+}
+
+/* Only a sole server can start at other addresses than the state has. */
+static void record_addresses(struct leader_loop *loop, const struct state *state)
+{
+    const Brood__ServerRecord *self = state_find_server(state, raft_node_id(loop->node));
+    if (self == NULL || loop->http == NULL || loop->in_flight > 0 ||
+        (g_strcmp0(self->raft, loop->raft) == 0 && g_strcmp0(self->http, loop->http) == 0))
+        return;
+    g_message("this server has moved to %s (API) and %s (Raft)", loop->http, loop->raft);
+    Brood__ServerRecord moved = *self, *servers[] = {&moved};
+    moved.raft = (char *)loop->raft;
+    moved.http = (char *)loop->http;
+    Brood__PutCluster put = BROOD__PUT_CLUSTER__INIT;
+    put.servers = servers;
+    put.n_servers = 1;
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
+    command->put_cluster = message_copy(&put.base);
     propose(loop, command, &loop->in_flight);
 }
 
@@ -308,6 +329,7 @@ static void become_leader(struct leader_loop *loop)
     rebalance_clear(loop->rebalance);
     rollout_timers_clear(loop->rollouts);
     if (state_settings(state).cluster_id[0] == '\0') name_cluster(loop);
+    record_addresses(loop, state);
 }
 
 void leader_loop_step_down(struct leader_loop *loop)
@@ -526,6 +548,7 @@ static void on_tick(uv_timer_t *timer)
         if (loop->in_flight == 0) name_cluster(loop);
         return;
     }
+    record_addresses(loop, state);
     membership_loop_tick(loop->membership, loop->node);
     read_events(loop); /* every node that has registered must have a lease before they are judged */
     lock_leases(loop);
@@ -591,6 +614,12 @@ void leader_loop_start(struct leader_loop *loop, int64_t lease_ms,
         put->servers[i]->http = g_strdup(members[i].http);
     }
     uv_timer_start(&loop->timer, on_tick, POLL_MS / 5, POLL_MS);
+}
+
+void leader_loop_set_addresses(struct leader_loop *loop, const char *raft, const char *http)
+{
+    loop->raft = raft;
+    loop->http = http;
 }
 
 void leader_loop_close(struct leader_loop *loop)

@@ -30,6 +30,9 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
 /* The first leader of a cluster writes the lease and the members into the state. Copies them. */
 void leader_loop_start(struct leader_loop *loop, int64_t lease_ms,
                        const struct raft_node_member *members, size_t count);
+/* This server's addresses, which it writes into the state as leader if it has moved. Borrows them.
+ * If `http` is NULL, the state is left as it is. */
+void leader_loop_set_addresses(struct leader_loop *loop, const char *raft, const char *http);
 /* Takes up or gives up leadership, after the node's role or term has changed. */
 void leader_loop_follow_role(struct leader_loop *loop, struct raft_node *node);
 void leader_loop_step_down(struct leader_loop *loop);

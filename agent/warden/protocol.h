@@ -40,7 +40,10 @@
 /* Before a reload the warden runs the agent's command line with this option added, and without its
  * sockets. The program must change nothing, and exit with the code below if it could take the
  * running agent's place. That is not 0, so that no other program passes by accident. Otherwise it
- * prints the reason. */
+ * prints the reason. If it checks another command line instead of its own, it first prints those
+ * arguments, each terminated by a NUL byte, and the warden starts the new agent with them. */
+#define WARDEN_CHECK_ARGUMENTS_MAX 255
+#define WARDEN_CHECK_ARGUMENTS_SIZE 8192 /* bytes, at most */
 #define WARDEN_CHECK_OPTION "--check"
 #define WARDEN_CHECK_PASSED 80
 /* A stream socket in the data directory. Each connection requests a reload. The warden responds

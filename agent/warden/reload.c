@@ -48,6 +48,7 @@ static void respond(const char *text)
 static void finish(const char *response)
 {
     respond(response);
+    worker_try_arguments(NULL, 0);
     reload.stage = IDLE;
     loop_wake_at(clock_boot_ms());
 }
@@ -156,12 +157,18 @@ static void await_old_agent(uint64_t now_ms)
 bool reload_on_end(pid_t pid, int code, int signal)
 {
     if (reload.stage != CHECKING || pid != reload.check) return false;
-    char reason[REASON_SIZE];
-    ssize_t size = read(reload.output, reason, sizeof reason);
+    char output[WARDEN_CHECK_ARGUMENTS_SIZE + REASON_SIZE];
+    ssize_t size = read(reload.output, output, sizeof output);
     close(reload.output);
+    ssize_t searched = size < WARDEN_CHECK_ARGUMENTS_SIZE ? size : WARDEN_CHECK_ARGUMENTS_SIZE;
+    const char *last = size > 0 ? memrchr(output, '\0', (size_t)searched) : NULL;
+    const char *reason = last != NULL ? last + 1 : output;
+    size -= reason - output;
+    if (size > REASON_SIZE) size = REASON_SIZE;
     while (size > 0 && reason[size - 1] == '\n')
         size--;
     if (code == WARDEN_CHECK_PASSED) {
+        worker_try_arguments(output, (size_t)(reason - output));
         replace_agent();
     } else if (size > 0) {
         fail(KEPT ": %.*s", (int)size, reason);
@@ -183,6 +190,7 @@ void reload_on_lease(void)
 {
     if (reload.stage != REPLACING || !worker_has_renewed()) return;
     worker_keep_program();
+    worker_keep_arguments();
     log_info("reload: done");
     finish(WARDEN_RELOAD_DONE);
 }

@@ -23,7 +23,8 @@
 
 static struct {
     char *const *arguments;
-    pid_t pid; /* 0: not running */
+    char *const *trial; /* see worker_try_arguments; NULL: none */
+    pid_t pid;          /* 0: not running */
     unsigned starts;
     uint64_t started_ms, restart_ms;
     uint64_t delay_ms;
@@ -88,6 +89,26 @@ void worker_open(char *const *arguments)
     worker.restart_ms = NEVER_MS;
 }
 
+void worker_try_arguments(const char *text, size_t size)
+{
+    static char texts[2][WARDEN_CHECK_ARGUMENTS_SIZE], *vectors[2][WARDEN_CHECK_ARGUMENTS_MAX + 1];
+    worker.trial = NULL;
+    if (size == 0) return;
+    warden_assert(size <= WARDEN_CHECK_ARGUMENTS_SIZE && text[size - 1] == '\0');
+    size_t unused = worker.arguments == vectors[0] ? 1 : 0, count = 0;
+    memcpy(texts[unused], text, size);
+    for (size_t at = 0; at < size && count < WARDEN_CHECK_ARGUMENTS_MAX;
+         at += strlen(text + at) + 1)
+        vectors[unused][count++] = texts[unused] + at;
+    vectors[unused][count] = NULL;
+    worker.trial = vectors[unused];
+}
+
+void worker_keep_arguments(void)
+{
+    if (worker.trial != NULL) worker.arguments = worker.trial;
+}
+
 static void unblock_signals(void)
 {
     sigset_t none;
@@ -125,7 +146,8 @@ static _Noreturn void run(int socket, int lease)
     syscall(SYS_close_range, runs_kept ? KEPT_FD + 1 : KEPT_FD, ~0U, 0);
     unblock_signals();
     if (runs_kept) run_kept(KEPT_FD);
-    execvp(worker.arguments[0], worker.arguments);
+    bool on_trial = worker.program == WORKER_INSTALLED && worker.trial != NULL;
+    execvp(worker.arguments[0], on_trial ? worker.trial : worker.arguments);
     log_error("cannot run the agent %s: %s", worker.arguments[0], log_why(errno));
     _exit(EXIT_NO_WORKER);
 }

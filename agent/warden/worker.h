@@ -36,6 +36,11 @@ bool worker_is_restarting(void);
 /* Whether a leader has renewed the lease for the present agent, and that agent is not being
  * restarted. An extension by witnesses does not count: it needs no registration. */
 bool worker_has_renewed(void);
+/* Sets the command line on trial, with which WORKER_INSTALLED is started: `size` bytes of
+ * NUL-terminated arguments, which are copied. With 0, the kept command line is used again. */
+void worker_try_arguments(const char *text, size_t size);
+/* Keeps the command line on trial, if there is one, for all later starts. */
+void worker_keep_arguments(void);
 /* Makes the present agent's program WORKER_KEPT. */
 void worker_keep_program(void);
 /* Runs the installed program with WARDEN_CHECK_OPTION, in a session of its own, with `output` as

@@ -9,6 +9,7 @@
 #include "cli/token_lookup.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/log/log.h"
 #include "lib/client/endpoints.h"
@@ -484,15 +485,78 @@ const struct command agent_command = {
     .run = run_agent,
 };
 
+/* In the data directory: the warden's command line for the new settings, quoted as for a shell. The
+ * warden must not wait for a disk, so the check reads the file and passes the arguments on. */
+#define SETTINGS_FILE "reload.settings"
+
+static bool reconfigures;
+
+static const struct cli_option reload_options[] = {
+    {"reconfigure", 0, OPTION_FLAG(&reconfigures),
+     "Replace the agent's settings with these options"},
+    {0},
+};
+
+static bool offer_settings(const char *path, GError **error)
+{
+    g_auto(GStrv) arguments = warden_arguments("brood", error);
+    g_autoptr(GString) line = g_string_new(NULL);
+    if (arguments == NULL) return false;
+    for (char **argument = arguments; *argument != NULL; argument++) {
+        g_autofree char *quoted = g_shell_quote(*argument);
+        g_string_append_printf(line, "%s ", quoted);
+    }
+    /* Readable for an agent that is not root; a command line contains no secret. */
+    umask(022);
+    return g_file_set_contents(path, line->str, -1, error);
+}
+
+/* If new settings are offered, executes the check with them. Returns true if there are none.
+ * `warden` is the present command line. */
+static bool check_offered_settings(char **warden, GError **error)
+{
+    g_autofree char *path = g_build_filename(options.data_dir, SETTINGS_FILE, NULL), *line = NULL;
+    g_auto(GStrv) offered = NULL;
+    if (!g_file_test(path, G_FILE_TEST_EXISTS)) return true;
+    if (!g_file_get_contents(path, &line, NULL, error)) return false;
+    if (unlink(path) != 0) return fail_errno(error, "remove", path);
+    if (!g_shell_parse_argv(line, NULL, &offered, error)) return false;
+    size_t program = 1;
+    for (; strcmp(warden[program - 1], "--") != 0; program++)
+        if (g_strcmp0(warden[program], offered[program]) != 0)
+            return error_set(
+                error, ERROR_INVALID,
+                "only a restart can change --name, --data-dir, --watchdog or --warden-pid-file");
+    g_autoptr(GPtrArray) check = g_ptr_array_new();
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (size_t i = program; offered[i] != NULL; i++) {
+        char *argument = i == program ? warden[i] : offered[i];
+        g_ptr_array_add(check, argument);
+        g_string_append_len(text, argument, (gssize)strlen(argument) + 1);
+    }
+    if (check->len > WARDEN_CHECK_ARGUMENTS_MAX || text->len > WARDEN_CHECK_ARGUMENTS_SIZE)
+        return error_set(error, ERROR_INVALID, "the settings are too long for a reload");
+    g_ptr_array_add(check, (char *)WARDEN_CHECK_OPTION);
+    g_ptr_array_add(check, NULL);
+    if (new_file_write_all(STDOUT_FILENO, text->str, text->len))
+        execv(warden[program], (char **)check->pdata);
+    return fail_errno(error, "run", warden[program]);
+}
+
 static int run_agent_reload(const struct invocation *call)
 {
     (void)call;
     /* Report invalid settings now, before they make the next start fail. */
-    if (options.servers != NULL && !check_options()) return EXIT_USAGE;
+    if (reconfigures ? !prepare_options() : options.servers != NULL && !check_options())
+        return EXIT_USAGE;
     if (options.data_dir == NULL) return command_fail(EXIT_USAGE, "--data-dir is required");
     g_autoptr(GError) error = NULL;
+    g_autofree char *offer = g_build_filename(options.data_dir, SETTINGS_FILE, NULL);
+    if (reconfigures && !offer_settings(offer, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
     g_autofree char *response =
         status_socket_read(options.data_dir, WARDEN_RELOAD_SOCKET, RELOAD_TIMEOUT_MS, &error);
+    bool was_ignored = reconfigures && unlink(offer) == 0;
     if (response == NULL) {
         return command_fail(EXIT_FAILED,
                             "%s; check that the warden is running and responsive, that --data-dir "
@@ -502,21 +566,24 @@ static int run_agent_reload(const struct invocation *call)
     if (strcmp(response, WARDEN_RELOAD_DONE) != 0)
         return command_fail(EXIT_FAILED, "reload failed: %s",
                             *response != '\0' ? response : "the warden exited");
-    puts("agent reloaded: it now runs the installed program, with unchanged settings");
+    if (was_ignored) return command_fail(EXIT_FAILED, "the agent has not read the new settings");
+    printf("agent reloaded: it now runs the installed program, with %s settings\n",
+           reconfigures ? "the new" : "unchanged");
     return EXIT_DONE;
 }
 
 const struct command agent_reload_command = {
     .name = "agent reload",
     .summary = "Replace this node's agent with the installed program",
-    .usage = "--data-dir DIR | --config FILE",
-    .description = "Replaces the running agent with the currently installed program. The\n"
-                   "children keep running. The new program first checks that it can run. If that\n"
-                   "check fails, the old agent keeps running and this command fails with the\n"
-                   "reason.\n\n"
-                   "The options of 'brood agent' are accepted only to find the data directory.\n"
-                   "To apply changed settings, restart the agent.",
-    .options = {agent_options},
+    .usage = "--data-dir DIR | --config FILE [--reconfigure]",
+    .description =
+        "Replaces the running agent with the currently installed program. The\n"
+        "children keep running. The new program first checks that it can run. If that\n"
+        "check fails, the old agent keeps running and this command fails with the\n"
+        "reason.\n\n"
+        "With --reconfigure, the given options of 'brood agent' replace all settings of\n"
+        "the running agent. Otherwise they are used only to find the data directory.",
+    .options = {agent_options, reload_options},
     .api = API_NONE,
     .has_config_file = true,
     .run = run_agent_reload,
@@ -545,7 +612,8 @@ static int run_agent_worker(const struct invocation *call)
     if (!node_token_read(options.data_dir, &token)) return EXIT_FAILED;
     /* The warden passes the installed path as argv[0], also when it runs the previous binary. */
     g_auto(GStrv) warden = warden_arguments(program_invocation_name, &error);
-    if (warden == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
+    if (warden == NULL || (only_checks && !check_offered_settings(warden, &error)))
+        return command_fail(EXIT_FAILED, "%s", error->message);
     signal(SIGPIPE, SIG_IGN);
     g_autofree char *libexec = g_path_get_dirname(warden[0]);
     g_autofree char *unpacker = g_build_filename(libexec, "brood-unpack", NULL);

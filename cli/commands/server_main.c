@@ -43,6 +43,7 @@ static struct server_options options_of(const struct config *config)
     return (struct server_options){.id = id,
                                    .data_dir = config->data_dir,
                                    .raft = config->raft,
+                                   .http = config->advertise_http,
                                    .election_timeout_ms = (unsigned)config->election_ms,
                                    .heartbeat_ms = (unsigned)config->heartbeat_ms,
                                    .snapshot_threshold = (unsigned)config->snapshot_threshold,

@@ -59,8 +59,8 @@ static void print_risk(void)
            "- a majority of servers is permanently lost: if you can, restart them instead;\n"
            "- no surviving server has a newer log: compare 'last entry' by term, then by\n"
            "  index. Writes that are not in this log are lost, even if acknowledged;\n"
-           "- no other server will ever start with its old directory: empty the data\n"
-           "  directories of the other servers first.\n"
+           "- no other server will ever start with its old directory: rename the data\n"
+           "  directories of the other servers first, and keep them until all is well.\n"
            "This command cannot check these conditions.\n");
 }
 
@@ -83,7 +83,7 @@ static int recover(const struct raft_files *found)
     printf("\nThis server is now the only member of its cluster. Agents will register again.\n"
            "Running children keep running.\n"
            "Start the server %s.\n"
-           "Start other servers with empty directories, new ids, and --join to this server.\n"
+           "Start other servers with new directories, new ids, and --join to this server.\n"
            "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
            "Reconnect or turn off any node that joined after this state was saved.\n"

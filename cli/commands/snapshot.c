@@ -273,7 +273,8 @@ static bool is_empty(const char *path, GError **error)
     while ((name = g_dir_read_name(directory)) != NULL) {
         if (strcmp(name, "lock") == 0 || strcmp(name, "lost+found") == 0) continue;
         return error_set(error, ERROR_FAILED,
-                         "'%s' is not empty: it contains '%s'; a snapshot can only be restored "
+                         "'%s' is not empty: it contains '%s'; choose a new directory, because a "
+                         "snapshot can only be restored "
                          "into an empty directory",
                          path, name);
     }
@@ -351,7 +352,7 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
                "Start it: brood server --id %" G_GINT64_FORMAT
                " --data-dir %s --http %s --raft %s%s%s\n"
                "Add the other options of the old servers, such as those for TLS and backups.\n"
-               "Start other servers with empty directories, new ids, and --join %s\n"
+               "Start other servers with new directories, new ids, and --join %s\n"
                "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
                "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
                "Reconnect or turn off any node that joined after this state was saved.\n"

@@ -149,6 +149,14 @@ static char *first_file(const char *data_dir)
     return directory != NULL ? g_strdup(g_dir_read_name(directory)) : NULL;
 }
 
+/* Distinguishes a directory from its copies, because the lock file is never replaced. */
+static uint64_t lock_inode(const char *data_dir)
+{
+    g_autofree char *path = g_build_filename(data_dir, "lock", NULL);
+    struct stat status;
+    return stat(path, &status) == 0 ? status.st_ino : 0;
+}
+
 static bool mark_from_keys(GKeyFile *keys, struct raft_directory_mark *mark)
 {
     g_autofree char *phase = g_key_file_get_string(keys, MARK_GROUP, "phase", NULL);
@@ -185,6 +193,8 @@ bool raft_directory_read_mark(const char *data_dir, struct raft_directory_mark *
                              "build cannot read; run 'brood export' with the older build, and "
                              "apply the result to a new cluster",
                              data_dir);
+        found.copied =
+            g_key_file_get_uint64(keys, MARK_GROUP, "inode", NULL) != lock_inode(data_dir);
     } else if (!error_is(problem, ERROR_NOT_FOUND)) {
         g_propagate_prefixed_error(error, g_steal_pointer(&problem), "cannot read '%s': ", path);
         return false;
@@ -204,11 +214,12 @@ bool raft_directory_write_mark(const char *data_dir, const struct raft_directory
                                GError **error)
 {
     g_autofree char *path = mark_path(data_dir);
-    g_autofree char *text = g_strdup_printf(
-        "[" MARK_GROUP "]\nformat=%d\nphase=%s\nid=%" G_GUINT64_FORMAT
-        "\naddress=%s\nhas_term=%s\n%s",
-        STATE_FORMAT_OLDEST, phase_names[mark->phase], mark->id, mark->address,
-        mark->has_term ? "true" : "false", mark->recovering ? "recovering=true\n" : "");
+    g_autofree char *text =
+        g_strdup_printf("[" MARK_GROUP "]\nformat=%d\nphase=%s\nid=%" G_GUINT64_FORMAT
+                        "\naddress=%s\ninode=%" G_GUINT64_FORMAT "\nhas_term=%s\n%s",
+                        STATE_FORMAT_OLDEST, phase_names[mark->phase], mark->id, mark->address,
+                        lock_inode(data_dir), mark->has_term ? "true" : "false",
+                        mark->recovering ? "recovering=true\n" : "");
     return new_file_replace(path, text, strlen(text), error);
 }
 

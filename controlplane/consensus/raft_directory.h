@@ -31,6 +31,7 @@ struct raft_directory_mark {
     char address[256];
     bool has_term;   /* the term and vote were stored before the first run; their file must exist */
     bool recovering; /* a recovery is unfinished, and the server must not run */
+    bool copied;     /* set by reading: the mark was written in another directory */
 };
 /* A missing mark means RAFT_DIRECTORY_FRESH. It is an error if the mark is missing although
  * libraft's files exist, if it is damaged, or if its format is too old (raft_fsm/store/format.h).

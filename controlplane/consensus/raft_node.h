@@ -173,4 +173,9 @@ void raft_node_set_overdue_code(struct raft_node *node, int exit_code);
 void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data);
 void raft_node_free(struct raft_node *node);
 
+/* Checks that the stopped server of this directory may be opened at other addresses: it is the only
+ * member of its cluster, so no other server has to agree, and the directory is not a copy. The
+ * caller holds raft_directory_lock. Changes nothing; blocks. */
+bool raft_node_check_move(const char *data_dir, GError **error);
+
 #endif

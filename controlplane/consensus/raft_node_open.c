@@ -26,6 +26,33 @@ static bool fail_raft(GError **error, int status, const char *what, const char *
                      detail[0] != '\0' ? ": " : "", detail);
 }
 
+bool raft_node_check_move(const char *data_dir, GError **error)
+{
+    g_autofree char *files = g_build_filename(data_dir, "raft", NULL);
+    struct raft_directory_mark mark;
+    struct raft_files found;
+    if (!raft_directory_read_mark(data_dir, &mark, error) || !raft_files_read(files, &found, error))
+        return false;
+    const struct raft_files_member *only = found.members->len == 1 ? found.members->pdata[0] : NULL;
+    const char *refusal = NULL;
+    if (found.damage != NULL) {
+        refusal = "its log is damaged; start it at its previous addresses for details";
+    } else if (only == NULL || only->id != mark.id) {
+        refusal = "the cluster has other servers. Start it at its previous addresses, or add a new "
+                  "server and then remove this one. If the other servers are permanently lost, run "
+                  "'brood server recover'";
+    } else if (mark.copied) {
+        refusal =
+            "its data directory is a copy, which may be out of date. Make sure that the original "
+            "never runs again, and then run 'brood server recover' with the new addresses";
+    }
+    raft_files_clear(&found);
+    return refusal == NULL ||
+           error_set(error, ERROR_INVALID,
+                     "server %" G_GUINT64_FORMAT " cannot change its address: %s", mark.id,
+                     refusal);
+}
+
 static bool node_check_mark(const struct raft_node_options *options,
                             const struct raft_directory_mark *mark, GError **error)
 {
@@ -40,14 +67,8 @@ static bool node_check_mark(const struct raft_node_options *options,
                          "the data directory '%s' belongs to server %" G_GUINT64_FORMAT
                          ", not to server %" G_GUINT64_FORMAT,
                          options->data_dir, mark->id, options->id);
-    if (strcmp(mark->address, options->address) != 0)
-        return error_set(
-            error, ERROR_FAILED,
-            "server %" G_GUINT64_FORMAT
-            " is registered in the cluster as %s and cannot be started as %s; if all other servers "
-            "are permanently lost, run 'brood server recover' to set new addresses",
-            mark->id, mark->address, options->address);
-    return true;
+    return strcmp(mark->address, options->address) == 0 ||
+           raft_node_check_move(options->data_dir, error);
 }
 
 static bool fail_damaged(GError **error, const char *data_dir, const char *what)
@@ -90,10 +111,13 @@ static bool node_begin_directory(struct raft_node *node, const struct raft_node_
     if (!node_check_mark(options, mark, error)) return false;
     node->files = raft_directory_files(node->data_dir, error);
     if (node->files == NULL) return false;
-    if (mark->phase == RAFT_DIRECTORY_INITIALISED) return node_check_files(node, mark, error);
+    bool is_current = !mark->copied && strcmp(mark->address, options->address) == 0;
+    g_strlcpy(mark->address, options->address, sizeof mark->address);
+    if (mark->phase == RAFT_DIRECTORY_INITIALISED)
+        return node_check_files(node, mark, error) &&
+               (is_current || raft_directory_write_mark(node->data_dir, mark, error));
     mark->phase = RAFT_DIRECTORY_BEGUN;
     mark->id = options->id;
-    g_strlcpy(mark->address, options->address, sizeof mark->address);
     return raft_directory_write_mark(node->data_dir, mark, error) &&
            raft_directory_empty_files(node->data_dir, error);
 }
@@ -148,14 +172,36 @@ static void node_set(struct raft_node *node, const struct raft_node_options *opt
     raft_set_pre_vote(&node->raft, true);
 }
 
-static const char *node_address_of(void *data, uint64_t id)
+static struct raft_server *node_find_member(const struct raft_node *node, uint64_t id)
 {
-    const struct raft_node *node = data;
     const struct raft_configuration *members = &node->raft.configuration;
     /* libraft frees its configuration when it has been closed. */
     for (unsigned i = 0; i < members->n && node->started && !node->closing; i++)
-        if (members->servers[i].id == id) return members->servers[i].address;
+        if (members->servers[i].id == id) return &members->servers[i];
     return NULL;
+}
+
+/* A joining server replays the configurations from before its own addition. Their addresses are
+ * not binding, because the leader may have moved since. */
+static const char *node_address_of(void *data, uint64_t id)
+{
+    const struct raft_node *node = data;
+    const struct raft_server *member = node_find_member(node, id);
+    return member != NULL && node_find_member(node, node->raft.id) != NULL ? member->address : NULL;
+}
+
+/* After a move, the log still has the previous address. Only other members need the new one, so it
+ * is enough to correct it in memory: the entry that adds a member is a copy of this configuration.
+ */
+static void node_update_own_address(struct raft_node *node)
+{
+    struct raft_server *self = node_find_member(node, node->raft.id);
+    if (self == NULL || strcmp(self->address, node->address) == 0) return;
+    size_t size = strlen(node->address) + 1;
+    raft_free(self->address);
+    self->address = raft_malloc(size);
+    if (self->address == NULL) g_error("cannot allocate %zu bytes for an address", size);
+    memcpy(self->address, node->address, size);
 }
 
 static void node_hung_up(void *data, uint64_t id)
@@ -250,6 +296,7 @@ static bool node_start(struct raft_node *node, const struct raft_node_options *o
     }
     node->started = started;
     if (started) {
+        node_update_own_address(node);
         raft_guard_check(node->guard);
         return true;
     }

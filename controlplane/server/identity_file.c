@@ -1,4 +1,5 @@
 #include "controlplane/server/identity_file.h"
+#include "controlplane/consensus/raft_node.h"
 #include "controlplane/decide/bootstrap.h"
 #include "lib/base/error.h"
 #include "lib/base/files/new_file.h"
@@ -54,17 +55,43 @@ static void apply_options(Brood__ServerSelf *self, const struct server_identity_
     replace(&self->phase, options->initialised ? BOOTSTRAP_INITIALISED : BOOTSTRAP_PREPARED);
 }
 
+/* NULL leaves an address unchanged. */
+static void readdress(Brood__ServerSelf *self, const char *raft, const char *http)
+{
+    /* The cluster's name is derived from its first members, and must outlast this change. */
+    if (self->cluster == NULL) self->cluster = bootstrap_cluster_name(self);
+    replace(&self->raft, raft);
+    replace(&self->http, http);
+    for (size_t i = 0; i < self->n_members; i++) {
+        if (self->members[i]->id != self->id) continue;
+        replace(&self->members[i]->raft, raft);
+        replace(&self->members[i]->http, http);
+    }
+}
+
 /* ---- a running server */
 
-#define OTHER_ADDRESS                                                                              \
-    "to change the address, join again with an empty data directory and a new id. If all other "   \
-    "servers are permanently lost, run 'brood server recover' instead"
-
-static char *other_http(const char *known, const char *given)
+/* Gives `kept` the addresses of the options, unless another server may rely on the stored ones. */
+static bool follow_addresses(Brood__ServerSelf *kept, const struct server_identity_options *options,
+                             GError **error)
 {
-    return g_strdup_printf("records this server's API address as %s, so the server cannot be "
-                           "started with %s; " OTHER_ADDRESS,
-                           known != NULL ? known : "?", given);
+    if (g_strcmp0(kept->raft, options->raft) == 0 && g_strcmp0(kept->http, options->http) == 0)
+        return true;
+    bool is_alone = kept->token == NULL && kept->n_members == 1;
+    bool is_agreed = kept->token != NULL || kept->n_members > 0;
+    bool allowed = true;
+    if (options->initialised) allowed = raft_node_check_move(options->data_dir, error);
+    else if (!is_alone && (is_agreed || g_strcmp0(kept->raft, options->raft) != 0))
+        allowed =
+            error_set(error, ERROR_INVALID,
+                      "other servers may already rely on them, so start this server with them");
+    if (allowed) readdress(kept, options->raft, options->http);
+    else
+        g_prefix_error(error,
+                       "'%s/" IDENTITY_FILE "' records the addresses %s (API) and %s (Raft); ",
+                       options->data_dir, kept->http != NULL ? kept->http : "?",
+                       kept->raft != NULL ? kept->raft : "?");
+    return allowed;
 }
 
 /* Describes how the file contradicts the options, as the end of a sentence; NULL if it does not. */
@@ -76,21 +103,9 @@ static char *find_contradiction(const Brood__ServerSelf *kept,
                                " (Raft address %s), but this server was started with another --id",
                                kept->id, kept->raft != NULL ? kept->raft : "?");
     }
-    if (g_strcmp0(kept->raft, options->raft) != 0) {
-        return g_strdup_printf("belongs to server %" G_GUINT64_FORMAT
-                               ", whose Raft address is %s, so the server cannot be started "
-                               "with --raft %s; " OTHER_ADDRESS,
-                               kept->id, kept->raft != NULL ? kept->raft : "?", options->raft);
-    }
     if (!options->initialised && g_strcmp0(kept->phase, BOOTSTRAP_INITIALISED) == 0) {
         return g_strdup("shows that this server has run before, but its Raft log is missing; a "
                         "server that has lost its data must not rejoin under its old id");
-    }
-    if (kept->token != NULL && g_strcmp0(kept->http, options->http) != 0)
-        return other_http(kept->http, options->http);
-    EACH_REPEATED (const Brood__Server, member, kept, members) {
-        if (member->id == options->id && g_strcmp0(member->http, options->http) != 0)
-            return other_http(member->http, options->http);
     }
     return NULL;
 }
@@ -119,6 +134,8 @@ struct server_identity *server_identity_open(const struct server_identity_option
     if (contradiction != NULL) {
         error_set(error, ERROR_INVALID, "'%s/" IDENTITY_FILE "' %s", options->data_dir,
                   contradiction);
+    }
+    if (contradiction != NULL || (kept != NULL && !follow_addresses(kept, options, error))) {
         message_free(kept);
         return NULL;
     }
@@ -130,7 +147,7 @@ struct server_identity *server_identity_open(const struct server_identity_option
     pthread_mutex_init(&identity->mutex, NULL);
     apply_options(identity->self, options);
     show(identity);
-    /* Stored again: an address may change until the servers have agreed on it. */
+    /* Stored again: an address may have changed. */
     if (kept == NULL || server_identity_store(identity, error)) return identity;
     server_identity_close(identity);
     return NULL;
@@ -255,14 +272,6 @@ bool identity_file_readdress(const char *data_dir, const char *raft, const char 
 {
     message_autofree Brood__ServerSelf *self = read_self(data_dir, error);
     if (self == NULL) return false;
-    /* The cluster's name is derived from its first members, and must outlast this change. */
-    if (self->cluster == NULL) self->cluster = bootstrap_cluster_name(self);
-    replace(&self->raft, raft);
-    replace(&self->http, http);
-    for (size_t i = 0; i < self->n_members; i++) {
-        if (self->members[i]->id != self->id) continue;
-        replace(&self->members[i]->raft, raft);
-        replace(&self->members[i]->http, http);
-    }
+    readdress(self, raft, http);
     return json_file_write(data_dir, IDENTITY_FILE, &self->base, error);
 }

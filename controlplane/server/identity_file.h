@@ -31,7 +31,7 @@ struct server_identity {
 };
 
 /* NULL with an error when the file is damaged or contradicts the options: it is another server's,
- * the log is gone, or the others know this server at another address. */
+ * the log is gone, or the addresses differ and may not change (raft_node_check_move). */
 struct server_identity *server_identity_open(const struct server_identity_options *options,
                                              GError **error);
 /* Accepts NULL. */

@@ -139,7 +139,7 @@ static bool should_request(struct readmission *readmission, const Brood__Cluster
     if (old == NULL || old->leaving) {
         g_warning("server %" G_GUINT64_FORMAT
                   " has been removed from the cluster, and its files are damaged; exiting. A "
-                  "replacement server requires an empty data directory and a new --id",
+                  "replacement server requires a new data directory and a new id",
                   readmission->self->id);
         end(readmission, READMISSION_REMOVED);
         return false;

@@ -42,7 +42,7 @@ static void on_cluster(const struct call_response *response, void *data)
     g_warning(
         "server %" G_GUINT64_FORMAT
         " has been removed from the cluster %s; exiting. Do not start it with this data directory "
-        "again. A replacement server requires an empty data directory and a new --id",
+        "again. A replacement server requires a new data directory and a new id",
         watch->id, watch->cluster_id);
     server_end_removed(watch->server);
     cluster_client_stop(&watch->client);

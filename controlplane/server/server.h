@@ -17,6 +17,7 @@ struct server_options {
     uint64_t id;
     const char *data_dir; /* made when it is missing; locked from server_open to server_close */
     const char *raft;     /* host:port, listened on and advertised */
+    const char *http;     /* host:port, advertised */
     struct peer_options peers; /* without the cluster, which server_start sets */
     unsigned election_timeout_ms, heartbeat_ms;
     unsigned snapshot_threshold, snapshot_trailing;

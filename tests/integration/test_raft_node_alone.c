@@ -188,9 +188,6 @@ START_TEST(a_directory_belongs_to_one_server)
     ck_assert_ptr_null(open_alone(&loop, directory, 8, address, NULL, &error));
     ck_assert_ptr_nonnull(strstr(error->message, "belongs to server 7, not to server 8"));
     g_clear_error(&error);
-    ck_assert_ptr_null(open_alone(&loop, directory, 7, "127.0.0.1:1", NULL, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "cannot be started as 127.0.0.1:1"));
-    g_clear_error(&error);
 
     for (int i = 1; i <= 2; i++) {
         g_autofree char *vote = g_strdup_printf("%s/raft/metadata%d", directory, i);
