@@ -8,8 +8,9 @@ AM_CPPFLAGS = -MMD -MP -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GN
 	-DBROOD_LIBEXECDIR='"$(pkglibexecdir)"'
 AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS) $(PRECOMPILED)
 AM_LDFLAGS = $(COMPACT_LDFLAGS) $(SANITIZER_FLAGS)
-# A relative path, as it has one, is seen from three folders further down.
-AM_DISTCHECK_CONFIGURE_FLAGS = --with-libraft=$(if $(filter /%,$(LIBRAFT_PREFIX)),,../../../)$(LIBRAFT_PREFIX)
+# $(call libraft_from,WAY-BACK): --with-libraft's value for a nested build. It is empty if pkg-config has found libraft.
+libraft_from = $(if $(filter-out /%,$(LIBRAFT_DIR)),$(1)/)$(LIBRAFT_DIR)
+AM_DISTCHECK_CONFIGURE_FLAGS = --with-libraft=$(call libraft_from,../../..) PKG_CONFIG_PATH='$(PKG_CONFIG_PATH)'
 
 bin_PROGRAMS =
 lib_LIBRARIES =

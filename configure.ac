@@ -6,27 +6,49 @@ AC_CONFIG_HEADERS([config.h])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects no-dependencies no-dist-gzip dist-xz tar-ustar -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 
-# libraft is linked statically, and is the same release everywhere: controlplane/consensus/raft_guard reads and writes its public structs, against
-# the faults of this one (docs/decisions/0002-libraft-guarded.md, 0008-libraft-linked-statically.md).
+# In a cross build this finds the pkg-config of the target.
+AC_PATH_TOOL([PKG_CONFIG], [pkg-config])
+
+# libraft is linked statically, and is the same release everywhere: controlplane/consensus/raft_guard works around the bugs of this
+# release through its public structs (docs/decisions/0002-libraft-guarded.md, 0008-libraft-linked-statically.md).
 AC_ARG_WITH([libraft],
     [AS_HELP_STRING([--with-libraft=DIR],
-        [where libraft 0.15.0 is (default: build-libraft/usr in the source tree, where build-aux/libraft puts it, then /usr)])],
-    [], [with_libraft="$srcdir/build-libraft/usr /usr"])
+        [prefix of libraft 0.15.0 (default: where build-aux/libraft puts it, or else where pkg-config finds it)])])
+AS_CASE([$with_libraft], [yes], [with_libraft=], [no], [AC_MSG_ERROR([brood cannot be built without libraft])])
 AC_MSG_CHECKING([for libraft 0.15.0])
-# A relative path stays one: the tree may be below a folder whose name has a blank.
-found=`for directory in $with_libraft; do
-    ls "$directory"/lib/pkgconfig/raft.pc "$directory"/lib/*/pkgconfig/raft.pc 2>/dev/null
-done`
-raft_pc=`grep -l '^Version: *0\.15\.0$' $found /dev/null | head -n 1`
-AC_MSG_RESULT([${raft_pc:-no}])
+raft_archive= raft_rejected= LIBRAFT_DIR=
+# try_libraft VERSION PREFIX LIBDIR INCLUDEDIR: selects this installation, or records why it is unsuitable and fails.
+try_libraft() {
+    if test "$1" != 0.15.0; then
+        raft_rejected="$raft_rejected$as_nl$3 has version $1."
+    elif test ! -f "$3/libraft.a"; then
+        raft_rejected="$raft_rejected$as_nl$3 has no libraft.a."
+    else
+        LIBRAFT_PREFIX=$2 raft_archive=$3/libraft.a RAFT_CFLAGS=-I$4
+    fi
+    test -n "$raft_archive"
+}
+# The paths in raft.pc are ignored here, because they are wrong in an unpacked package. A relative prefix stays relative, because
+# the absolute path may contain a space.
+raft_prefix=${with_libraft:-$srcdir/build-libraft/usr}
+for raft_pc in "$raft_prefix"/lib64/pkgconfig/raft.pc "$raft_prefix"/lib/pkgconfig/raft.pc "$raft_prefix"/lib/*/pkgconfig/raft.pc; do
+    test -f "$raft_pc" || continue
+    try_libraft "$(sed -n 's/^Version: *//p' "$raft_pc")" "$raft_prefix" "${raft_pc%/pkgconfig/*}" "$raft_prefix/include" || continue
+    LIBRAFT_DIR=$raft_prefix
+    break
+done
+AS_IF([test -z "$raft_archive$with_libraft" && raft_version=$(${PKG_CONFIG:-false} --modversion raft 2>/dev/null)], [
+    try_libraft "$raft_version" "$($PKG_CONFIG --variable=prefix raft)" "$($PKG_CONFIG --variable=libdir raft)" \
+        "$($PKG_CONFIG --variable=includedir raft)"
+])
+AC_MSG_RESULT([${raft_archive:-no}])
 
-# All that is missing is said at once. In a cross build this finds the pkg-config of the target.
-AC_PATH_TOOL([PKG_CONFIG], [pkg-config])
+# Everything that is missing is reported at once.
 AC_MSG_CHECKING([for the other programs and libraries])
 AS_IF([missing=`PKG_CONFIG=$PKG_CONFIG "$srcdir/build-aux/needs" build`], [AC_MSG_RESULT([yes])], [AC_MSG_RESULT([no])])
-AS_IF([test -z "$raft_pc"], [
-    others=`sed -n 's/^Version://p' $found /dev/null | tr -d '\n'`
-    AC_MSG_ERROR([libraft 0.15.0 is needed, and${others:- none} was found: $srcdir/build-aux/libraft fetches it, and --with-libraft=DIR says where it is
+AS_IF([test -z "$raft_archive"], [
+    AC_MSG_ERROR([the static library of libraft 0.15.0 was not found${with_libraft:+ in $with_libraft}.$raft_rejected
+$("$srcdir/build-aux/needs" libraft)
 $missing])
 ])
 AS_IF([test -n "$missing"], [AC_MSG_ERROR([$missing])])
@@ -56,12 +78,12 @@ AC_MSG_RESULT([$PYTHON])
 
 AC_SEARCH_LIBS([log], [m])
 PKG_CHECK_MODULES([UV], [libuv >= 1.44])
-LIBRAFT_PREFIX=${raft_pc%/lib/*}
 AC_DEFINE([LIBRAFT_VERSION], ["0.15.0"], [The release of libraft that is linked])
 AC_SUBST([LIBRAFT_PREFIX])
-AC_SUBST([RAFT_CFLAGS], ["-I$LIBRAFT_PREFIX/include"])
+AC_SUBST([LIBRAFT_DIR])
+AC_SUBST([RAFT_CFLAGS])
 # Of lz4 it needs the library alone, which every Debian has, and none of its development files.
-AC_SUBST([RAFT_LIBS], ["${raft_pc%/pkgconfig/*}/libraft.a -l:liblz4.so.1 $UV_LIBS"])
+AC_SUBST([RAFT_LIBS], ["$raft_archive -l:liblz4.so.1 $UV_LIBS"])
 # See controlplane/consensus/aio_release.h. Our archive comes before libraft's, so the wrapper has to be asked for.
 AC_SUBST([WRAP_AIO], ["-Wl,--wrap=io_destroy,--undefined=__wrap_io_destroy"])
 AC_MSG_CHECKING([whether raft.h is the one that the guard knows])
@@ -81,7 +103,7 @@ IS(offsetof(struct raft, state), 208);
 IS(offsetof(struct raft, leader_state.progress), 216);
 IS(offsetof(struct raft, log.offset), 96);
 ]], [[return raft_strerror(0) == NULL;]])], [AC_MSG_RESULT([yes])],
-    [AC_MSG_RESULT([no]); AC_MSG_ERROR([the structs of this raft.h are laid out in another way than those of libraft 0.15.0])])
+    [AC_MSG_RESULT([no]); AC_MSG_ERROR([cannot link $raft_archive: liblz4.so.1 is missing, or raft.h is not that of libraft 0.15.0; see config.log])])
 CPPFLAGS=$saved_CPPFLAGS LIBS=$saved_LIBS
 PKG_CHECK_MODULES([GNUTLS], [gnutls >= 3.7])
 PKG_CHECK_MODULES([NETTLE], [hogweed >= 3.7])
@@ -95,6 +117,19 @@ PKG_CHECK_MODULES([CURL], [libcurl >= 7.88])
 PKG_CHECK_MODULES([YAML], [yaml-0.1])
 PKG_CHECK_MODULES([CHECK], [check >= 0.15], [have_check=yes], [have_check=no])
 AM_CONDITIONAL([HAVE_CHECK], [test "x$have_check" = xyes])
+
+# The default is below the prefix, because systemd searches both /usr and /usr/local. Automake installs nothing if it is empty.
+AC_ARG_WITH([systemdsystemunitdir],
+    [AS_HELP_STRING([--with-systemdsystemunitdir=DIR],
+        [directory for the systemd units; "auto" asks pkg-config, "no" omits them (default: PREFIX/lib/systemd/system)])],
+    [], [with_systemdsystemunitdir='${prefix}/lib/systemd/system'])
+AS_CASE([$with_systemdsystemunitdir],
+    [no], [with_systemdsystemunitdir=],
+    [yes|auto], [with_systemdsystemunitdir=$($PKG_CONFIG --variable=systemdsystemunitdir systemd)
+        test -n "$with_systemdsystemunitdir" || AC_MSG_ERROR([pkg-config does not know systemd; use --with-systemdsystemunitdir=DIR])],
+    [/*|\$*], [],
+    [AC_MSG_ERROR([--with-systemdsystemunitdir needs an absolute path])])
+AC_SUBST([systemdsystemunitdir], [$with_systemdsystemunitdir])
 
 AC_ARG_ENABLE([sanitizers],
     [AS_HELP_STRING([--enable-sanitizers=LIST], [build with the compiler's sanitizers: address,undefined or thread])],

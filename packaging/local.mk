@@ -1,19 +1,18 @@
 # packaging: the files for running brood as systemd services, and the Debian packages.
 statedir = $(localstatedir)/lib
 # These are below the prefix, because systemd searches both /usr and /usr/local. A distribution may override them.
-systemdunitdir = $(prefix)/lib/systemd/system
 sysusersdir = $(prefix)/lib/sysusers.d
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
 broodconfdir = $(sysconfdir)/brood
 
-nodist_systemdunit_DATA = packaging/systemd/brood-server.service packaging/systemd/brood-agent.service
+nodist_systemdsystemunit_DATA = packaging/systemd/brood-server.service packaging/systemd/brood-agent.service
 nodist_sysusers_DATA = packaging/sysusers.d/brood.conf
 nodist_tmpfiles_DATA = packaging/tmpfiles.d/brood.conf
 prometheusdir = $(pkgdatadir)/prometheus
 dist_prometheus_DATA = packaging/prometheus/brood.rules.yml
 SETTINGS = packaging/server.conf packaging/agent.conf
 noinst_DATA += $(SETTINGS)
-CLEANFILES += $(nodist_systemdunit_DATA) $(nodist_sysusers_DATA) $(nodist_tmpfiles_DATA) $(SETTINGS)
+CLEANFILES += $(nodist_systemdsystemunit_DATA) $(nodist_sysusers_DATA) $(nodist_tmpfiles_DATA) $(SETTINGS)
 EXTRA_DIST += packaging/systemd/brood-server.service.in packaging/systemd/brood-agent.service.in \
 	packaging/sysusers.d/brood.conf.in packaging/tmpfiles.d/brood.conf.in packaging/server.conf.in packaging/agent.conf.in
 
@@ -41,7 +40,8 @@ deb: dist
 	rm -rf deb && $(MKDIR_P) deb && tar -C deb -xf $(distdir).tar.xz
 	cd deb/$(distdir) && cp -R packaging/debian debian && chmod -R u+w debian && \
 		sed -i 's|[@]VERSION[@]|$(PACKAGE_VERSION)|' debian/changelog && \
-		env -u MAKEFLAGS -u MAKELEVEL -u MFLAGS LIBRAFT="$(if $(filter /%,$(LIBRAFT_PREFIX)),,../../)$(LIBRAFT_PREFIX)" dpkg-buildpackage -b -us -uc
+		env -u MAKEFLAGS -u MAKELEVEL -u MFLAGS LIBRAFT="$(call libraft_from,../..)" PKG_CONFIG_PATH='$(PKG_CONFIG_PATH)' \
+		dpkg-buildpackage -b -us -uc
 	rm -rf deb/$(distdir)
 
 # The relocatable binary archive, in archive/. Its layout does not depend on the directories that were given to configure.
@@ -57,7 +57,7 @@ archive: $(BUILT_SOURCES)
 	rm -rf archive && $(MKDIR_P) $(archive_system)
 	$(MAKE) $(AM_MAKEFLAGS) --silent $(archive_parts) DESTDIR=$(archive_root) bindir=/bin libexecdir=/libexec datadir=/share \
 		mandir=/share/man docdir=/share/doc/brood >/dev/null
-	for file in $(nodist_systemdunit_DATA) $(SETTINGS); do \
+	for file in $(nodist_systemdsystemunit_DATA) $(SETTINGS); do \
 		$(fill_in_for_opt) $(srcdir)/$$file.in >$(archive_system)/$${file##*/} || exit 1; done
 	for kind in sysusers tmpfiles; do \
 		$(fill_in_for_opt) $(srcdir)/packaging/$$kind.d/brood.conf.in >$(archive_system)/$$kind.conf || exit 1; done

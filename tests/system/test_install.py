@@ -1,4 +1,4 @@
-"""`make install` and `make distcheck`."""
+"""`configure`, `make install` and `make distcheck`."""
 
 import os
 import pathlib
@@ -9,6 +9,32 @@ import pytest
 
 from tests.lib.cluster import DevCluster
 from tests.lib.harness import ROOT, call, expect, expect_equal, free_port, run
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("setting", ["--with-libraft={prefix}", "PKG_CONFIG_PATH={lib}/pkgconfig"])
+def test_configure_finds_libraft_or_says_why_it_is_unsuitable(directory, setting):
+    # A source directory without build-libraft, which would take precedence over pkg-config.
+    source, prefix = pathlib.Path(directory, "source"), pathlib.Path(directory, "raft")
+    source.mkdir()
+    for name in ("configure", "build-aux", "lib"):
+        (source / name).symlink_to(ROOT / name)
+    lib = prefix / "lib64"
+    (lib / "pkgconfig").mkdir(parents=True)
+
+    def configure(version):
+        """Without a compiler, it ends right after the search."""
+        (lib / "pkgconfig/raft.pc").write_text(
+            f"libdir={lib}\nName: raft\nDescription: Raft\nVersion: {version}\n"
+        )
+        command = ["source/configure", "CC=false", setting.format(prefix=prefix, lib=lib)]
+        done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
+        return done.stdout + done.stderr
+
+    assert f"{lib} has no libraft.a" in configure("0.15.0")
+    (lib / "libraft.a").touch()
+    assert f"{lib} has version 0.22.1" in configure("0.22.1")
+    assert f"checking for libraft 0.15.0... {lib}/libraft.a" in configure("0.15.0")
 
 
 def build_example(root, source, program):
