@@ -1,6 +1,5 @@
 #include "cli/dev_unit.h"
 #include "lib/base/error.h"
-#include "lib/base/random.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/close_range.h>
@@ -31,11 +30,6 @@ char *dev_unit_name(enum dev_kind kind, unsigned number)
                               : g_strdup_printf("agent-n%u", number);
 }
 
-char *dev_secret_path(const struct dev_settings *settings)
-{
-    return g_build_filename(settings->directory, "peer-secret", NULL);
-}
-
 /* "127.0.0.1:4700,127.0.0.1:4710,…" */
 static char *server_addresses(const struct dev_settings *settings)
 {
@@ -61,7 +55,6 @@ static void add_server(GPtrArray *arguments, const struct dev_settings *settings
     add(arguments, "--data-dir", g_strdup_printf("%s/server-%u", settings->directory, number));
     add(arguments, "--http", g_strdup_printf("127.0.0.1:%u", port));
     add(arguments, "--raft", g_strdup_printf("127.0.0.1:%u", port + 1));
-    add(arguments, "--peer-secret-file", dev_secret_path(settings));
     add(arguments, "--bootstrap-expect", g_strdup_printf("%u", settings->servers));
     if (settings->servers > 1) add(arguments, "--join", server_addresses(settings));
     add(arguments, "--lease-ms", g_strdup_printf("%" G_GINT64_FORMAT, settings->lease_ms));
@@ -238,16 +231,4 @@ bool dev_process_kill_rest(void)
         g_usleep(KILL_PAUSE_MS * 1000);
     }
     return false;
-}
-
-/* ---------------------------------------------------------------- files */
-
-bool dev_secret_write(const struct dev_settings *settings, GError **error)
-{
-    g_autofree char *path = dev_secret_path(settings);
-    if (g_file_test(path, G_FILE_TEST_EXISTS)) return true;
-    g_autofree char *secret = random_hex_new(RANDOM_SECRET_BYTES, error);
-    if (secret == NULL) return false;
-    g_autofree char *line = g_strconcat(secret, "\n", NULL);
-    return g_file_set_contents_full(path, line, -1, G_FILE_SET_CONTENTS_CONSISTENT, 0600, error);
 }

@@ -29,11 +29,6 @@ char *dev_unit_name(enum dev_kind kind, unsigned number);
 char **dev_unit_arguments(const struct dev_settings *settings, enum dev_kind kind, unsigned number,
                           const char *program);
 
-/* DIR/peer-secret, with which the servers authenticate each other. Newly allocated. */
-char *dev_secret_path(const struct dev_settings *settings);
-/* Writes a random secret with mode 0600, unless the file exists. */
-bool dev_secret_write(const struct dev_settings *settings, GError **error);
-
 /* Starts a process in a process group of its own (so that a terminal's ctrl-C does not reach it),
  * its output appended to `log`. It gets SIGTERM when we die. Returns its pid, or -1 with an error.
  */

@@ -69,7 +69,6 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/peers/peer_internal.h \
 	controlplane/peers/peer_options.h \
 	controlplane/peers/peer_probe.c \
-	controlplane/peers/peer_proof.c controlplane/peers/peer_proof.h \
 	controlplane/peers/peer_pump.c \
 	controlplane/peers/peer_stream.c controlplane/peers/peer_stream.h \
 	controlplane/peers/peer_tls.c controlplane/peers/peer_tls.h

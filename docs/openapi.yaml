@@ -3543,7 +3543,7 @@ paths:
         default: {"$ref": "#/components/responses/Other"}
 components:
   securitySchemes:
-    token: {"type": "http", "scheme": "bearer", "description": "Required by a server with TLS or `--tokens`. `GET /v1/routes` lists the right that each operation needs."}
+    token: {"type": "http", "scheme": "bearer", "description": "Required by a server with TLS. `GET /v1/routes` lists the right that each operation needs."}
   parameters:
     stale:
       name: stale
@@ -5057,7 +5057,7 @@ components:
     Self:
       type: "object"
       description: "A server's identity: stored in server.json, and sent to the other initial servers of its cluster."
-      required: ["id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id", "tls", "peer_secret"]
+      required: ["id", "raft", "http", "phase", "members", "token", "cluster", "former_ids", "known", "cluster_id"]
       properties:
         id: {"type": "integer", "format": "int64"}
         raft: {"type": "string"}
@@ -5069,8 +5069,6 @@ components:
         former_ids: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The ids that the server had before its files were lost."}
         known: {"type": "array", "items": {"type": "string"}, "description": "The HTTP addresses of all servers, as last seen."}
         cluster_id: {"type": "string", "nullable": true, "description": "As last seen."}
-        tls: {"type": "boolean", "description": "The server uses TLS with its peers. All servers of a cluster do, or none."}
-        peer_secret: {"type": "boolean", "description": "The server has a `--peer-secret-file`. All servers of a cluster do, or none."}
     SendResponse:
       type: "object"
       required: ["name"]

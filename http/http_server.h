@@ -21,7 +21,7 @@ struct http_options {
     uint64_t blob_bytes_max, blob_grace_ms; /* see blob_store.h and blob_upkeep.h */
     const char *advertise; /* where others reach this server, host:port; NULL: as `listen` */
     const char *version;
-    struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, here and to the others */
+    struct tls_watch *tls;                 /* borrowed; NULL: plain HTTP, and no token is needed */
     bool insecure;                         /* by --insecure */
     const char *const *hosts;              /* its DNS names, for origin_host_is_known */
     const char *const *trusted_proxies;    /* for proxy_find_client */
@@ -34,7 +34,6 @@ struct http_options {
      * NULL: the request is refused. */
     void (*transfer)(void *data);
     void *transfer_data;
-    bool tokens; /* a request needs credentials */
     /* See controlplane/server/token_files.h; borrowed until it is closed; NULL or "": there is
      * none. */
     const char *local_token_hash, *admin_token_hash;

@@ -329,12 +329,6 @@ static int dev_run(const struct dev_settings *settings, const char *program)
         uv_loop_close(&dev.loop);
         return EXIT_CONFLICT;
     }
-    g_autoptr(GError) error = NULL;
-    if (!dev_secret_write(settings, &error)) {
-        close(lock);
-        uv_loop_close(&dev.loop);
-        return command_fail(EXIT_FAILED, "%s", error->message);
-    }
     log_start("dev");
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     dev.units = g_ptr_array_new_with_free_func(unit_free);

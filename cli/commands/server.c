@@ -55,21 +55,17 @@ static const struct cli_option server_options[] = {
      "How long to keep a pushed file that no spec refers to (default: 1d)"},
     {"http-threads", 0, OPTION_NUMBER(&config.http_threads, "N"),
      "Number of API threads (default: 1)"},
-    {"peer-secret-file", 0, OPTION_TEXT(&config.peer_secret_file, "FILE"),
-     "File with the shared secret that authenticates servers to each other"},
     {"tls-cert", 0, OPTION_TEXT(&config.tls_cert, "FILE"),
      "Certificate for the API and Raft ports, from 'brood tls cert'; the API then requires tokens"},
     {"tls-key", 0, OPTION_TEXT(&config.tls_key, "FILE"), "Private key for --tls-cert"},
     {"tls-ca", 0, OPTION_TEXT(&config.tls_ca, "FILE"),
      "CA certificate for verifying servers, agents and clients"},
     {"insecure", 0, OPTION_SWITCH(&config.insecure),
-     "Serve the API without TLS and tokens, even on a non-loopback address"},
+     "Allow non-loopback addresses without TLS and tokens; for test networks only"},
     {"allow-host", 0, OPTION_TEXTS(&config.allow_hosts, "NAME"),
      "Another DNS name by which clients reach the API, such as a proxy's (repeatable)"},
     {"trusted-proxy", 0, OPTION_TEXTS(&config.trusted_proxies, "IP"),
      "Trust the X-Forwarded-For header from this proxy (repeatable)"},
-    {"tokens", 0, OPTION_SWITCH(&config.tokens),
-     "Require tokens on a single server without TLS; TLS always requires them"},
     {"admin-token-file", 0, OPTION_TEXT(&config.admin_token_file, "FILE"),
      "File with the first admin token of a new cluster; see 'brood token generate'"},
     {"secrets-key-file", 0, OPTION_TEXT(&secrets_key_file, "FILE"),
@@ -87,7 +83,6 @@ static int run_server(const struct invocation *call)
     signal(SIGHUP, SIG_IGN);  /* until the server installs its reload handler */
     signal(SIGXFSZ, SIG_IGN); /* exceeding the file size limit must only fail the write */
 
-    config.tls_for_raft_only = server_certificate_is_for_raft_only(&config);
     if (!config_check(&config, &error)) return command_fail(EXIT_USAGE, "%s", error->message);
     if (config.pid_file == NULL)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);

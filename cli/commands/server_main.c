@@ -7,7 +7,6 @@
 #include "controlplane/server/removal_watch.h"
 #include "controlplane/server/server.h"
 #include "http/http_server.h"
-#include "lib/base/address.h"
 #include "lib/base/decimal.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -26,7 +25,7 @@ struct run {
     struct server_options options;
     struct server *server;
     struct server_identity *identity;
-    struct tls_watch *https; /* options.peers.credentials; NULL: the API is plain */
+    struct tls_watch *https; /* options.peers.credentials; NULL: the server is open */
     struct server_tokens tokens;
     struct http_server *http;
     struct removal_watch *removal_watch;
@@ -44,6 +43,7 @@ static struct server_options options_of(const struct config *config)
                                    .data_dir = config->data_dir,
                                    .raft = config->raft,
                                    .http = config->advertise_http,
+                                   .peers.insecure = config->insecure,
                                    .election_timeout_ms = (unsigned)config->election_ms,
                                    .heartbeat_ms = (unsigned)config->heartbeat_ms,
                                    .snapshot_threshold = (unsigned)config->snapshot_threshold,
@@ -60,19 +60,6 @@ static struct server_options options_of(const struct config *config)
                                    .pid_file = config->pid_file};
 }
 
-bool server_certificate_is_for_raft_only(const struct config *config)
-{
-    const struct tls_files files = {
-        .authority = config->tls_ca, .certificate = config->tls_cert, .key = config->tls_key};
-    if (files.authority == NULL || files.certificate == NULL || files.key == NULL) return false;
-    if (config->tokens || config->admin_token_file != NULL || config->advertise_http != NULL ||
-        config->http == NULL || !address_is_loopback(config->http))
-        return false;
-    g_autoptr(GError) error = NULL; /* open_server reports it */
-    g_autoptr(tls_credentials) read = tls_credentials_read(&files, NULL, &error);
-    return read != NULL && read->identity.role == TLS_SERVER && g_strv_length(read->names) == 1;
-}
-
 /* With the requirements that the certificate of every server must meet. */
 static struct tls_files tls_files_of(const struct config *config)
 {
@@ -80,21 +67,20 @@ static struct tls_files tls_files_of(const struct config *config)
                               .certificate = config->tls_cert,
                               .key = config->tls_key,
                               .role = TLS_SERVER,
-                              .address = config_is_closed(config) ? config->advertise_http : NULL};
+                              .address = config->advertise_http};
 }
 
 static bool open_credentials(struct run *run, GError **error)
 {
     const struct config *config = run->config;
-    if (config->tls_cert == NULL && config->peer_secret_file == NULL) return true;
+    if (!config_is_closed(config)) return true;
     char id[DECIMAL_SIZE];
     decimal_put(id, run->options.id);
     struct tls_files files = tls_files_of(config);
     files.name = id;
     /* The certificate may already be the one for its next id. */
     if (readmission_is_pending(config->data_dir)) files.role = TLS_NOBODY;
-    run->options.peers.credentials =
-        tls_watch_open_with_secret(&files, config->peer_secret_file, error);
+    run->options.peers.credentials = run->https = tls_watch_open(&files, error);
     return run->options.peers.credentials != NULL;
 }
 
@@ -102,12 +88,6 @@ static bool open_server(struct run *run, GError **error)
 {
     /* Load these first: invalid credentials would otherwise show only in other servers' logs. */
     if (!open_credentials(run, error)) return false;
-    if (config_is_closed(run->config)) {
-        run->https = run->options.peers.credentials;
-    } else if (run->config->tls_for_raft_only) {
-        g_warning("the API is open to every user of this machine: the certificate contains no host "
-                  "name, so TLS protects only Raft traffic");
-    }
     run->server = server_open(&run->options, error);
     return run->server != NULL;
 }
@@ -123,8 +103,6 @@ static bool open_identity(struct run *run, GError **error)
                                                     .http = config->advertise_http,
                                                     .join = config->join,
                                                     .https = run->https,
-                                                    .tls = config->tls_cert != NULL,
-                                                    .peer_secret = config->peer_secret_file != NULL,
                                                     .initialised =
                                                         mark.phase == RAFT_DIRECTORY_INITIALISED};
     run->identity = server_identity_open(&options, error);
@@ -163,7 +141,6 @@ static bool open_http(struct run *run, GError **error)
                                          .version = PACKAGE_VERSION,
                                          .tls = run->https,
                                          .insecure = run->config->insecure,
-                                         .tokens = run->config->tokens,
                                          .local_token_hash = run->tokens.local_hash,
                                          .admin_token_hash = run->tokens.admin_hash,
                                          .audit = true,

@@ -103,28 +103,6 @@ static enum bootstrap_decision find_duplicate(const Brood__ServerSelf *a,
     return BOOTSTRAP_WAIT;
 }
 
-/* Refuse now, with advice: otherwise every connection between the two would fail without any. */
-static enum bootstrap_decision find_security_mismatch(const Brood__ServerSelf *self,
-                                                      const Brood__ServerSelf *other, char *reason,
-                                                      size_t size)
-{
-    const struct {
-        bool known, own, others;
-        const char *name, *flags;
-    } guards[] = {{self->has_tls && other->has_tls, self->tls, other->tls,
-                   "TLS between its servers", "--tls-cert, --tls-key and --tls-ca"},
-                  {self->has_peer_secret && other->has_peer_secret, self->peer_secret,
-                   other->peer_secret, "a peer secret", "--peer-secret-file"}};
-    for (size_t i = 0; i < G_N_ELEMENTS(guards); i++) {
-        if (!guards[i].known || guards[i].own == guards[i].others) continue;
-        return refuse(reason, size,
-                      "the cluster of server %" G_GUINT64_FORMAT " %s %s: start this server %s %s",
-                      other->id, guards[i].others ? "uses" : "does not use", guards[i].name,
-                      guards[i].others ? "with" : "without", guards[i].flags);
-    }
-    return BOOTSTRAP_WAIT;
-}
-
 /* A server is listed as a member only after it wrote its document, and a server is initialised only
  * after all members wrote the list. A server that has less on disk has lost its data, including its
  * votes and its log. */
@@ -161,7 +139,6 @@ static enum bootstrap_decision find_conflict(const Brood__ServerSelf *self, bool
         found = find_duplicate(self, others[i], reason, size);
         for (size_t j = 0; j < i && found == BOOTSTRAP_WAIT; j++)
             if (is_complete(others[j])) found = find_duplicate(others[j], others[i], reason, size);
-        if (found == BOOTSTRAP_WAIT) found = find_security_mismatch(self, others[i], reason, size);
         if (found == BOOTSTRAP_WAIT)
             found = find_loss(self, written, joins, others[i], reason, size);
         if (found != BOOTSTRAP_WAIT) decision = found;

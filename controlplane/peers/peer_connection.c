@@ -15,7 +15,6 @@ void peer_connection_released(struct peer_connection *connection)
     g_assert(connection->handles > 0);
     if (--connection->handles > 0) return;
     peer_tls_free(connection->tls);
-    g_clear_pointer(&connection->secrets, g_ptr_array_unref);
     if (connection->writing.sealed != NULL) g_byte_array_unref(connection->writing.sealed);
     peer_stream_forget(connection);
 }
@@ -63,9 +62,9 @@ void peer_connection_refuse_tls(struct peer_connection *connection)
     bool by_peer = end->by_peer;
     if (connection->closing) return;
     if (end->plain && connection->role == PEER_ACCEPTOR) {
-        struct peer_challenge challenge = {.refusal = end->refusal};
-        peer_challenge_encode(&challenge, connection->challenge_bytes);
-        write_last(connection, connection->challenge_bytes, PEER_CHALLENGE_SIZE);
+        struct peer_reply reply = {.refusal = end->refusal};
+        peer_reply_encode(&reply, connection->reply_bytes);
+        write_last(connection, connection->reply_bytes, PEER_REPLY_SIZE);
     } else if (end->plain) {
         by_peer = true; /* this is its response */
     } else if (alert != NULL) {

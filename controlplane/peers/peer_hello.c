@@ -4,7 +4,7 @@
 #include <glib.h>
 #include <string.h>
 
-enum kind { KIND_HELLO = 1, KIND_CHALLENGE, KIND_PROVE, KIND_VERDICT };
+enum kind { KIND_HELLO = 1, KIND_REPLY };
 
 static const uint8_t magic[] = {'b', 'r', 'o', 'o', 'd', '-', 'p', 'r'};
 
@@ -18,9 +18,6 @@ static const char *const texts[PEER_REFUSALS] = {
         "expects a server with a different id at the address that it connected to",
     [PEER_REFUSED_ADDRESS] =
         "advertises an address that differs from the one registered for its id",
-    [PEER_REFUSED_MODE] = "has a different --peer-secret-file setting than the server at the "
-                          "other end (set the option on all servers or on none)",
-    [PEER_REFUSED_PROOF] = "does not have the cluster's peer secret",
     [PEER_REFUSED_TLS] = "failed the TLS handshake",
     [PEER_REFUSED_NAME] = "has a certificate that is not for its id (the name in the certificate "
                           "must be server-ID.brood, where ID is the server's id)",
@@ -30,7 +27,7 @@ static const char *const texts[PEER_REFUSALS] = {
     [PEER_REFUSED_FRAME] = "sent an invalid Raft message",
     [PEER_REFUSED_STUCK] = "has stopped reading from the connection",
     [PEER_REFUSED_TLS_MODE] = "has a different TLS setting than the server at the other end "
-                              "(set --tls-cert, --tls-key and --tls-ca on all servers or on none)",
+                              "(use TLS on all servers or on none)",
     [PEER_REFUSED_AUTHORITY] = "has a certificate that is not signed by a CA in --tls-ca",
     [PEER_REFUSED_EXPIRED] = "has a certificate or CA that has expired or is not valid yet",
     [PEER_REFUSED_PURPOSE] = "has a certificate that does not allow both server and client use "
@@ -128,8 +125,6 @@ void peer_hello_encode(const struct peer_hello *hello, uint8_t bytes[PEER_HELLO_
     at = put_number64(at, hello->from);
     at = put_number64(at, hello->to);
     at = mempcpy(at, hello->cluster, PEER_CLUSTER_SIZE);
-    at = mempcpy(at, hello->nonce, PEER_NONCE_SIZE);
-    at = put_number64(at, hello->proves);
     memset(at, 0, PEER_ADDRESS_SIZE);
     memcpy(at, hello->address, size);
 }
@@ -148,18 +143,14 @@ static bool get_address(const uint8_t *at, char address[PEER_ADDRESS_SIZE])
 enum peer_refusal peer_hello_decode(const uint8_t *bytes, struct peer_hello *hello)
 {
     struct peer_hello read = {0};
-    uint64_t proves;
     enum peer_refusal refusal = check_header(bytes, KIND_HELLO);
     if (refusal != PEER_ACCEPTED) return refusal;
     const uint8_t *at = bytes + PEER_HEADER_SIZE;
     at = get_number64(at, &read.from);
     at = get_number64(at, &read.to);
     at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
-    at = get_bytes(at, read.nonce, PEER_NONCE_SIZE);
-    at = get_number64(at, &proves);
-    if (read.from == 0 || read.to == 0 || proves > 1 || !get_address(at, read.address))
+    if (read.from == 0 || read.to == 0 || !get_address(at, read.address))
         return PEER_REFUSED_PROTOCOL;
-    read.proves = proves == 1;
     *hello = read;
     return PEER_ACCEPTED;
 }
@@ -170,79 +161,26 @@ enum peer_refusal peer_hello_check(const struct peer_self *self, const struct pe
     if (!same_cluster(self->cluster, hello->cluster)) return PEER_REFUSED_CLUSTER;
     if (hello->to != self->id) return PEER_REFUSED_OTHER_ID;
     if (hello->from == self->id) return PEER_REFUSED_SAME_ID;
-    if (hello->proves != self->proves) return PEER_REFUSED_MODE;
     if (expected != NULL && strcmp(expected, hello->address) != 0) return PEER_REFUSED_ADDRESS;
     return PEER_ACCEPTED;
 }
 
-/* ---- CHALLENGE */
+/* ---- REPLY */
 
-void peer_challenge_encode(const struct peer_challenge *challenge,
-                           uint8_t bytes[PEER_CHALLENGE_SIZE])
+void peer_reply_encode(const struct peer_reply *reply, uint8_t bytes[PEER_REPLY_SIZE])
 {
-    uint8_t *at = put_header(bytes, KIND_CHALLENGE);
-    at = put_number64(at, challenge->refusal);
-    at = put_number64(at, challenge->from);
-    at = put_number64(at, challenge->to);
-    at = mempcpy(at, challenge->cluster, PEER_CLUSTER_SIZE);
-    memcpy(at, challenge->nonce, PEER_NONCE_SIZE);
+    uint8_t *at = put_number64(put_header(bytes, KIND_REPLY), reply->refusal);
+    memcpy(at, reply->cluster, PEER_CLUSTER_SIZE);
 }
 
-enum peer_refusal peer_challenge_decode(const uint8_t *bytes, struct peer_challenge *challenge)
+enum peer_refusal peer_reply_decode(const uint8_t *bytes, struct peer_reply *reply)
 {
-    struct peer_challenge read = {0};
     uint64_t number;
-    enum peer_refusal refusal = check_header(bytes, KIND_CHALLENGE);
+    enum peer_refusal refusal = check_header(bytes, KIND_REPLY);
     if (refusal != PEER_ACCEPTED) return refusal;
     const uint8_t *at = get_number64(bytes + PEER_HEADER_SIZE, &number);
     if (number >= PEER_REFUSALS) return PEER_REFUSED_PROTOCOL;
-    read.refusal = (enum peer_refusal)number;
-    at = get_number64(at, &read.from);
-    at = get_number64(at, &read.to);
-    at = get_bytes(at, read.cluster, PEER_CLUSTER_SIZE);
-    get_bytes(at, read.nonce, PEER_NONCE_SIZE);
-    if (read.refusal == PEER_ACCEPTED && (read.from == 0 || read.to == 0))
-        return PEER_REFUSED_PROTOCOL;
-    *challenge = read;
-    return PEER_ACCEPTED;
-}
-
-enum peer_refusal peer_challenge_check(const struct peer_self *self, uint64_t to,
-                                       const struct peer_challenge *challenge)
-{
-    if (!same_cluster(self->cluster, challenge->cluster)) return PEER_REFUSED_CLUSTER;
-    if (challenge->from != to || challenge->to != self->id) return PEER_REFUSED_PROTOCOL;
-    return PEER_ACCEPTED;
-}
-
-/* ---- PROOF and VERDICT */
-
-void peer_prove_encode(const uint8_t proof[PEER_PROOF_SIZE], uint8_t bytes[PEER_PROVE_SIZE])
-{
-    memcpy(put_header(bytes, KIND_PROVE), proof, PEER_PROOF_SIZE);
-}
-
-enum peer_refusal peer_prove_decode(const uint8_t *bytes, uint8_t proof[PEER_PROOF_SIZE])
-{
-    enum peer_refusal refusal = check_header(bytes, KIND_PROVE);
-    if (refusal == PEER_ACCEPTED) memcpy(proof, bytes + PEER_HEADER_SIZE, PEER_PROOF_SIZE);
-    return refusal;
-}
-
-void peer_verdict_encode(const struct peer_verdict *verdict, uint8_t bytes[PEER_VERDICT_SIZE])
-{
-    uint8_t *at = put_number64(put_header(bytes, KIND_VERDICT), verdict->refusal);
-    memcpy(at, verdict->proof, PEER_PROOF_SIZE);
-}
-
-enum peer_refusal peer_verdict_decode(const uint8_t *bytes, struct peer_verdict *verdict)
-{
-    uint64_t number;
-    enum peer_refusal refusal = check_header(bytes, KIND_VERDICT);
-    if (refusal != PEER_ACCEPTED) return refusal;
-    const uint8_t *at = get_number64(bytes + PEER_HEADER_SIZE, &number);
-    if (number >= PEER_REFUSALS) return PEER_REFUSED_PROTOCOL;
-    verdict->refusal = (enum peer_refusal)number;
-    memcpy(verdict->proof, at, PEER_PROOF_SIZE);
+    reply->refusal = (enum peer_refusal)number;
+    get_bytes(at, reply->cluster, PEER_CLUSTER_SIZE);
     return PEER_ACCEPTED;
 }

@@ -9,7 +9,6 @@
 #include "controlplane/peers/guard_switch.h"
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
-#include "controlplane/peers/peer_proof.h"
 #include "controlplane/peers/peer_stream.h"
 #include "controlplane/peers/peer_tls.h"
 
@@ -20,7 +19,8 @@ struct peer_stream {
     struct peer_self self;
     char *address;
     struct tls_watch *credentials; /* NULL: none */
-    uv_async_t reloaded;           /* open while `watching` */
+    bool loopback_only;
+    uv_async_t reloaded; /* open while `watching` */
     uv_tcp_t listener;
     int hangups; /* an epoll set of the outgoing connections; -1: none */
     uv_poll_t hangups_poll;
@@ -71,16 +71,13 @@ struct peer_connection {
         peer_done done;
     } writing;
     uint64_t ticket;      /* of the awaited tls_watch_reload; 0: none */
-    GPtrArray *secrets;   /* as of the handshake; NULL: none */
-    GBytes *secret;       /* the one used for the proofs */
     struct peer_tls *tls; /* NULL: plain */
     peer_done secured;
 
     /* The introduction, as sent and received. */
     uint64_t id; /* the peer's */
     struct peer_hello hello;
-    uint8_t hello_bytes[PEER_HELLO_SIZE], challenge_bytes[PEER_CHALLENGE_SIZE];
-    uint8_t prove_bytes[PEER_PROVE_SIZE], verdict_bytes[PEER_VERDICT_SIZE];
+    uint8_t hello_bytes[PEER_HELLO_SIZE], reply_bytes[PEER_REPLY_SIZE];
 
     struct peer_pump *pump; /* NULL: not pumping */
 };

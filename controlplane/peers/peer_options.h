@@ -5,11 +5,12 @@
 #include "lib/tls/watch.h"
 
 struct peer_options {
-    /* The secrets, the certificate, or both; borrowed. The certificate is for server-ID.brood, and
-     * for both ends of a connection. NULL: the server takes part on a loopback address only. */
+    /* Borrowed. The certificate is for server-ID.brood, and for both ends of a connection. NULL:
+     * peers are not authenticated, so the server listens only on a loopback address. */
     struct tls_watch *credentials;
+    bool insecure; /* allows any address without `credentials` */
     /* A text that names the cluster, the same on all of its servers and for all of its life. NULL:
-     * not known yet; then the first authenticated peer supplies it. */
+     * not known yet; then the first accepted peer supplies it. */
     const char *cluster;
 };
 

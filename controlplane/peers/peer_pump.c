@@ -1,5 +1,5 @@
-/* peer_pump.c — carries bytes between a peer and libraft, where these are encrypted or must be
- * validated (peer_frame.h).
+/* peer_pump.c — carries bytes between a TLS connection and libraft, and validates the incoming
+ * ones (peer_frame.h).
  *
  * libraft has one end of a pair of sockets, the pump the other one. Each connection carries
  * messages one way only, from its connector. More is read only after the previous bytes are
@@ -100,7 +100,7 @@ static void on_received(struct peer_connection *connection, size_t size)
 {
     struct peer_pump *pump = connection->pump;
     bool fits = peer_frame_check(&pump->frame, pump->bytes, size);
-    if (connection->role == PEER_CONNECTOR || (!fits && raft_guard_enabled(RAFT_GUARD_H9))) {
+    if (connection->role == PEER_CONNECTOR || !fits) {
         peer_connection_refuse(connection, PEER_REFUSED_FRAME);
         return;
     }

@@ -145,20 +145,13 @@ static unsigned close_oldest(struct peer_connection *connection)
     return pumps;
 }
 
-/* libraft gets the socket itself if it only writes to it, or the peer has proved the secret. */
-static bool needs_pump(const struct peer_connection *connection)
-{
-    return connection->tls != NULL ||
-           (connection->role == PEER_ACCEPTOR && !connection->stream->self.proves);
-}
-
 void peer_stream_hand_over(struct peer_connection *connection)
 {
     struct peer_stream *stream = connection->stream;
     uv_stream_t *given = (uv_stream_t *)connection->tcp;
     uv_timer_stop(&connection->timer);
     if (connection->role == PEER_CONNECTOR) g_hash_table_remove(stream->refusals, &connection->id);
-    if (needs_pump(connection)) {
+    if (connection->tls != NULL) {
         if (connection->role == PEER_ACCEPTOR && close_oldest(connection) >= PEER_PUMPS_MAX) {
             peer_connection_refuse(connection, PEER_REFUSED_CROWD);
             return;
@@ -227,12 +220,6 @@ static bool is_loopback(const struct sockaddr *address)
     return uv_ip_name(address, host, sizeof host) == 0 && address_host_is_loopback(host);
 }
 
-/* Whether peers must authenticate. */
-static bool is_guarded(const struct peer_stream *stream)
-{
-    return stream->credentials != NULL;
-}
-
 /* In the thread that reads the credentials. */
 static void notify_reloaded(void *async)
 {
@@ -253,9 +240,9 @@ static void on_reloaded(uv_async_t *async)
 
 static bool listen_at(struct peer_stream *stream, const struct sockaddr *address)
 {
-    if (!is_guarded(stream) && !is_loopback(address)) {
+    if (stream->loopback_only && !is_loopback(address)) {
         g_snprintf(stream->error, sizeof stream->error,
-                   "%s is not a loopback address, and neither a peer secret nor TLS is configured",
+                   "%s is not a loopback address, so it requires TLS or --insecure",
                    stream->address);
         return false;
     }
@@ -415,19 +402,6 @@ static const char *no_address(void *data, uint64_t id)
     return NULL;
 }
 
-static bool check_guarded(const struct peer_stream *stream, GError **error)
-{
-    if (is_guarded(stream)) return true;
-    if (!address_is_loopback(stream->address))
-        return error_set(error, ERROR_FAILED,
-                         "anyone who can reach %s could join the cluster; give all servers the "
-                         "same --peer-secret-file, or configure TLS with --tls-cert, --tls-key "
-                         "and --tls-ca",
-                         stream->address);
-    g_warning("no --peer-secret-file: any user of this machine can join the cluster");
-    return true;
-}
-
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
                                      const struct peer_hooks *hooks, GError **error)
@@ -441,18 +415,16 @@ struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
     stream->addresses = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, g_free);
     if (hooks != NULL) stream->hooks = *hooks;
     if (stream->hooks.address_of == NULL) stream->hooks.address_of = no_address;
-    g_autoptr(GPtrArray) secrets = tls_watch_secrets(options->credentials);
     stream->credentials = options->credentials;
-    stream->self.proves = secrets != NULL;
+    stream->loopback_only = options->credentials == NULL && !options->insecure;
     peer_cluster_digest(options->cluster, stream->self.cluster);
     stream->transport.impl = stream;
     stream->transport.init = transport_init;
     stream->transport.listen = transport_listen;
     stream->transport.connect = transport_connect;
     stream->transport.close = transport_close;
-    if (strlen(address) >= PEER_ADDRESS_SIZE)
-        error_set(error, ERROR_FAILED, "the address %s is too long", address);
-    else if (check_guarded(stream, error)) return stream;
+    if (strlen(address) < PEER_ADDRESS_SIZE) return stream;
+    error_set(error, ERROR_FAILED, "the address %s is too long", address);
     peer_stream_free(stream);
     return NULL;
 }

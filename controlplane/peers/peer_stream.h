@@ -1,11 +1,10 @@
 /* peer_stream.h — libraft's connections: our own struct raft_uv_transport.
  *
- * A connection is handed to libraft only after both servers have introduced and proved themselves
- * (peer_hello.h, peer_proof.h), and with TLS after each has seen the other's certificate
- * (peer_tls.h). No byte from a stranger reaches libraft, whose parser trusts its input. Without TLS
- * libraft is given the TCP stream itself, so that a message costs no more than with its own
- * transport; with TLS, and from peers that have no secret, bytes pass through a pump of bounded
- * size (peer_pump.c). Loop thread only. */
+ * libraft's parser trusts its input. It therefore gets a connection only after the handshake of
+ * peer_hello.h, and in a secured cluster after each server has verified the other's certificate
+ * (peer_tls.h). Without TLS libraft is given the TCP stream itself, so that a message costs no more
+ * than with its own transport; with TLS, bytes pass through a pump of bounded size (peer_pump.c).
+ * Loop thread only. */
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_STREAM_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_STREAM_H
 
@@ -35,8 +34,7 @@ struct peer_hooks {
 };
 
 struct peer_stream;
-/* `address` (host:port) is the one to listen on and to advertise to the others. Warns in the log
- * when peers are not authenticated. */
+/* `address` (host:port) is the one to listen on and to advertise to the others. */
 struct peer_stream *peer_stream_open(uv_loop_t *loop, const char *address,
                                      const struct peer_options *options,
                                      const struct peer_hooks *hooks, GError **error);

@@ -4,7 +4,6 @@
 #define BROOD_CONTROLPLANE_PEERS_PEER_TLS_H
 
 #include "controlplane/peers/peer_hello.h"
-#include "controlplane/peers/peer_proof.h"
 #include "lib/tls/credentials.h"
 #include <glib.h>
 #include <stdbool.h>

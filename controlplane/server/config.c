@@ -68,19 +68,21 @@ static bool check_raft(struct config *config, GError **error)
     if (!config_check_advertised("raft", &config->raft, error)) return false;
     if (g_strcmp0(config->raft, config->http) == 0)
         return refuse_address(error, "raft", config->raft, "must differ from --http");
-    if (config->peer_secret_file == NULL && config->tls_cert == NULL &&
-        !address_is_loopback(config->raft)) {
-        return refuse_address(
-            error, "raft", config->raft,
-            "is not a loopback address, so anyone who can reach it could join the cluster; give "
-            "all servers the same --peer-secret-file, or --tls-cert, --tls-key and --tls-ca");
-    }
     return true;
 }
 
 bool config_is_closed(const struct config *config)
 {
-    return config->tls_cert != NULL && !config->insecure && !config->tls_for_raft_only;
+    return config->tls_cert != NULL;
+}
+
+static bool check_loopback(const char *flag, const char *address, GError **error)
+{
+    return address_is_loopback(address) ||
+           refuse_address(error, flag, address,
+                          "is not a loopback address, so anyone who can reach it could run any "
+                          "program on the nodes; set up a secured cluster with 'brood init', or "
+                          "use --tls-cert, --tls-key and --tls-ca, or --insecure");
 }
 
 static bool check_exposure(const struct config *config, GError **error)
@@ -90,11 +92,12 @@ static bool check_exposure(const struct config *config, GError **error)
         if (!address_is_host(name, strlen(name)))
             return refuse_address(error, "allow-host", *host, "is not a DNS name");
     }
-    return config_is_closed(config) || config->insecure || address_is_loopback(config->http) ||
-           refuse_address(error, "http", config->http,
-                          "is not a loopback address, so anyone who can reach it could run any "
-                          "program on the nodes; use --tls-cert, --tls-key and --tls-ca (run "
-                          "'brood tls' to create the files), or --insecure");
+    if (config_is_closed(config))
+        return !config->insecure || refuse(error, "insecure", "cannot be combined with TLS");
+    if (config->admin_token_file != NULL)
+        return refuse(error, "admin-token-file", "requires TLS; an open server needs no token");
+    return config->insecure || (check_loopback("http", config->http, error) &&
+                                check_loopback("raft", config->raft, error));
 }
 
 static bool normalise_proxies(struct config *config, GError **error)
@@ -107,17 +110,6 @@ static bool normalise_proxies(struct config *config, GError **error)
         *proxy = g_strdup(address);
     }
     return true;
-}
-
-static bool check_tokens(struct config *config, GError **error)
-{
-    bool closed = config_is_closed(config);
-    const char *flag = config->tokens ? "tokens" : "admin-token-file";
-    if (closed || (config->admin_token_file != NULL && !config->insecure)) config->tokens = true;
-    return !config->tokens || closed || (config->bootstrap_expect == 1 && !config->joins) ||
-           refuse(error, flag,
-                  "requires TLS in a cluster of several servers, because servers authenticate each "
-                  "other with certificates");
 }
 
 /* Strips the spaces around the commas, and rejects malformed and repeated addresses. */
@@ -186,7 +178,7 @@ bool config_check(struct config *config, GError **error)
             "must be set to an address that others can reach when --http is a wildcard address");
     }
     if (!normalise_proxies(config, error)) return false;
-    if (!check_exposure(config, error) || !check_tokens(config, error)) return false;
+    if (!check_exposure(config, error)) return false;
     return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
                        error) &&
            check_range("election-ms", config->election_ms, 100, 60000, error) &&

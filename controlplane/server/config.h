@@ -29,14 +29,11 @@ struct config {
     uint64_t blob_store_bytes;
     int64_t blob_grace_ms;
     int http_threads;
-    bool tokens; /* they are enforced; config_check sets it where other flags imply it */
     char *admin_token_file;
     char *pid_file;
     struct secret_keys *secret_keys;   /* of --secrets-key-file */
-    char *peer_secret_file;            /* authenticates the servers to each other */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
-    bool insecure;                     /* the API has no TLS and no tokens, wherever it listens */
-    bool tls_for_raft_only;            /* see server_certificate_is_for_raft_only */
+    bool insecure;                     /* allows non-loopback addresses without TLS */
     char **allow_hosts;                /* further DNS names of the API */
     char **trusted_proxies;            /* IP addresses whose X-Forwarded-For is believed */
 };
@@ -59,15 +56,14 @@ struct config {
      .blob_grace_ms = 24 * 3600 * 1000,                                                            \
      .http_threads = 1}
 
-/* Whether the API uses TLS and requires tokens. */
+/* Whether the server is secured: both ports use TLS, and the API requires credentials. */
 bool config_is_closed(const struct config *config);
 
 /* Validates and normalises an address that is advertised to other servers. */
 bool config_check_advertised(const char *flag, char **address, GError **error);
 
 /* Checks ranges and addresses, and fills in derived settings. "localhost" becomes 127.0.0.1 in
- * `raft`, which must be a loopback address unless a secret or TLS authenticates the servers. Errors
- * name the flag. */
+ * `raft`. Errors name the flag. */
 bool config_check(struct config *config, GError **error);
 
 #endif

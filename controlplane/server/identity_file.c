@@ -45,11 +45,7 @@ static void replace(char **text, const char *with)
 static void apply_options(Brood__ServerSelf *self, const struct server_identity_options *options)
 {
     self->has_id = true;
-    self->has_tls = self->has_peer_secret =
-        false; /* not stored: the next start has its own flags */
     self->id = options->id;
-    self->tls = options->tls;
-    self->peer_secret = options->peer_secret;
     replace(&self->raft, options->raft);
     replace(&self->http, options->http);
     replace(&self->phase, options->initialised ? BOOTSTRAP_INITIALISED : BOOTSTRAP_PREPARED);
@@ -113,7 +109,6 @@ static char *find_contradiction(const Brood__ServerSelf *kept,
 static void show(struct server_identity *identity)
 {
     Brood__ServerSelf shown = *identity->self;
-    shown.has_tls = shown.has_peer_secret = true;
     if (!identity->stored) shown.phase = NULL; /* the others must not rely on it yet */
     size_t size;
     char *text = json_encode_text(&shown.base, &size);

@@ -15,7 +15,6 @@ struct server_identity_options {
     const char *raft, *http; /* the advertised addresses */
     const char *join;        /* host:port,…; NULL: none */
     bool initialised;        /* Raft has run in this directory */
-    bool tls, peer_secret;   /* how the servers authenticate each other */
     struct tls_watch *https; /* for requests to the other servers; borrowed; NULL: plain HTTP */
 };
 

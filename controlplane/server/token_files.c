@@ -27,10 +27,9 @@ static bool read_admin_token(const char *path, char hash[TOKEN_HASH_SIZE], GErro
 /* A full disk must not keep the server from starting. */
 static void write_local_token(const char *secret, const struct config *config)
 {
-    bool tls = config_is_closed(config);
-    g_autofree char *authority = tls ? g_canonicalize_filename(config->tls_ca, NULL) : g_strdup("");
-    g_autofree char *text = g_strdup_printf("%s\n%s://%s\n%s\n", secret, tls ? "https" : "http",
-                                            config->advertise_http, authority);
+    g_autofree char *authority = g_canonicalize_filename(config->tls_ca, NULL);
+    g_autofree char *text =
+        g_strdup_printf("%s\nhttps://%s\n%s\n", secret, config->advertise_http, authority);
     g_autofree char *path = g_build_filename(config->data_dir, LOCAL_TOKEN_FILE, NULL);
     g_autoptr(GError) error = NULL;
     if (!new_file_replace(path, text, strlen(text), &error))
@@ -44,7 +43,7 @@ bool server_tokens_load(struct server_tokens *tokens, const struct config *confi
     if (path != NULL && (first_start || g_file_test(path, G_FILE_TEST_EXISTS)) &&
         !read_admin_token(path, tokens->admin_hash, error))
         return false;
-    if (!config->tokens) return true;
+    if (!config_is_closed(config)) return true;
     tokens->local = random_secret_new(error);
     if (tokens->local == NULL) return false;
     token_hash(tokens->local, tokens->local_hash, NULL);

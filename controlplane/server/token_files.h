@@ -8,7 +8,7 @@
 struct server_tokens {
     char admin_hash[TOKEN_HASH_SIZE]; /* of --admin-token-file; "": none */
     /* The local token: made at each start, and kept in the data directory. On this machine it
-     * counts as the server itself. NULL and "" where tokens are not enforced. */
+     * counts as the server itself. NULL and "" on an open server. */
     char *local, local_hash[TOKEN_HASH_SIZE];
 };
 
@@ -18,7 +18,7 @@ bool server_tokens_load(struct server_tokens *tokens, const struct config *confi
                         GError **error);
 
 /* The local token of the server that runs in `data_dir`, and how to reach that; for g_strfreev. */
-enum { LOCAL_TOKEN_SECRET, LOCAL_TOKEN_URL, LOCAL_TOKEN_CA /* "": no TLS */, LOCAL_TOKEN_LINES };
+enum { LOCAL_TOKEN_SECRET, LOCAL_TOKEN_URL, LOCAL_TOKEN_CA, LOCAL_TOKEN_LINES };
 char **local_token_read(const char *data_dir, GError **error);
 
 #endif

@@ -82,7 +82,7 @@ void tokens_self(struct request *request)
     const Brood__Token *shown = caller->record != NULL ? caller->record->token : &token;
     Brood__OwnToken response = BROOD__OWN_TOKEN__INIT;
     message_borrow_fields(&response.base, &shown->base);
-    response.enforced = request->thread->server->options.tokens;
+    response.enforced = request->thread->server->options.tls != NULL;
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 

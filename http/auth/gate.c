@@ -216,7 +216,7 @@ static bool check_route(const struct request *request, const struct state *state
     const struct route *route = request->route;
     Brood__Token__Kind kind = request->caller.kind;
     bool anonymous = kind == BROOD__TOKEN__KIND__ANONYMOUS;
-    if (anonymous && !options_of(request)->tokens && route->right != RIGHT_JOIN) return true;
+    if (anonymous && options_of(request)->tls == NULL && route->right != RIGHT_JOIN) return true;
     if (kind == BROOD__TOKEN__KIND__SERVER && route->servers_too) return true;
     switch (route->right) {
     case RIGHT_PUBLIC: return true;
@@ -441,7 +441,7 @@ static void resolve_token(struct request *request, enum wake_reason reason)
         if (record != NULL) identify_by_token(caller, record);
         shared_state_done(request->thread->plane->state);
         if (record == NULL &&
-            (options_of(request)->tokens || request->route->right == RIGHT_JOIN)) {
+            (options_of(request)->tls != NULL || request->route->right == RIGHT_JOIN)) {
             learn_token(request, leads, bootstrapped);
             return;
         }
@@ -461,7 +461,7 @@ static bool check_cluster(struct request *request)
         .cluster_id = request_header(request, FOREIGN_AGENTS_HEADER),
         .address = request->caller.from,
         .authenticated =
-            !options_of(request)->tokens || is_for_path(request, BROOD__TOKEN__KIND__NODE),
+            options_of(request)->tls == NULL || is_for_path(request, BROOD__TOKEN__KIND__NODE),
     };
     if (claim.cluster_id == NULL) return true; /* it has never registered */
     struct fault fault;
@@ -480,7 +480,7 @@ void gate_enter(struct request *request)
     /* A token left over from another cluster must not block these routes. */
     bool needs_no_token =
         request->route->right == RIGHT_PUBLIC || request->route->right == RIGHT_BOOTSTRAP;
-    if (needs_no_token || parse_authorization(request, &fault) || !options_of(request)->tokens)
+    if (needs_no_token || parse_authorization(request, &fault) || options_of(request)->tls == NULL)
         resolve_token(request, WAKE_EVENT);
     else gate_refuse(request, &fault);
 }

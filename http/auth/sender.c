@@ -43,8 +43,8 @@ bool sender_check(struct request *request, struct fault *fault)
     if (tls != NULL && !tls_connection_identify(tls, &request->certificate, &error))
         return fault_set(fault, FAULT_UNAUTHORIZED, "", "%s", error->message);
     request->from_server = request->certificate.role == TLS_SERVER;
-    /* Without tokens, any client's forwarding headers are trusted. */
-    request->forwarded = (request->from_server || !request->thread->server->options.tokens) &&
+    /* An open server trusts any client's forwarding headers. */
+    request->forwarded = (request->from_server || tls == NULL) &&
                          request_header(request, "X-Brood-Forwarded") != NULL;
     /* A forwarded request has the original client's identity, never the server's. */
     if (request->from_server && request->forwarded)

@@ -5,7 +5,6 @@ lib_tls_libtls_a_SOURCES = \
 	lib/tls/directory.c lib/tls/directory.h \
 	lib/tls/identity.c lib/tls/identity.h \
 	lib/tls/issue.c lib/tls/issue.h \
-	lib/tls/peer_secret.c lib/tls/peer_secret.h \
 	lib/tls/verify.c lib/tls/verify.h \
 	lib/tls/watch.c lib/tls/watch.h
 TLS_LIBS = lib/tls/libtls.a $(BASE_LIBS) $(GNUTLS_LIBS)

@@ -1,6 +1,5 @@
 #include "lib/tls/watch.h"
 #include "lib/base/threads/background.h"
-#include "lib/tls/peer_secret.h"
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -8,40 +7,29 @@
 
 struct tls_watch {
     struct tls_files files;
-    const char *secret_file;
-    GStringChunk *strings; /* owns the strings of `files` and `secret_file` */
+    GStringChunk *strings; /* owns the strings of `files` */
     struct periodic *task;
     _Atomic uint64_t requested, completed; /* tickets */
 
-    pthread_mutex_t mutex; /* guards the rest; only the task changes the first three */
+    pthread_mutex_t mutex; /* guards the rest; only the task changes the first two */
     struct tls_credentials *current;
-    GPtrArray *secrets;
     char *error; /* of the last read; NULL: none */
     void (*reloaded)(void *data);
     void *data;
 };
 
-/* Certificates and secrets are replaced independently, so that an unusable secret cannot keep an
- * expiring certificate in use. Returns whether either has changed. */
+/* Returns whether the credentials have changed. */
 static bool read_files(struct tls_watch *watch, GError **error)
 {
-    g_autoptr(GPtrArray) secrets = NULL;
-    g_autoptr(tls_credentials) found = NULL;
-    if (watch->secret_file != NULL)
-        secrets = peer_secrets_read(watch->secret_file, watch->secrets, error);
-    if (watch->files.authority != NULL)
-        found = tls_credentials_read(&watch->files, watch->current, *error == NULL ? error : NULL);
-    bool new_secrets = secrets != NULL && secrets != watch->secrets;
-    bool new_certificates = found != NULL && found != watch->current;
-    /* The replaced ones are released after the lock. */
-    G_GNUC_UNUSED g_autoptr(GPtrArray) old_secrets = new_secrets ? watch->secrets : NULL;
-    G_GNUC_UNUSED g_autoptr(tls_credentials) old_certificates =
-        new_certificates ? watch->current : NULL;
+    struct tls_credentials *former = watch->current;
+    struct tls_credentials *found = tls_credentials_read(&watch->files, former, error);
+    if (found == NULL) return false;
+    bool changed = found != former;
     pthread_mutex_lock(&watch->mutex);
-    if (new_secrets) watch->secrets = g_steal_pointer(&secrets);
-    if (new_certificates) watch->current = g_steal_pointer(&found);
+    watch->current = found;
     pthread_mutex_unlock(&watch->mutex);
-    return new_secrets || new_certificates;
+    tls_credentials_unref(former);
+    return changed;
 }
 
 static void reload(void *data)
@@ -62,15 +50,13 @@ static void reload(void *data)
     pthread_mutex_unlock(&watch->mutex);
 }
 
-struct tls_watch *tls_watch_open_with_secret(const struct tls_files *files, const char *secret_file,
-                                             GError **error)
+struct tls_watch *tls_watch_open(const struct tls_files *files, GError **error)
 {
     struct tls_watch *watch = g_new0(struct tls_watch, 1);
     struct tls_files *own = &watch->files;
-    const char **texts[] = {&own->authority, &own->certificate, &own->key,
-                            &own->name,      &own->address,     &watch->secret_file};
+    const char **texts[] = {&own->authority, &own->certificate, &own->key, &own->name,
+                            &own->address};
     *own = *files;
-    watch->secret_file = secret_file;
     watch->strings = g_string_chunk_new(256);
     for (size_t i = 0; i < G_N_ELEMENTS(texts); i++)
         if (*texts[i] != NULL) *texts[i] = g_string_chunk_insert(watch->strings, *texts[i]);
@@ -85,17 +71,11 @@ struct tls_watch *tls_watch_open_with_secret(const struct tls_files *files, cons
     return NULL;
 }
 
-struct tls_watch *tls_watch_open(const struct tls_files *files, GError **error)
-{
-    return tls_watch_open_with_secret(files, NULL, error);
-}
-
 void tls_watch_close(struct tls_watch *watch)
 {
     if (watch == NULL) return;
     periodic_stop(watch->task);
     tls_credentials_unref(watch->current);
-    g_clear_pointer(&watch->secrets, g_ptr_array_unref);
     pthread_mutex_destroy(&watch->mutex);
     g_string_chunk_free(watch->strings);
     g_free(watch->error);
@@ -106,19 +86,9 @@ struct tls_credentials *tls_watch_current(struct tls_watch *watch)
 {
     if (watch == NULL) return NULL;
     pthread_mutex_lock(&watch->mutex);
-    struct tls_credentials *current =
-        watch->current != NULL ? tls_credentials_ref(watch->current) : NULL;
+    struct tls_credentials *current = tls_credentials_ref(watch->current);
     pthread_mutex_unlock(&watch->mutex);
     return current;
-}
-
-GPtrArray *tls_watch_secrets(struct tls_watch *watch)
-{
-    if (watch == NULL) return NULL;
-    pthread_mutex_lock(&watch->mutex);
-    GPtrArray *secrets = watch->secrets != NULL ? g_ptr_array_ref(watch->secrets) : NULL;
-    pthread_mutex_unlock(&watch->mutex);
-    return secrets;
 }
 
 void tls_watch_get_error(struct tls_watch *watch, char *text, size_t size)

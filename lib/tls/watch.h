@@ -11,16 +11,11 @@
 struct tls_watch;
 /* Reads the files at once, with the errors of tls_credentials_read. Copies `files`. */
 struct tls_watch *tls_watch_open(const struct tls_files *files, GError **error);
-/* For a server: also watches `secret_file` (peer_secret.h). That may be NULL, and so may all of the
- * paths in `files`. */
-struct tls_watch *tls_watch_open_with_secret(const struct tls_files *files, const char *secret_file,
-                                             GError **error);
 /* Call it after the last use. Accepts NULL. */
 void tls_watch_close(struct tls_watch *watch);
 
-/* Both return a reference for the caller; NULL if there are no such files, or `watch` is NULL. */
+/* Returns a reference for the caller; NULL if `watch` is NULL. */
 struct tls_credentials *tls_watch_current(struct tls_watch *watch);
-GPtrArray *tls_watch_secrets(struct tls_watch *watch);
 /* Copies the reason why the files on disk are not in use; "" if they are, or `watch` is NULL. */
 void tls_watch_get_error(struct tls_watch *watch, char *text, size_t size);
 

@@ -1,10 +1,9 @@
-"""Writes: a steady stream of them, what the servers' secret and TLS cost, and servers that come and
-go meanwhile."""
+"""Writes: a steady stream of them, and servers that come and go meanwhile."""
 
 import subprocess
 import time
 
-from tests.bench.bench import Table, cpu_ns, group, median, named_only, note, request_json
+from tests.bench.bench import Table, group, median, named_only, note, request_json
 from tests.bench.servers import Brood
 from tests.lib.harness import Failure, wait_until
 from tests.lib.writer import Load
@@ -54,35 +53,6 @@ def steady_figures(bench):
                 table.add(f"{rate} a second", **{name: found[name] for name in STREAM})
     finally:
         servers.stop()
-    table.show()
-    check_none_failed(table)
-
-
-@group
-def transport_figures(bench):
-    """Write throughput with plain connections between the servers, with a secret, and with TLS; in
-    turn, in one run."""
-    columns = dict(STREAM, processor=("us a write", median))
-    table = Table("transport", columns)
-    for repeat in range(bench.options.repeats):
-        for peers in ("plain", "hmac", "tls"):
-            servers = Brood(bench, peers)
-            try:
-                servers.start()
-                servers.fill()
-                for clients in (1, 64, 256):
-                    pids = [server.process.pid for server in servers.running()]
-                    before = sum(map(cpu_ns, pids))
-                    found = stream(bench, servers, clients)
-                    found["processor"] = (
-                        (sum(map(cpu_ns, pids)) - before) / 1000 / found["acknowledged"]
-                    )
-                    table.add(
-                        f"{peers} {clients} writers", **{name: found[name] for name in columns}
-                    )
-            finally:
-                servers.stop()
-        note(f"transport: {repeat + 1} of {bench.options.repeats} repeats")
     table.show()
     check_none_failed(table)
 
@@ -246,7 +216,7 @@ def election_figures(bench):
         },
     )
     for election_ms, heartbeat_ms in ((150, 15), (200, 20), (300, 30)):
-        servers = Brood(bench, "hmac", election_ms, heartbeat_ms)
+        servers = Brood(bench, election_ms, heartbeat_ms)
         try:
             servers.start()
             servers.fill()

@@ -8,7 +8,6 @@ import signal
 
 from tests.bench.bench import request_json
 from tests.lib.cluster import Cluster
-from tests.lib.credentials import Servers
 from tests.lib.harness import free_port, wait_until
 from tests.lib.programs import NOWHERE, Program
 
@@ -29,18 +28,10 @@ class Members:
             shutil.rmtree(self.directory, ignore_errors=True)
 
 
-class Brood(Members, Servers):
-    """`peers`: "plain" (neither secret nor TLS), "hmac" or "tls"."""
-
-    def __init__(self, bench, peers="hmac", election_ms=None, heartbeat_ms=None):
+class Brood(Members, Cluster):
+    def __init__(self, bench, election_ms=None, heartbeat_ms=None):
         timers = ["--election-ms", str(election_ms), "--heartbeat-ms", str(heartbeat_ms)]
-        super().__init__(
-            bench,
-            secret=peers == "hmac",
-            tls=peers == "tls",
-            spares=3,
-            server_flags=timers if election_ms else [],
-        )
+        super().__init__(bench, server_flags=timers if election_ms else [])
 
     def new_server(self, number):
         server = super().new_server(number)

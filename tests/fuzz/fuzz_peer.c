@@ -14,22 +14,12 @@ static void try_hello(const uint8_t *data)
     g_assert(memcmp(data, again, sizeof again) == 0);
 }
 
-static void try_challenge(const uint8_t *data)
+static void try_reply(const uint8_t *data)
 {
-    struct peer_challenge challenge;
-    uint8_t again[PEER_CHALLENGE_SIZE];
-    if (peer_challenge_decode(data, &challenge) != PEER_ACCEPTED) return;
-    peer_challenge_encode(&challenge, again);
-    g_assert(memcmp(data, again, sizeof again) == 0);
-}
-
-static void try_verdict(const uint8_t *data)
-{
-    struct peer_verdict verdict;
-    uint8_t again[PEER_VERDICT_SIZE], proof[PEER_PROOF_SIZE];
-    peer_prove_decode(data, proof);
-    if (peer_verdict_decode(data, &verdict) != PEER_ACCEPTED) return;
-    peer_verdict_encode(&verdict, again);
+    struct peer_reply reply;
+    uint8_t again[PEER_REPLY_SIZE];
+    if (peer_reply_decode(data, &reply) != PEER_ACCEPTED) return;
+    peer_reply_encode(&reply, again);
     g_assert(memcmp(data, again, sizeof again) == 0);
 }
 
@@ -52,8 +42,7 @@ static void try_frames(const uint8_t *data, size_t size)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size >= PEER_HELLO_SIZE) try_hello(data);
-    if (size >= PEER_CHALLENGE_SIZE) try_challenge(data);
-    if (size >= PEER_VERDICT_SIZE) try_verdict(data);
+    if (size >= PEER_REPLY_SIZE) try_reply(data);
     try_frames(data, size);
     return 0;
 }
@@ -96,22 +85,16 @@ static void add_stream(GPtrArray *corpus)
 
 void fuzz_seed(GPtrArray *corpus)
 {
-    struct peer_hello hello = {
-        .from = 2, .to = 1, .proves = true, .nonce = {3}, .address = "s-1.example.com:4701"};
-    struct peer_challenge challenge = {.from = 1, .to = 2, .nonce = {5}};
-    struct peer_verdict verdict = {.proof = {7}};
+    struct peer_hello hello = {.from = 2, .to = 1, .address = "s-1.example.com:4701"};
+    struct peer_reply reply = {.cluster = {5}};
     uint8_t bytes[PEER_HELLO_SIZE];
     peer_cluster_digest("cluster", hello.cluster);
     peer_hello_encode(&hello, bytes);
     add(corpus, bytes, PEER_HELLO_SIZE);
-    peer_challenge_encode(&challenge, bytes);
-    add(corpus, bytes, PEER_CHALLENGE_SIZE);
-    challenge.refusal = PEER_REFUSED_CLUSTER;
-    peer_challenge_encode(&challenge, bytes);
-    add(corpus, bytes, PEER_CHALLENGE_SIZE);
-    peer_prove_encode(verdict.proof, bytes);
-    add(corpus, bytes, PEER_PROVE_SIZE);
-    peer_verdict_encode(&verdict, bytes);
-    add(corpus, bytes, PEER_VERDICT_SIZE);
+    peer_reply_encode(&reply, bytes);
+    add(corpus, bytes, PEER_REPLY_SIZE);
+    reply.refusal = PEER_REFUSED_CLUSTER;
+    peer_reply_encode(&reply, bytes);
+    add(corpus, bytes, PEER_REPLY_SIZE);
     add_stream(corpus);
 }

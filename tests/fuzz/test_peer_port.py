@@ -1,10 +1,8 @@
 """Hostile bytes at the peer ports of three real servers: mutated, cut, oversized, reordered,
 repeated and foreign introductions and Raft messages. Nobody may crash, no term may move, the leader
-may not change, and the memory stays flat. The seed reproduces the bytes, except for those that
-depend on the servers' nonces."""
+may not change, and the memory stays flat. The seed reproduces the bytes."""
 
 import hashlib
-import hmac
 import pathlib
 import random
 import socket
@@ -14,12 +12,12 @@ import time
 import pytest
 
 from tests.lib import harness
-from tests.lib.credentials import Servers
+from tests.lib.closed import ClosedCluster
+from tests.lib.cluster import Cluster
 
 SERVERS = 3
-SECRET = b"0123456789abcdef0123456789abcdef"
-PROTOCOL_VERSION = 2
-HELLO_SIZE, CHALLENGE_SIZE, VERDICT_SIZE = 360, 104, 56
+PROTOCOL_VERSION = 3
+HELLO_SIZE, REPLY_SIZE = 320, 56
 GROWTH_KIB = 4096  # what an allocator may keep
 PATIENCE_S = 10  # within which a server must close a stranger's connection
 
@@ -32,31 +30,13 @@ def header(kind):
     return b"brood-pr" + struct.pack("<II", PROTOCOL_VERSION, kind)
 
 
-def hello(sender, receiver, address, cluster, nonce):
-    bytes_ = (
-        header(1)
-        + words(sender, receiver)
-        + cluster
-        + nonce
-        + words(1)
-        + address.encode().ljust(256, b"\0")
-    )
+def hello(sender, receiver, address, cluster):
+    bytes_ = header(1) + words(sender, receiver) + cluster + address.encode().ljust(256, b"\0")
     assert len(bytes_) == HELLO_SIZE
     return bytes_
 
 
-def prove(proof):
-    return header(3) + proof
-
-
-def true_proof(said, challenge):
-    return hmac.new(
-        SECRET, b"brood connector proves".ljust(24, b"\0") + said + challenge, hashlib.sha256
-    ).digest()
-
-
-# Messages of Raft's, as libraft writes them: a vote for a term far ahead, an entry, a snapshot, and
-# what crashes its parser.
+# Messages of Raft's, as libraft writes them: a vote for a term far ahead, an entry and a snapshot.
 VOTE = words(3, 40, 1 << 40, 2, 1 << 40, 1 << 20, 1)
 ENTRY = words(1, 64, 1 << 40, 1, 1, 1, 1, 1 << 40, 8 << 32 | 1, 0, 0)
 SNAPSHOT = (
@@ -66,7 +46,6 @@ SNAPSHOT = (
     + b"127.0.0.1:9\0\1".ljust(15, b"\0")
     + words(8, 0, 0)
 )
-CRASH = words(1, 8, -1, -1, -1)
 STOCK = words(1, 2, 16) + b"127.0.0.1:9".ljust(16, b"\0")
 CLIENT_HELLO = (
     bytes.fromhex(
@@ -106,16 +85,14 @@ def mutate(chance, bytes_):
     return bytes(data)
 
 
-@pytest.fixture(params=["secret", "tls"])
+@pytest.fixture(params=["open", "tls"])
 def cluster(request, options, directory, network):
     # The election timeout is long, so that a busy machine alone causes no election.
     flags = ["--election-ms", "3000", "--heartbeat-ms", "300"]
     port = harness.free_port()
-    servers = Servers(
-        options, directory, port, tls=request.param == "tls", servers=SERVERS, server_flags=flags
-    )
-    for number in servers.numbers():
-        servers.credentials.put(number, "peer-secret", SECRET.decode())
+    kind = ClosedCluster if request.param == "tls" else Cluster
+    servers = kind(options, directory, port, servers=SERVERS, agents=0)
+    servers.server_flags, servers.tls = flags, kind is ClosedCluster
     with servers.started_and_checked():
         yield servers
 
@@ -128,17 +105,10 @@ class Stranger:
         members = "".join(f"{server.number}={server.raft}\n" for server in servers)
         self.cluster = hashlib.sha256(members.encode()).digest()
         self.sent = self.connections = 0
-        self.recorded = []  # introductions that were accepted once, per server
 
     def hello_to(self, server, cluster=None):
         other = self.servers[server.number % SERVERS]
-        return hello(
-            other.number,
-            server.number,
-            other.raft,
-            cluster or self.cluster,
-            self.chance.randbytes(32),
-        )
+        return hello(other.number, server.number, other.raft, cluster or self.cluster)
 
     def dial(self, server):
         self.connections += 1
@@ -169,34 +139,25 @@ class Stranger:
 
     def introduce(self, server):
         """Performs a valid handshake. Returns whether the server accepts it."""
-        said = self.hello_to(server)
         with self.dial(server) as connection:
-            connection.sendall(said)
-            challenge = connection.recv(CHALLENGE_SIZE, socket.MSG_WAITALL)
-            proof = prove(true_proof(said, challenge))
-            connection.sendall(proof)
-            verdict = connection.recv(VERDICT_SIZE, socket.MSG_WAITALL)
-        self.recorded.append((server, said + proof))
-        return verdict[16:24] == words(0)
+            connection.sendall(self.hello_to(server))
+            return connection.recv(REPLY_SIZE, socket.MSG_WAITALL)[16:24] == words(0)
 
     def bytes_for(self, server):
-        chance, said = self.chance, self.hello_to(server)
-        messages = b"".join(chance.choices([VOTE, ENTRY, SNAPSHOT, CRASH], k=chance.randint(1, 4)))
-        proof = prove(chance.randbytes(32))
+        chance = self.chance
+        # An open server trusts whatever follows a valid hello, so it gets that of another cluster.
+        foreign = self.hello_to(server, chance.randbytes(32))
+        said = self.hello_to(server) if self.tls else foreign
+        messages = b"".join(chance.choices([VOTE, ENTRY, SNAPSHOT], k=chance.randint(1, 4)))
         kinds = [
-            lambda: mutate(chance, said),
+            lambda: mutate(chance, self.hello_to(server))[:HELLO_SIZE],
             lambda: mutate(chance, said) + messages,
-            lambda: said + mutate(chance, proof) + messages,
-            lambda: said + proof + messages,
-            lambda: (said + proof + messages)[: chance.randrange(HELLO_SIZE + 100)],  # cut
-            lambda: said + proof + chance.randbytes(chance.randint(1, 16384)),  # oversized
-            lambda: proof + said + messages,  # in another order
-            lambda: said + said + proof,
-            lambda: self.hello_to(server, chance.randbytes(32))
-            + proof
-            + messages,  # of another cluster
-            lambda: self.hello_to(self.servers[server.number % SERVERS])
-            + proof,  # for another server
+            lambda: said + messages,
+            lambda: (said + messages)[: chance.randrange(HELLO_SIZE + 100)],  # cut
+            lambda: said + chance.randbytes(chance.randint(1, 16384)),  # oversized
+            lambda: messages + said,  # in another order
+            lambda: said + said,
+            lambda: self.hello_to(self.servers[server.number % SERVERS]) + messages,  # for another
             lambda: STOCK + mutate(chance, messages),
             lambda: mutate(chance, STOCK + messages),
             lambda: chance.randbytes(chance.randint(1, 2048)),
@@ -204,34 +165,11 @@ class Stranger:
         ]
         return chance.choice(kinds)()
 
-    def reflect(self, server):
-        """Sends the server's own challenge back as the proof."""
-        with self.dial(server) as connection:
-            try:
-                connection.sendall(self.hello_to(server))
-                challenge = connection.recv(CHALLENGE_SIZE, socket.MSG_WAITALL)
-                connection.sendall(mutate(self.chance, prove(challenge[-32:])) + VOTE)
-                self.sent += HELLO_SIZE + 48 + len(VOTE)
-                connection.recv(VERDICT_SIZE, socket.MSG_WAITALL)
-            except OSError:
-                pass
-
     def annoy(self, amount):
         goal = self.sent + amount
         while self.sent < goal:
             server = self.chance.choice(self.servers)
-            turn = self.chance.randrange(20)
-            if turn == 0 and self.recorded:
-                target, repeated = self.chance.choice(self.recorded)
-                answer = self.tell(target, repeated)
-                if len(answer) >= CHALLENGE_SIZE + VERDICT_SIZE and answer[CHALLENGE_SIZE + 16 :][
-                    :8
-                ] == words(0):
-                    raise harness.Failure("an introduction was accepted a second time")
-            elif turn == 1 and not self.tls:
-                self.reflect(server)
-            else:
-                self.tell(server, self.bytes_for(server), reset=turn == 2)
+            self.tell(server, self.bytes_for(server), reset=self.chance.randrange(20) == 0)
 
 
 @pytest.mark.extended
@@ -276,5 +214,5 @@ def test_hostile_bytes_at_the_peer_ports_change_nothing(cluster, options):
     print(
         f"{stranger.sent} bytes in {stranger.connections} connections, {took:.1f} s, "
         f"seed {options.seed}, "
-        f"{'TLS' if cluster.tls else 'secret'}"
+        f"{'TLS' if cluster.tls else 'open'}"
     )

@@ -107,27 +107,19 @@ void peer_files_certify(struct peer_files *options, const char *directory,
     gnutls_x509_privkey_deinit(key);
 }
 
-char *peer_files_secret(const char *directory, const char *name, const char *text)
-{
-    char *path = g_build_filename(directory, name, NULL);
-    ck_assert(g_file_set_contents_full(path, text, -1, G_FILE_SET_CONTENTS_NONE, 0600, NULL));
-    return path;
-}
-
 bool peer_files_open(const struct peer_files *files, struct peer_options *options, GError **error)
 {
     const struct tls_files tls = {.authority = files->authority_file,
                                   .certificate = files->certificate_file,
                                   .key = files->key_file};
     *options = (struct peer_options){.cluster = files->cluster};
-    if (files->secret_file == NULL && files->certificate_file == NULL) return true;
-    options->credentials = tls_watch_open_with_secret(&tls, files->secret_file, error);
+    if (files->certificate_file == NULL) return true;
+    options->credentials = tls_watch_open(&tls, error);
     return options->credentials != NULL;
 }
 
 void peer_files_clear(struct peer_files *options)
 {
-    g_free((char *)options->secret_file);
     g_free((char *)options->certificate_file);
     g_free((char *)options->key_file);
     g_free((char *)options->authority_file);

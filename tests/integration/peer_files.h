@@ -1,4 +1,4 @@
-/* peer_files.h — secrets and certificates, made for a test. */
+/* peer_files.h — certificates, made for a test. */
 #ifndef BROOD_TESTS_INTEGRATION_PEER_FILES_H
 #define BROOD_TESTS_INTEGRATION_PEER_FILES_H
 
@@ -7,7 +7,7 @@
 
 /* A server's settings. Any may be NULL. */
 struct peer_files {
-    const char *secret_file, *certificate_file, *key_file, *authority_file;
+    const char *certificate_file, *key_file, *authority_file;
     const char *cluster;
 };
 /* Watches the files, as a server does. The caller closes `options->credentials`. */
@@ -24,8 +24,6 @@ void peer_authority_free(struct peer_authority *authority);
 void peer_files_certify(struct peer_files *options, const char *directory,
                         const struct peer_authority *authority, const char *dns,
                         const char *common_name);
-/* Writes the secret `text` to DIRECTORY/NAME, for its owner alone; new string. */
-char *peer_files_secret(const char *directory, const char *name, const char *text);
 void peer_files_clear(struct peer_files *options);
 
 #endif

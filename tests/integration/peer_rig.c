@@ -149,8 +149,6 @@ void peer_set_up(void)
     directory = g_dir_make_tmp("brood-peer-XXXXXX", NULL);
     memset(&one, 0, sizeof one);
     memset(&two, 0, sizeof two);
-    one.options.secret_file = peer_files_secret(directory, "one", SECRET "\n");
-    two.options.secret_file = peer_files_secret(directory, "two", SECRET);
     one.options.cluster = two.options.cluster = "ours";
     uv_loop_init(&loop);
 }

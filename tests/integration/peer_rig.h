@@ -9,8 +9,6 @@
 #include <check.h>
 #include <stdbool.h>
 
-#define SECRET "0123456789abcdef0123456789abcdef"
-
 extern char *directory;
 extern uv_loop_t loop;
 extern GString *said; /* what was logged */
@@ -33,12 +31,12 @@ struct end {
 };
 extern struct end one, two;
 
-/* Both have the secret and name the cluster "ours"; a test may change their options before it opens
+/* Both are without TLS and name the cluster "ours"; a test may change their options before it opens
  * them. */
 void peer_set_up(void);
 void peer_tear_down(void);
 void peer_tear_down_tls(void); /* also after certify */
-/* Gives it a certificate in place of its secret. */
+/* Gives it a certificate. */
 void certify(struct end *end, const char *dns, const char *common_name);
 
 /* Listens at a free port of `host`, which it calls `shown`. */

@@ -17,8 +17,7 @@
 #define MEMBERS 3
 #define BATCH 8
 /* By what the members know each other. */
-#define RIG_SECRET_TEXT "0123456789abcdef0123456789abcdef"
-enum rig_mode { RIG_SECRET, RIG_TLS, RIG_OPEN, RIG_MODES };
+enum rig_mode { RIG_OPEN, RIG_TLS, RIG_MODES };
 #define RECOVERED_STATUS 75 /* a member whose disk works again */
 
 struct cluster;

@@ -25,8 +25,6 @@ static void cluster_introduce(struct cluster *cluster, enum rig_mode mode)
         struct peer_files *peers = &cluster->peers[i];
         g_autofree char *name = g_strdup_printf("server-%zu.brood", i + 1);
         if (mode == RIG_TLS) peer_files_certify(peers, cluster->directory, authority, name, name);
-        else if (mode == RIG_SECRET)
-            peers->secret_file = peer_files_secret(cluster->directory, "secret", RIG_SECRET_TEXT);
         peers->cluster = "rig";
     }
     if (authority != NULL) peer_authority_free(authority);

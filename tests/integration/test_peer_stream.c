@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-START_TEST(servers_with_the_same_secret_connect)
+START_TEST(open_servers_connect)
 {
     open_both();
     one.known = two.address;
@@ -36,38 +36,13 @@ START_TEST(names_and_ipv6_are_dialled)
 }
 END_TEST
 
-START_TEST(a_peer_with_a_wrong_secret_is_rejected)
+START_TEST(an_open_server_listens_only_on_loopback)
 {
-    peer_files_clear(&two.options);
-    two.options.secret_file = peer_files_secret(directory, "two", SECRET "x");
-    open_both();
-    connect_to(&two, 1, &one);
-    expect_refusal("does not have the cluster's peer secret");
-}
-END_TEST
-
-START_TEST(a_peer_without_the_secret_is_rejected)
-{
-    peer_files_clear(&two.options);
-    open_both();
-    connect_to(&two, 1, &one);
-    expect_refusal("different --peer-secret-file setting");
-}
-END_TEST
-
-START_TEST(servers_without_a_secret_connect_only_on_loopback)
-{
-    g_autoptr(GError) error = NULL;
-    peer_files_clear(&one.options);
-    peer_files_clear(&two.options);
-    ck_assert_ptr_null(
-        peer_stream_open(&loop, "10.0.0.1:1", &(struct peer_options){0}, NULL, &error));
-    ck_assert_ptr_nonnull(strstr(error->message, "--peer-secret-file"));
-    open_both();
-    ck_assert_ptr_nonnull(strstr(said->str, "any user of this machine"));
-    connect_to(&two, 1, &one);
-    expect_meeting();
-    ck_assert_int_eq(one.in->type, UV_NAMED_PIPE); /* what comes in is read along */
+    one.stream = peer_stream_open(&loop, "192.0.2.1:1", &one.opened, NULL, NULL);
+    one.transport = peer_stream_transport(one.stream);
+    one.transport->data = &one;
+    ck_assert_int_eq(one.transport->listen(one.transport, NULL), RAFT_IOERR);
+    ck_assert_ptr_nonnull(strstr(peer_stream_error(one.stream), "requires TLS or --insecure"));
 }
 END_TEST
 
@@ -90,7 +65,6 @@ START_TEST(a_new_server_learns_the_cluster_id_from_its_first_peer)
     drop(&one.in);
     drop(&two.out);
     third.options.cluster = "theirs";
-    third.options.secret_file = peer_files_secret(directory, "three", SECRET);
     open_end(&third, 3, "127.0.0.1");
     two.answers = 0;
     connect_to(&two, 3, &third);
@@ -234,11 +208,9 @@ int main(void)
 
     tcase_set_timeout(servers, 60);
     tcase_add_checked_fixture(servers, peer_set_up, peer_tear_down);
-    tcase_add_test(servers, servers_with_the_same_secret_connect);
+    tcase_add_test(servers, open_servers_connect);
     tcase_add_test(servers, names_and_ipv6_are_dialled);
-    tcase_add_test(servers, a_peer_with_a_wrong_secret_is_rejected);
-    tcase_add_test(servers, a_peer_without_the_secret_is_rejected);
-    tcase_add_test(servers, servers_without_a_secret_connect_only_on_loopback);
+    tcase_add_test(servers, an_open_server_listens_only_on_loopback);
     tcase_add_test(servers, a_peer_of_another_cluster_is_rejected);
     tcase_add_test(servers, a_new_server_learns_the_cluster_id_from_its_first_peer);
     tcase_add_test(servers, a_server_of_another_id_is_refused);

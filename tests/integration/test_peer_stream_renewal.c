@@ -1,12 +1,9 @@
-/* test_peer_stream_renewal.c — secrets and certificates that are replaced while the servers run. */
+/* test_peer_stream_renewal.c — certificates that are replaced while the servers run. */
 #include "tests/integration/peer_rig.h"
 #include "tests/lib/timeout.h"
 
 #include <glib/gstdio.h>
 #include <string.h>
-
-#define OLD_SECRET SECRET "\n"
-#define NEW_SECRET "fedcba9876543210fedcba9876543210\n"
 
 static void meet_again(void)
 {
@@ -81,40 +78,6 @@ START_TEST(files_that_are_cut_or_gone_leave_the_last_good_ones_in_force)
 }
 END_TEST
 
-static void write_secret(const struct end *end, const char *text)
-{
-    ck_assert(g_file_set_contents_full(end->options.secret_file, text, -1,
-                                       G_FILE_SET_CONTENTS_CONSISTENT, 0600, NULL));
-    /* A handshake waits only briefly for the file, and then uses the previous secret. */
-    uint64_t ticket = tls_watch_reload(end->opened.credentials);
-    while (!tls_watch_has_reloaded(end->opened.credentials, ticket))
-        g_usleep(1000);
-}
-
-/* The steps of docs/guides/certificates.md. At each moment one server is a step ahead of the other.
- */
-START_TEST(a_secret_is_replaced_in_three_steps)
-{
-    static const char *const steps[] = {OLD_SECRET NEW_SECRET, NEW_SECRET OLD_SECRET, NEW_SECRET};
-    open_both();
-    connect_to(&two, 1, &one);
-    expect_meeting();
-    for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
-        write_secret(_i == 0 ? &one : &two, steps[i]);
-        meet_again();
-        write_secret(_i == 0 ? &two : &one, steps[i]);
-        meet_again();
-    }
-    write_secret(&two, OLD_SECRET);
-    drop(&one.in);
-    drop(&two.out);
-    one.ins = two.answers = 0;
-    connect_to(&two, 1, &one);
-    expect_refusal(
-        "does not have the cluster's peer secret"); /* the old one is of no use any more */
-}
-END_TEST
-
 TCase *peer_renewal_tests(void)
 {
     TCase *renewal = tcase_create("renewal");
@@ -122,6 +85,5 @@ TCase *peer_renewal_tests(void)
     tcase_add_checked_fixture(renewal, peer_set_up, peer_tear_down_tls);
     tcase_add_test(renewal, a_new_authority_and_its_certificates_count_from_the_next_connection);
     tcase_add_test(renewal, files_that_are_cut_or_gone_leave_the_last_good_ones_in_force);
-    tcase_add_loop_test(renewal, a_secret_is_replaced_in_three_steps, 0, 2);
     return renewal;
 }

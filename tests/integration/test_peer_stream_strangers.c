@@ -1,6 +1,5 @@
 /* test_peer_stream_strangers.c — who knocks, and is no server of this cluster. */
 #include "controlplane/peers/peer_hello.h"
-#include "controlplane/peers/peer_proof.h"
 #include "tests/integration/peer_rig.h"
 
 #include <arpa/inet.h>
@@ -54,61 +53,11 @@ static void stranger_says(int socket_file, const uint8_t *bytes, size_t size)
 
 static void right_hello(uint8_t bytes[PEER_HELLO_SIZE])
 {
-    struct peer_hello hello = {.from = 2, .to = 1, .proves = true, .nonce = {1}};
+    struct peer_hello hello = {.from = 2, .to = 1};
     peer_cluster_digest("ours", hello.cluster);
     g_strlcpy(hello.address, "127.0.0.1:4701", sizeof hello.address);
     peer_hello_encode(&hello, bytes);
 }
-
-START_TEST(a_valid_hello_with_a_wrong_proof_is_rejected)
-{
-    uint8_t hello[PEER_HELLO_SIZE], prove[PEER_PROVE_SIZE], heard[1024], proof[32] = {0};
-    struct peer_verdict verdict;
-    open_end(&one, 1, "127.0.0.1");
-    int file = stranger_dial(&one);
-    right_hello(hello);
-    peer_prove_encode(proof, prove);
-    stranger_says(file, hello, sizeof hello);
-    stranger_says(file, prove, sizeof prove);
-    size_t size = stranger_hears(file, heard, sizeof heard);
-    ck_assert_uint_eq(size, PEER_CHALLENGE_SIZE + PEER_VERDICT_SIZE);
-    ck_assert_int_eq(peer_verdict_decode(heard + PEER_CHALLENGE_SIZE, &verdict), PEER_ACCEPTED);
-    ck_assert_int_eq(verdict.refusal, PEER_REFUSED_PROOF);
-    ck_assert_mem_eq(verdict.proof, proof, 32); /* it is told nothing */
-    ck_assert_uint_eq(one.ins, 0);
-}
-END_TEST
-
-/* What a server has once said, proof and all, is of no use a second time. */
-START_TEST(a_replayed_handshake_is_rejected)
-{
-    uint8_t hello[PEER_HELLO_SIZE], prove[PEER_PROVE_SIZE], heard[1024], proof[32];
-    g_autoptr(GBytes) secret = g_bytes_new_static(SECRET, sizeof SECRET - 1);
-    open_end(&one, 1, "127.0.0.1");
-    right_hello(hello);
-    for (int round = 0; round < 2; round++) {
-        int file = stranger_dial(&one);
-        stranger_says(file, hello, sizeof hello);
-        size_t got = 0;
-        while (got < PEER_CHALLENGE_SIZE) {
-            ssize_t count = read(file, heard + got, PEER_CHALLENGE_SIZE - got);
-            if (count > 0) got += (size_t)count;
-            uv_run(&loop, UV_RUN_NOWAIT);
-        }
-        if (round == 0) peer_proof(secret, PEER_CONNECTOR, hello, heard, proof);
-        peer_prove_encode(proof, prove);
-        stranger_says(file, prove, sizeof prove);
-        if (round == 0) {
-            while (one.ins == 0)
-                uv_run(&loop, UV_RUN_NOWAIT);
-            drop(&one.in);
-        }
-        stranger_hears(file, heard, sizeof heard);
-    }
-    ck_assert_uint_eq(one.ins, 1);
-    ck_assert_ptr_nonnull(strstr(said->str, "does not have the cluster's peer secret"));
-}
-END_TEST
 
 static size_t memory_kib(void)
 {
@@ -123,13 +72,17 @@ START_TEST(a_connection_that_sends_random_bytes_is_closed)
     uint8_t heard[1024];
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i + 1);
     g_autofree uint8_t *bytes = g_malloc(SIZE);
-    if (_i % 2 == 1) certify(&one, "server-1.brood", "one");
+    bool tls = _i == 1;
+    uint8_t hello[PEER_HELLO_SIZE];
+    right_hello(hello);
+    if (tls) certify(&one, "server-1.brood", "one");
     open_end(&one, 1, "127.0.0.1");
     size_t before = memory_kib();
     for (int round = 0; round < 8; round++) {
         for (size_t i = 0; i < SIZE; i++)
             bytes[i] = (uint8_t)g_rand_int(random);
-        if (round % 2 == 1) right_hello(bytes); /* and the rest at random */
+        /* An open server would accept the whole hello. */
+        if (round % 2 == 1) memcpy(bytes, hello, tls ? sizeof hello : PEER_HEADER_SIZE);
         int file = stranger_dial(&one);
         stranger_says(file, bytes, SIZE);
         stranger_hears(file, heard, sizeof heard);
@@ -145,7 +98,7 @@ START_TEST(a_connection_with_a_truncated_handshake_is_closed)
     uint8_t hello[PEER_HELLO_SIZE], heard[1024];
     open_end(&one, 1, "127.0.0.1");
     right_hello(hello);
-    for (size_t size = 0; size <= sizeof hello; size += 45) {
+    for (size_t size = 0; size < sizeof hello; size += 45) {
         int file = stranger_dial(&one);
         stranger_says(file, hello, size);
         shutdown(file, SHUT_WR);
@@ -181,8 +134,6 @@ TCase *peer_stranger_tests(void)
     TCase *strangers = tcase_create("strangers");
     tcase_set_timeout(strangers, 60);
     tcase_add_checked_fixture(strangers, peer_set_up, peer_tear_down_tls);
-    tcase_add_test(strangers, a_valid_hello_with_a_wrong_proof_is_rejected);
-    tcase_add_test(strangers, a_replayed_handshake_is_rejected);
     tcase_add_loop_test(strangers, a_connection_that_sends_random_bytes_is_closed, 0, 2);
     tcase_add_test(strangers, a_connection_with_a_truncated_handshake_is_closed);
     tcase_add_test(strangers, many_idle_connections_do_not_lock_out_a_peer);

@@ -7,10 +7,6 @@ START_TEST(servers_with_valid_certificates_connect)
 {
     certify(&one, "server-1.brood", "one");
     certify(&two, NULL, "server-2.brood");
-    if (_i == 1) {
-        one.options.secret_file = peer_files_secret(directory, "one", SECRET);
-        two.options.secret_file = peer_files_secret(directory, "two", SECRET);
-    }
     open_both();
     connect_to(&two, 1, &one);
     expect_meeting();
@@ -75,7 +71,7 @@ START_TEST(a_tls_server_and_a_plaintext_server_do_not_connect)
     certify(_i == 0 ? &one : &two, _i == 0 ? "server-1.brood" : "server-2.brood", "x");
     open_both();
     connect_to(&two, 1, &one);
-    expect_both_told("different TLS setting than the server at the other end (set --tls-cert");
+    expect_both_told("different TLS setting than the server at the other end");
 }
 END_TEST
 
@@ -190,7 +186,7 @@ TCase *peer_tls_tests(void)
     TCase *tls = tcase_create("TLS");
     tcase_set_timeout(tls, 60);
     tcase_add_checked_fixture(tls, peer_set_up, peer_tear_down_tls);
-    tcase_add_loop_test(tls, servers_with_valid_certificates_connect, 0, 2);
+    tcase_add_test(tls, servers_with_valid_certificates_connect);
     tcase_add_loop_test(tls, a_certificate_serves_one_id, 0, 4);
     tcase_add_test(tls, the_dialled_server_must_have_the_certificate_of_its_id);
     tcase_add_test(tls, a_certificate_from_another_ca_is_rejected);

@@ -26,7 +26,7 @@ END_TEST
 
 START_TEST(acknowledged_writes_survive_a_kill_of_all_servers)
 {
-    struct cluster *cluster = cluster_new_started(RIG_SECRET);
+    struct cluster *cluster = cluster_new_started(RIG_OPEN);
     for (int round = 0; round < 3; round++) {
         cluster_await_writes(cluster, 400);
         for (int i = 0; i < MEMBERS; i++)
@@ -83,7 +83,7 @@ static void fail_disk_of(struct cluster *cluster, int i, bool stop)
 
 START_TEST(a_server_whose_disk_fails_acknowledges_nothing_more)
 {
-    struct cluster *cluster = cluster_new_started(RIG_SECRET);
+    struct cluster *cluster = cluster_new_started(RIG_OPEN);
     cluster_await_writes(cluster, 300);
     int leader = cluster_await_leader(cluster);
     fail_disk_of(cluster, leader, false);
@@ -124,7 +124,7 @@ static bool all_have_snapshots(struct cluster *cluster)
 
 START_TEST(servers_start_again_from_snapshots_taken_under_load)
 {
-    struct cluster *cluster = cluster_new_started(RIG_SECRET);
+    struct cluster *cluster = cluster_new_started(RIG_OPEN);
     cluster_await(cluster, all_have_snapshots, "every server has taken a snapshot");
     for (int i = 0; i < MEMBERS; i++) { /* one after the other, wherever the next snapshot is */
         cluster_await_writes(cluster, 350);
@@ -143,7 +143,7 @@ END_TEST
 
 START_TEST(leadership_is_handed_over_while_writes_go_on)
 {
-    struct cluster *cluster = cluster_new_started(RIG_SECRET);
+    struct cluster *cluster = cluster_new_started(RIG_OPEN);
     for (int round = 0; round < 3; round++) {
         cluster_await_writes(cluster, 200);
         cluster_hand_over(cluster, -1);

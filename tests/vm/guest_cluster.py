@@ -116,7 +116,6 @@ class TwoMachines(GuestCluster):
         super().__init__(tools, directory, guest, agents=2)
         self.agent_settings = agent or {}
         self.server_flags = ["--insecure", "--lease-ms", str(self.lease_ms)]
-        self.server_flags += ["--raft", f"127.0.0.1:{PORT + 1}"]  # otherwise it needs a secret
 
     def address(self, server=1):
         return f"{HOST_ADDRESS}:{PORT}"

@@ -3,7 +3,7 @@ a user id of its own, so that a routing rule can tell which of them sends a pack
 
 import os
 
-from tests.lib.credentials import Servers
+from tests.lib.cluster import Cluster
 from tests.lib.harness import Failure, call, isolate
 
 SERVERS = (1, 2, 3)
@@ -23,7 +23,7 @@ def prepare_rules():
     return True
 
 
-class PartitionableServers(Servers):
+class PartitionableServers(Cluster):
     def __init__(self, tools, directory, port):
         super().__init__(tools, directory, port, servers=len(SERVERS), agents=2, server_flags=FLAGS)
         self.can_cut = isolate() and os.geteuid() == 0 and prepare_rules()
@@ -38,7 +38,7 @@ class PartitionableServers(Servers):
             user = FIRST_USER + number
             server.options.update(user=user, group=user, extra_groups=[])
             os.makedirs(server.directory)
-            call("chown", "-R", f"{user}:{user}", server.directory, self.credentials.place(number))
+            call("chown", "-R", f"{user}:{user}", server.directory)
         return server
 
     def _rules(self, action, source, target):

@@ -13,7 +13,6 @@ import time
 from tests.lib import harness, programs
 from tests.lib.closed import make_credentials
 from tests.lib.cluster import SHORT_LEASE_MS, Cluster
-from tests.lib.credentials import Credentials
 from tests.lib.harness import DEADLINE_S, call, expect, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE
 from tests.lib.slow_disk import SlowDisk
@@ -207,7 +206,6 @@ class Wires:
 class Machines(Cluster):
     """`offsets`: machine → seconds by which its clocks since boot differ. `preload`: machine →
     variables of its programs.
-    `sealed`: the servers use TLS, and each has files of its own (`credentials`).
     `closed`: TLS and tokens on every port, as in closed.py.
     `private_disks`: each machine has its data on a disk that no other sees, and does not see the
     folder `workspace`.
@@ -228,7 +226,6 @@ class Machines(Cluster):
         offsets=None,
         preload=None,
         small_disk=None,
-        sealed=False,
         closed=False,
         private_disks=False,
         server_flags=(),
@@ -242,7 +239,6 @@ class Machines(Cluster):
         self.offsets, self.preload, self.small_disk = offsets or {}, preload or {}, small_disk
         self.server_flags, self.expected_overlaps = server_flags, False
         self.private_disks, self.workspace = private_disks, os.path.join(directory, "workspace")
-        self.sealed, self.credentials = sealed, None
         self.closed, self.balanced = closed, balanced
         if closed:
             make_credentials(self)
@@ -264,7 +260,6 @@ class Machines(Cluster):
         expect(harness.isolate() and harness.isolate_mounts(), "namespaces cannot be made")
         os.makedirs("/run/netns", exist_ok=True)
         call("mount", "-t", "tmpfs", "none", "/run/netns")
-        self.credentials = Credentials(os.path.join(self.directory, "credentials"), self.servers)
         self.wires = Wires(self.forwarder_path, os.path.join(self.directory, "forwarder.log"))
         for machine in self.servers + self.agents:
             os.makedirs(os.path.join(self.cgroup, machine))
@@ -303,7 +298,7 @@ class Machines(Cluster):
             security = self.authority.flags("server", number, *hosts)
             security += ["--admin-token-file", self.token_file]
         else:
-            security = self.credentials.flags(f"s{number}", tls=self.sealed)
+            security = ["--insecure"]
         server.wrapper = self._enter(f"s{number}")
         server.flags = [
             *security,

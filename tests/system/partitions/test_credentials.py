@@ -1,4 +1,4 @@
-"""Replaces the certificates, their CA and the secret while connections break and clients write."""
+"""Replaces the certificates and their CA while connections break and clients write."""
 
 import random
 import signal
@@ -7,12 +7,31 @@ import threading
 import pytest
 
 from tests.lib.cluster import STEADY_LEADER
+from tests.lib.credentials import Credentials
 from tests.lib.harness import expect, expect_equal, remark, wait_until
-from tests.lib.writer import Load
+from tests.system.e2e.security.test_tls import SteadyWriter
 from tests.system.partitions.connections import break_connection, connections
-from tests.system.partitions.machines import RAFT_PORT
+from tests.system.partitions.machines import RAFT_PORT, Machines
 
-RATE, BREAK_S = 1000, 0.5  # writes a second; between two broken connections
+RATE, BREAK_S = 50, 0.5  # writes a second of each writer; between two broken connections
+
+
+class OwnAuthority(Machines):
+    """Secured servers, each with its own copies of files that OpenSSL has made."""
+
+    def __init__(self, tools, directory, **settings):
+        super().__init__(tools, directory, agents=0, closed=True, **settings)
+        hosts = {server: self.host(server) for server in self.servers}
+        self.credentials = Credentials(f"{directory}/credentials", hosts)
+        self.trust_newest_authority()
+
+    def trust_newest_authority(self):
+        self.context.load_verify_locations(cadata=self.credentials.read("ca.pem"))
+
+    def new_server(self, number):
+        server = super().new_server(number)
+        server.flags += self.credentials.flags(f"s{number}")  # override the earlier ones
+        return server
 
 
 class Breaker(threading.Thread):
@@ -49,24 +68,15 @@ def watch(cluster, before):
 
 
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(sealed=True, server_flags=STEADY_LEADER)
+@pytest.mark.cluster(kind=OwnAuthority, server_flags=STEADY_LEADER)
 def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster):
     leader, credentials = cluster.wait_leader(), cluster.credentials
     cluster.front = leader
     before = (leader, cluster.get("/v1/cluster").json["term"])
-    old_authority, old_secret = credentials.read("ca.pem"), credentials.read("peer-secret")
-    load = Load(
-        cluster.build,
-        [cluster.address(leader)],
-        "--clients",
-        64,
-        "--rate",
-        RATE,
-        "--names",
-        1600,
-        "--seconds",
-        120 * cluster.slow,
-    )
+    old_authority = credentials.read("ca.pem")
+    writers = [
+        SteadyWriter(cluster.address(leader), f"load-{i}", RATE / cluster.slow) for i in range(4)
+    ]
     breaker = Breaker(cluster)
 
     def rest():
@@ -77,32 +87,29 @@ def test_peer_credentials_are_rotated_under_load_while_connections_break(cluster
         watch(cluster, before)
 
     credentials.new()
+    cluster.trust_newest_authority()
     replace(
         credentials,
         "ca.pem",
         [old_authority + credentials.read("ca.pem"), None, credentials.read("ca.pem")],
         rest,
     )
-    secret = credentials.read("peer-secret")
-    replace(credentials, "peer-secret", [old_secret + secret, secret + old_secret, secret], rest)
     rest()
     breaker.ending.set()
     breaker.join()
-    found = load.finish(end=True)
-    faults = ("failed", "unanswered", "retried_503", "retried_504", "retried_broken")
-    expect(
-        found["acknowledged"] and not any(found[fault] for fault in faults),
-        f"a write failed or was repeated: {found}",
-    )
+    for writer in writers:
+        writer.ending.set()
+        writer.join()
+        expect(writer.count and not writer.failures, f"failed writes: {writer.failures[:3]}")
     alarms = [alarm["code"] for alarm in watch(cluster, before)["problems"]]
     expect("credentials_refused" not in alarms, f"alarms: {alarms}")
     remark(
-        f"{found['acknowledged']:.0f} writes, {found['rate']:.0f} a second, none failed, "
+        f"{sum(writer.count for writer in writers)} writes, none failed, "
         f"{breaker.broken} broken connections, no election"
     )
 
 
-@pytest.mark.cluster(sealed=True)
+@pytest.mark.cluster(kind=OwnAuthority)
 def test_invalid_new_certificates_are_ignored_and_raise_an_alarm(cluster):
     leader, credentials = cluster.wait_leader(), cluster.credentials
     server = f"s{leader}"

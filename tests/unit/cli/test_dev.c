@@ -40,7 +40,7 @@ START_TEST(servers_and_agents_get_their_own_ports_and_files)
         .servers = 2, .agents = 4, .http_port = 4700, .lease_ms = 3000, .directory = (char *)"/d"};
     expect_arguments(&settings, DEV_SERVER, 2,
                      "/bin/brood server --id 2 --data-dir /d/server-2 --http 127.0.0.1:4710 "
-                     "--raft 127.0.0.1:4711 --peer-secret-file /d/peer-secret "
+                     "--raft 127.0.0.1:4711 "
                      "--bootstrap-expect 2 --join 127.0.0.1:4700,127.0.0.1:4710 --lease-ms 3000 "
                      "--election-ms 200 --heartbeat-ms 20 --pid-file /d/server-2.pid");
     expect_arguments(
@@ -52,7 +52,7 @@ START_TEST(servers_and_agents_get_their_own_ports_and_files)
     settings.election_ms = "900";
     expect_arguments(&settings, DEV_SERVER, 1,
                      "/bin/brood server --id 1 --data-dir /d/server-1 --http 127.0.0.1:4700 --raft "
-                     "127.0.0.1:4701 --peer-secret-file /d/peer-secret --bootstrap-expect 1 "
+                     "127.0.0.1:4701 --bootstrap-expect 1 "
                      "--lease-ms 3000 --election-ms 900 --heartbeat-ms 20 --pid-file "
                      "/d/server-1.pid");
 }

@@ -376,32 +376,6 @@ START_TEST(wrong_flags_never_split_connected_servers_into_two_clusters)
 }
 END_TEST
 
-START_TEST(mismatched_security_settings_name_the_required_flags)
-{
-    add_server(1, 1);
-    struct server *joins = add_server(2, 0);
-    boot(server_at(0));
-    boot(joins);
-    server_at(0)->self->has_tls = server_at(0)->self->has_peer_secret = true;
-    server_at(0)->self->tls = _i % 2 == 1;
-    server_at(0)->self->peer_secret = true;
-    settle(); /* the one that joins has not said how it is guarded: it may be an older one */
-    ck_assert(!joins->refused);
-    joins->self->has_tls = joins->self->has_peer_secret = true;
-    joins->self->tls = _i % 2 == 0;
-    joins->self->peer_secret = true;
-    step(joins, hears_all, NO_CRASH);
-    check_refused(joins, _i % 2 == 1
-                             ? "uses TLS between its servers: start this server with --tls-cert"
-                             : "does not use TLS between its servers: start this server without");
-    joins->refused = false;
-    joins->self->tls = server_at(0)->self->tls;
-    joins->self->peer_secret = false;
-    step(joins, hears_all, NO_CRASH);
-    check_refused(joins, "uses a peer secret: start this server with --peer-secret-file");
-}
-END_TEST
-
 int main(void)
 {
     Suite *suite = suite_create("bootstrap");
@@ -425,7 +399,6 @@ int main(void)
     tcase_add_test(scenarios, a_server_never_stores_a_conflicting_member_list);
     tcase_add_test(scenarios, different_expectations_never_start_two_clusters);
     tcase_add_test(scenarios, a_server_that_runs_alone_is_not_joined_by_others);
-    tcase_add_loop_test(scenarios, mismatched_security_settings_name_the_required_flags, 0, 2);
     tcase_add_test(scenarios, an_address_that_changed_after_others_agreed_on_it_is_noticed);
     tcase_add_loop_test(random, random_runs_start_all_with_the_same_members, 0, 8);
     tcase_add_loop_test(random, wrong_flags_never_split_connected_servers_into_two_clusters, 0, 8);

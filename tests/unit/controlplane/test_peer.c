@@ -2,7 +2,6 @@
  * messages no length is believed. */
 #include "controlplane/peers/peer_frame.h"
 #include "controlplane/peers/peer_hello.h"
-#include "controlplane/peers/peer_proof.h"
 
 #include <check.h>
 #include <glib.h>
@@ -13,15 +12,14 @@
 
 static struct peer_hello a_hello(void)
 {
-    struct peer_hello hello = {.from = 2, .to = 1, .proves = true, .address = "[2001:db8::1]:4701"};
+    struct peer_hello hello = {.from = 2, .to = 1, .address = "[2001:db8::1]:4701"};
     peer_cluster_digest("1=a\n2=b\n", hello.cluster);
-    memset(hello.nonce, 0xa5, sizeof hello.nonce);
     return hello;
 }
 
 static struct peer_self a_self(void)
 {
-    struct peer_self self = {.id = 1, .proves = true};
+    struct peer_self self = {.id = 1};
     peer_cluster_digest("1=a\n2=b\n", self.cluster);
     return self;
 }
@@ -34,64 +32,44 @@ START_TEST(a_hello_is_read_as_it_was_written)
     ck_assert_int_eq(peer_hello_decode(bytes, &read), PEER_ACCEPTED);
     ck_assert_uint_eq(read.from, 2);
     ck_assert_uint_eq(read.to, 1);
-    ck_assert(read.proves);
     ck_assert_str_eq(read.address, hello.address);
     ck_assert_mem_eq(read.cluster, hello.cluster, PEER_CLUSTER_SIZE);
-    ck_assert_mem_eq(read.nonce, hello.nonce, PEER_NONCE_SIZE);
 }
 END_TEST
 
-START_TEST(a_challenge_and_a_verdict_are_read_as_they_were_written)
+START_TEST(a_reply_is_read_as_it_was_written)
 {
-    struct peer_challenge challenge = {.from = 1, .to = 2, .nonce = {7}}, read;
-    struct peer_verdict verdict = {.refusal = PEER_REFUSED_PROOF, .proof = {9}}, told;
-    uint8_t bytes[PEER_CHALLENGE_SIZE], short_bytes[PEER_VERDICT_SIZE], proof[PEER_PROOF_SIZE];
-    peer_challenge_encode(&challenge, bytes);
-    ck_assert_int_eq(peer_challenge_decode(bytes, &read), PEER_ACCEPTED);
-    ck_assert_mem_eq(&read, &challenge, sizeof read);
-    challenge = (struct peer_challenge){.refusal = PEER_REFUSED_CLUSTER};
-    peer_challenge_encode(&challenge, bytes);
-    ck_assert_int_eq(peer_challenge_decode(bytes, &read), PEER_ACCEPTED);
-    ck_assert_int_eq(read.refusal, PEER_REFUSED_CLUSTER);
-    peer_verdict_encode(&verdict, short_bytes);
-    ck_assert_int_eq(peer_verdict_decode(short_bytes, &told), PEER_ACCEPTED);
-    ck_assert_mem_eq(&told, &verdict, sizeof told);
-    ck_assert_int_ne(peer_prove_decode(short_bytes, proof), PEER_ACCEPTED); /* another message */
+    struct peer_reply reply = {.refusal = PEER_REFUSED_CLUSTER, .cluster = {7}}, read;
+    uint8_t bytes[PEER_REPLY_SIZE];
+    peer_reply_encode(&reply, bytes);
+    ck_assert_int_eq(peer_reply_decode(bytes, &read), PEER_ACCEPTED);
+    ck_assert_mem_eq(&read, &reply, sizeof read);
+    bytes[PEER_HEADER_SIZE] = PEER_REFUSALS;
+    ck_assert_int_eq(peer_reply_decode(bytes, &read), PEER_REFUSED_PROTOCOL);
 }
 END_TEST
 
-/* As the acceptor goes about it: read, judged, and the proof that came with it compared. */
-static bool is_let_in(const uint8_t bytes[PEER_HELLO_SIZE], const uint8_t proof[PEER_PROOF_SIZE],
-                      GBytes *secret)
+/* Whether the acceptor takes the sender for server 2. */
+static bool is_let_in(const uint8_t bytes[PEER_HELLO_SIZE])
 {
     struct peer_hello hello;
     struct peer_self self = a_self();
-    uint8_t challenge[PEER_CHALLENGE_SIZE] = {1}, expected[PEER_PROOF_SIZE];
-    if (peer_hello_decode(bytes, &hello) != PEER_ACCEPTED) return false;
-    if (peer_hello_check(&self, &hello, "[2001:db8::1]:4701") != PEER_ACCEPTED) return false;
-    peer_proof(secret, PEER_CONNECTOR, bytes, challenge, expected);
-    return peer_proof_equal(expected, proof);
+    return peer_hello_decode(bytes, &hello) == PEER_ACCEPTED && hello.from == 2 &&
+           peer_hello_check(&self, &hello, "[2001:db8::1]:4701") == PEER_ACCEPTED;
 }
 
 START_TEST(every_wrong_byte_of_a_hello_is_refused)
 {
     struct peer_hello hello = a_hello();
-    uint8_t bytes[PEER_HELLO_SIZE], challenge[PEER_CHALLENGE_SIZE] = {1}, proof[PEER_PROOF_SIZE];
-    g_autoptr(GBytes) secret = g_bytes_new_static("0123456789abcdef0123456789abcdef", 32);
+    uint8_t bytes[PEER_HELLO_SIZE];
     peer_hello_encode(&hello, bytes);
-    peer_proof(secret, PEER_CONNECTOR, bytes, challenge, proof);
-    ck_assert(is_let_in(bytes, proof, secret));
+    ck_assert(is_let_in(bytes));
     for (size_t i = 0; i < sizeof bytes; i++) {
         for (int bit = 0; bit < 8; bit++) {
             bytes[i] ^= (uint8_t)(1 << bit);
-            ck_assert_msg(!is_let_in(bytes, proof, secret), "byte %zu bit %d", i, bit);
+            ck_assert_msg(!is_let_in(bytes), "byte %zu bit %d", i, bit);
             bytes[i] ^= (uint8_t)(1 << bit);
         }
-    }
-    for (size_t i = 0; i < sizeof proof; i++) {
-        proof[i] ^= 1;
-        ck_assert_msg(!is_let_in(bytes, proof, secret), "byte %zu of the proof", i);
-        proof[i] ^= 1;
     }
 }
 END_TEST
@@ -125,9 +103,6 @@ START_TEST(each_invalid_hello_gets_its_own_refusal_code)
     hello.from = 1;
     ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_SAME_ID);
     hello = a_hello();
-    hello.proves = false;
-    ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_MODE);
-    hello = a_hello();
     peer_cluster_digest("another", hello.cluster);
     ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_REFUSED_CLUSTER);
     peer_cluster_digest(NULL, hello.cluster); /* it does not know yet */
@@ -135,41 +110,6 @@ START_TEST(each_invalid_hello_gets_its_own_refusal_code)
     hello = a_hello();
     peer_cluster_digest("", self.cluster);
     ck_assert_int_eq(peer_hello_check(&self, &hello, NULL), PEER_ACCEPTED);
-}
-END_TEST
-
-START_TEST(a_challenge_must_come_from_the_dialled_server)
-{
-    struct peer_self self = a_self();
-    struct peer_challenge challenge = {.from = 3, .to = 1};
-    ck_assert_int_eq(peer_challenge_check(&self, 3, &challenge), PEER_ACCEPTED);
-    ck_assert_int_eq(peer_challenge_check(&self, 2, &challenge), PEER_REFUSED_PROTOCOL);
-    challenge.to = 2;
-    ck_assert_int_eq(peer_challenge_check(&self, 3, &challenge), PEER_REFUSED_PROTOCOL);
-    challenge.to = 1;
-    peer_cluster_digest("another", challenge.cluster);
-    ck_assert_int_eq(peer_challenge_check(&self, 3, &challenge), PEER_REFUSED_CLUSTER);
-}
-END_TEST
-
-START_TEST(a_proof_serves_one_role_one_connection_and_one_secret)
-{
-    uint8_t hello[PEER_HELLO_SIZE] = {1}, challenge[PEER_CHALLENGE_SIZE] = {2};
-    uint8_t one[PEER_PROOF_SIZE], other[PEER_PROOF_SIZE];
-    g_autoptr(GBytes) secret = g_bytes_new_static("0123456789abcdef0123456789abcdef", 32);
-    g_autoptr(GBytes) foreign = g_bytes_new_static("0123456789abcdef0123456789abcdeF", 32);
-    peer_proof(secret, PEER_CONNECTOR, hello, challenge, one);
-    peer_proof(secret, PEER_CONNECTOR, hello, challenge, other);
-    ck_assert(peer_proof_equal(one, other));
-    peer_proof(secret, PEER_ACCEPTOR, hello, challenge, other);
-    ck_assert(!peer_proof_equal(one, other)); /* sent back to its author, it proves nothing */
-    peer_proof(foreign, PEER_CONNECTOR, hello, challenge, other);
-    ck_assert(!peer_proof_equal(one, other));
-    peer_proof(NULL, PEER_CONNECTOR, hello, challenge, other);
-    ck_assert(!peer_proof_equal(one, other));
-    challenge[PEER_CHALLENGE_SIZE - 1] = 1; /* replayed to another nonce */
-    peer_proof(secret, PEER_CONNECTOR, hello, challenge, other);
-    ck_assert(!peer_proof_equal(one, other));
 }
 END_TEST
 
@@ -366,12 +306,10 @@ int main(void)
     TCase *frames = tcase_create("Raft's messages");
 
     tcase_add_test(hello, a_hello_is_read_as_it_was_written);
-    tcase_add_test(hello, a_challenge_and_a_verdict_are_read_as_they_were_written);
+    tcase_add_test(hello, a_reply_is_read_as_it_was_written);
     tcase_add_test(hello, every_wrong_byte_of_a_hello_is_refused);
     tcase_add_test(hello, a_hello_with_bad_padding_or_version_is_rejected);
     tcase_add_test(hello, each_invalid_hello_gets_its_own_refusal_code);
-    tcase_add_test(hello, a_challenge_must_come_from_the_dialled_server);
-    tcase_add_test(hello, a_proof_serves_one_role_one_connection_and_one_secret);
     tcase_add_test(frames, fixed_size_messages_of_the_wrong_size_are_rejected);
     tcase_add_test(frames, entry_sizes_must_match_the_message_header);
     tcase_add_test(frames, snapshot_members_must_fit_the_message_header);

@@ -788,8 +788,8 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
     wait_until("every server reports", lambda: "server_unreported" not in cluster.problems())
 
 
-@pytest.mark.cluster(servers=1, agents=0)
-def test_a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(cluster):
+@pytest.mark.cluster(servers=0, agents=0)
+def test_a_certificate_without_a_host_is_refused_even_on_loopback(cluster):
     authority = Authority(cluster.brood, os.path.join(cluster.directory, "tls"))
     certificate, key = authority.files("server", 1)
     call(
@@ -800,7 +800,7 @@ def test_a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(c
         "ed25519",
         "-nodes",
         "-subj",
-        "/CN=older",
+        "/CN=hostless",
         "-keyout",
         key,
         "-out",
@@ -817,12 +817,6 @@ def test_a_certificate_without_a_host_protects_raft_alone_and_only_on_loopback(c
         "extendedKeyUsage=serverAuth,clientAuth",
     )
     address = f"127.0.0.1:{free_port()}"
-    server = cluster.programs["older"] = Server(cluster, 1, address, [address], name="older")
+    server = Server(cluster, 1, address, [address], name="hostless")
     server.flags = ["--tls-ca", authority.ca, "--tls-cert", certificate, "--tls-key", key]
-    for more in (["--tokens"], ["--http", "192.0.2.1:1"]):
-        expect_refused(
-            cluster, "does not match its address", *server.arguments[1:], *server.flags, *more
-        )
-    server.start()
-    wait_until("it takes a plain write", lambda: server.put("web"))
-    expect("protects only Raft traffic" in server.log_text(), "it gives no warning")
+    expect_refused(cluster, "does not match its address", *server.arguments[1:], *server.flags)

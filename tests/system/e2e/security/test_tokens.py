@@ -16,7 +16,7 @@ import pytest
 from tests.lib import programs
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, remark, wait_until
-from tests.lib.programs import Agent, Server, connect, send_request
+from tests.lib.programs import CLOSED, Agent, Server, connect, send_request
 from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, new_token
 from tests.system.e2e.security.test_tls import https, shifted
 from tests.system.e2e.servers.test_disk_failures import lose_vote
@@ -287,8 +287,10 @@ def test_bootstrap_succeeds_once_and_a_wrong_clock_deletes_no_token(cluster):
     server = cluster.programs["server-1"] = Server(
         cluster, 1, cluster.address(1), [cluster.address(1)]
     )
-    server.flags, server.wrapper, cluster.server_count = ["--tokens"], shifted(cluster, 0), 1
-    cluster.url, cluster.environment = lambda _: f"http://{server.http}", {}
+    server.flags = cluster.authority.flags("server", 1)
+    server.wrapper, cluster.server_count = shifted(cluster, 0), 1
+    cluster.token, CLOSED[server.http] = None, cluster
+    del cluster.environment["BROOD_TOKEN"]
     cluster.start()
     unauthorized(cluster.get("/v1/children", headers=bearer("x" * 40)), "brood token bootstrap")
     proxied = cluster.request(

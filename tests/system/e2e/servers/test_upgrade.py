@@ -89,16 +89,6 @@ def expect_one_state(cluster):
         )
 
 
-@pytest.mark.cluster(servers=1, agents=1)
-def test_a_server_shows_how_it_authenticates_its_peers_but_does_not_store_it(cluster):
-    with open(os.path.join(cluster.data, "server-1", "server.json"), encoding="utf-8") as file:
-        stored = json.load(file)
-    expect_equal((stored["tls"], stored["peer_secret"]), (None, None), "the flags in server.json")
-    expect_equal(
-        cluster.get("/v1/cluster/self").json["tls"], False, "what it tells the other servers of TLS"
-    )
-
-
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster)
 def test_a_server_that_comes_back_is_ready_only_when_it_has_caught_up(cluster):

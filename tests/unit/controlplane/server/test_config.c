@@ -24,7 +24,7 @@ static void tear_down(void)
     g_free(config.raft);
     g_free(config.advertise_http);
     g_free(config.join);
-    g_free(config.peer_secret_file);
+    g_free(config.admin_token_file);
     g_free(config.tls_cert);
     g_free(config.tls_key);
     g_free(config.tls_ca);
@@ -145,7 +145,7 @@ START_TEST(raft_accepts_names_and_ipv6)
 {
     static const char *const right[] = {"s-1.example.com:4701", "10.0.0.1:4701", "[::1]:4701",
                                         "[2001:db8::1]:4701"};
-    set(&config.peer_secret_file, "/etc/brood/secret");
+    config.insecure = true;
     for (size_t i = 0; i < G_N_ELEMENTS(right); i++) {
         set(&config.raft, right[i]);
         accept_config();
@@ -164,7 +164,7 @@ START_TEST(a_non_loopback_raft_address_requires_authentication)
     static const char *const closed[] = {"127.0.0.1:4701", "127.3.2.1:4701", "[::1]:4701"};
     for (size_t i = 0; i < G_N_ELEMENTS(open); i++) {
         set(&config.raft, open[i]);
-        refuse_config("raft", "--peer-secret-file");
+        refuse_config("raft", "is not a loopback address");
     }
     for (size_t i = 0; i < G_N_ELEMENTS(closed); i++) {
         set(&config.raft, closed[i]);
@@ -190,12 +190,26 @@ START_TEST(an_address_that_others_cannot_reach_is_not_advertised)
     g_clear_pointer(&config.advertise_http, g_free);
     refuse_config("advertise-http", "--http is a wildcard address");
     set(&config.advertise_http, "10.0.0.1:4700");
-    refuse_config("http", "brood tls");
+    refuse_config("http", "brood init");
     config.insecure = true;
     accept_config();
-    set(&config.peer_secret_file, "/etc/brood/secret");
     set(&config.raft, "0.0.0.0:4701");
     refuse_config("raft", "cannot connect to");
+}
+END_TEST
+
+START_TEST(a_server_cannot_be_partly_secured)
+{
+    set(&config.admin_token_file, "t");
+    refuse_config("admin-token-file", "requires TLS");
+    config.insecure = true;
+    refuse_config("admin-token-file", "requires TLS");
+    set(&config.tls_cert, "c");
+    set(&config.tls_key, "k");
+    set(&config.tls_ca, "a");
+    refuse_config("insecure", "cannot be combined with TLS");
+    config.insecure = false;
+    accept_config();
 }
 END_TEST
 
@@ -283,6 +297,7 @@ int main(void)
     tcase_add_test(flags, raft_accepts_names_and_ipv6);
     tcase_add_test(flags, a_non_loopback_raft_address_requires_authentication);
     tcase_add_test(flags, an_address_that_others_cannot_reach_is_not_advertised);
+    tcase_add_test(flags, a_server_cannot_be_partly_secured);
     tcase_add_test(flags, raft_and_http_addresses_must_differ);
     tcase_add_test(flags, bootstrap_expect_defaults_to_the_length_of_the_join_list);
     tcase_add_test(flags, the_join_list_must_agree_with_bootstrap_expect);
