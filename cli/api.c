@@ -1,15 +1,20 @@
 #include "cli/api.h"
 #include "cli/command.h"
 #include "cli/token_lookup.h"
+#include "cli/trust.h"
 #include "lib/base/clock.h"
+#include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include "lib/client/call.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
-#define SERVER_DEFAULT "127.0.0.1:4700"
+#define SERVER_DEFAULT "127.0.0.1:" API_PORT_DEFAULT
 #define RETRY_MS 5000             /* an election takes one or two seconds */
 #define RESTART_MS 30000          /* the restart of a machine's server, or the stop of a child */
 #define RESPONSE_TIMEOUT_MS 20000 /* servers give up a write after 10 s */
@@ -20,10 +25,13 @@ struct api {
     uv_loop_t loop;
     struct client *client;
     struct tls_watch *tls;
-    char *token_file; /* NULL: the token is not from a file */
+    int authority_fd;       /* a context's CAs as a file in memory, for `tls`; -1: none */
+    struct context context; /* the stored one that is in use; else zeroed */
+    char *token_file;       /* NULL: the token is not from a file */
     struct endpoints *endpoints;
     uv_timer_t timer;
     bool timer_fired;
+    bool has_succeeded;  /* with its last request */
     bool has_written;    /* the cluster has accepted a change */
     bool by_default;     /* no server was specified */
     int64_t deadline_ms; /* of monotonic_ms; INT64_MAX: none */
@@ -47,19 +55,31 @@ int64_t monotonic_ms(void)
     return (int64_t)(uv_hrtime() / 1000000);
 }
 
-static const char *setting(const char *option, const char *variable)
-{
-    const char *value = option != NULL ? option : getenv(variable);
-    return value != NULL && *value != '\0' ? value : NULL;
-}
+/* ---------------------------------------------------------------- opening */
 
-static bool open_tls(struct api *api, const char *authority, int *exit_code)
+static bool open_tls(struct api *api, const struct context *target, const char *authority,
+                     int *exit_code)
 {
-    const struct tls_files files = {.authority = authority,
-                                    .certificate = setting(global_options.cert, "BROOD_CERT"),
-                                    .key = setting(global_options.key, "BROOD_CERT_KEY")};
+    g_autofree char *copy = NULL;
+    if (!endpoints_use_tls(api->endpoints)) {
+        if (target->authority == NULL && target->token == NULL) return true;
+        *exit_code = command_fail(
+            EXIT_USAGE, "a context with a CA or a token requires https://, but the address is %s",
+            target->servers);
+        return false;
+    }
+    if (target->authority != NULL) {
+        api->authority_fd = memfd_create("brood-ca", MFD_CLOEXEC);
+        if (api->authority_fd < 0 ||
+            !new_file_write_all(api->authority_fd, target->authority, strlen(target->authority))) {
+            *exit_code = command_fail(EXIT_FAILED, "cannot load the CA: %s", g_strerror(errno));
+            return false;
+        }
+        authority = copy = g_strdup_printf("/proc/self/fd/%d", api->authority_fd);
+    }
+    const struct tls_files files = {
+        .authority = authority, .certificate = target->certificate, .key = target->key};
     g_autoptr(GError) error = NULL;
-    if (!endpoints_use_tls(api->endpoints)) return true;
     if ((files.certificate == NULL) != (files.key == NULL) ||
         (files.key != NULL && authority == NULL)) {
         *exit_code = command_fail(EXIT_USAGE,
@@ -71,32 +91,14 @@ static bool open_tls(struct api *api, const char *authority, int *exit_code)
     return false;
 }
 
-static char *reread_token(void *api)
+/* `authority` is the path of a CA file, for a target that has no CAs itself; it may be NULL. */
+static struct api *open_target(const struct context *target, const char *authority, int *exit_code)
 {
-    return token_reread(((const struct api *)api)->token_file);
-}
-
-struct api *api_open(int *exit_code)
-{
-    g_autofree char *token = NULL, *file = NULL;
-    if (!token_find(&token, &file)) {
-        *exit_code = EXIT_DENIED;
-        return NULL;
-    }
-    struct api *api = api_open_as(token, exit_code);
-    if (api == NULL || file == NULL) return api;
-    api->token_file = g_steal_pointer(&file);
-    client_set_token_source(api->client, reread_token, api);
-    return api;
-}
-
-struct api *api_open_as(const char *token, int *exit_code)
-{
-    const char *servers = setting(global_options.server, "BROOD_ADDR");
-    const char *authority = setting(global_options.cacert, "BROOD_CACERT");
-    bool by_default = servers == NULL;
+    const char *servers = context_servers(target);
+    bool by_default = servers == NULL,
+         has_authority = authority != NULL || target->authority != NULL;
     if (by_default) servers = SERVER_DEFAULT;
-    g_autofree char *urls = authority != NULL ? endpoints_prefer_tls(servers) : g_strdup(servers);
+    g_autofree char *urls = has_authority ? endpoints_prefer_tls(servers) : g_strdup(servers);
     struct endpoints *endpoints = endpoints_new(urls);
     if (endpoints == NULL) {
         *exit_code = command_fail(EXIT_USAGE,
@@ -109,7 +111,8 @@ struct api *api_open_as(const char *token, int *exit_code)
     api->endpoints = endpoints;
     api->by_default = by_default;
     api->deadline_ms = INT64_MAX;
-    if (!open_tls(api, authority, exit_code)) return NULL;
+    api->authority_fd = -1;
+    if (!open_tls(api, target, authority, exit_code)) return NULL;
     int code = uv_loop_init(&api->loop);
     if (code != 0) {
         *exit_code =
@@ -125,13 +128,100 @@ struct api *api_open_as(const char *token, int *exit_code)
         return NULL;
     }
     client_set_tls(api->client, api->tls);
-    client_set_token(api->client, token);
+    client_set_token(api->client, target->token);
     return g_steal_pointer(&api);
+}
+
+struct api *api_open_at(const struct context *context, int *exit_code)
+{
+    return open_target(context, NULL, exit_code);
+}
+
+static bool has_server(const struct context *context, const char *address)
+{
+    g_auto(GStrv) known = g_strsplit(context_servers(context), ",", -1);
+    g_autofree char *url = endpoints_prefer_tls(address);
+    return g_strv_contains((const char *const *)known, url);
+}
+
+/* Loads the context that applies, if any. An address or a CA from elsewhere is never combined with
+ * it, so that its token reaches only its own cluster. Returns false after an error message. */
+static bool select_context(const char *servers, const char *authority, struct context *context)
+{
+    g_autoptr(GError) error = NULL;
+    const char *name = global_options.context;
+    /* An empty variable in a script must not select whichever cluster is current. */
+    if (name == NULL && global_options.server != NULL) return true;
+    if (name == NULL) name = command_setting(NULL, "BROOD_CONTEXT");
+    if (name == NULL && (servers != NULL || authority != NULL)) return true;
+    if (!context_load(name, context, &error))
+        return command_reject(EXIT_USAGE, "%s", error->message);
+    if (authority != NULL)
+        return command_reject(EXIT_USAGE,
+                              "a context cannot be used together with --cacert or BROOD_CACERT");
+    return servers == NULL || has_server(context, servers) ||
+           command_reject(EXIT_USAGE,
+                          "'%s' (from --server or BROOD_ADDR) is not one of the servers of the "
+                          "context '%s': %s",
+                          servers, context->name, context_servers(context));
+}
+
+/* Opens the cluster that the user has selected, with the context's token if there is one. */
+static struct api *open_selected(int *exit_code)
+{
+    const char *servers = command_setting(global_options.server, "BROOD_ADDR");
+    const char *authority = command_setting(global_options.cacert, "BROOD_CACERT");
+    const char *certificate = command_setting(global_options.cert, "BROOD_CERT");
+    const char *key = command_setting(global_options.key, "BROOD_CERT_KEY");
+    g_auto(cli_context) context = {0};
+    if (!select_context(servers, authority, &context)) {
+        *exit_code = EXIT_USAGE;
+        return NULL;
+    }
+    struct context target = context;
+    if (servers != NULL) target.known_servers = (char *)servers;
+    if (certificate != NULL) target.certificate = (char *)certificate;
+    if (key != NULL) target.key = (char *)key;
+    struct api *api = open_target(&target, authority, exit_code);
+    if (api == NULL) return NULL;
+    api->context = context;
+    context = (struct context){0};
+    return api;
+}
+
+static char *reread_token(void *api)
+{
+    return token_reread(((const struct api *)api)->token_file);
+}
+
+struct api *api_open(int *exit_code)
+{
+    g_autofree char *token = NULL, *file = NULL;
+    if (!token_find(&token, &file)) {
+        *exit_code = EXIT_DENIED;
+        return NULL;
+    }
+    struct api *api = token != NULL ? api_open_as(token, exit_code) : open_selected(exit_code);
+    if (api == NULL || file == NULL) return api;
+    api->token_file = g_steal_pointer(&file);
+    client_set_token_source(api->client, reread_token, api);
+    return api;
+}
+
+struct api *api_open_as(const char *token, int *exit_code)
+{
+    struct api *api = open_selected(exit_code);
+    if (api != NULL) client_set_token(api->client, token);
+    return api;
 }
 
 void api_close(struct api *api)
 {
     if (api == NULL) return;
+    /* The command has done its work, so a read-only home directory is not an error. */
+    if (api->context.name != NULL && api->has_succeeded && trust_refresh(api, &api->context))
+        context_update(&api->context, NULL);
+    context_clear(&api->context);
     client_close(api->client, NULL, NULL);
     if (api->timer.data != NULL) { /* the loop was initialized */
         uv_close((uv_handle_t *)&api->timer, NULL);
@@ -139,6 +229,7 @@ void api_close(struct api *api)
         uv_loop_close(&api->loop);
     }
     tls_watch_close(api->tls);
+    if (api->authority_fd >= 0) close(api->authority_fd);
     g_free(api->token_file);
     endpoints_free(api->endpoints);
     g_free(api);
@@ -221,7 +312,9 @@ static char *describe_transport_error(const struct attempt *attempt,
 {
     if (received->outcome == CLIENT_UNREACHABLE) {
         const char *hint =
-            attempt->api->by_default ? "; set the server address with -s URL or BROOD_ADDR" : "";
+            attempt->api->by_default
+                ? "; set the server address with -s URL or BROOD_ADDR, or run 'brood login'"
+                : "";
         return g_strdup_printf("cannot reach %s: %s%s", received->server, received->error, hint);
     }
     const char *doubt = attempt->reads ? "" : " (the request may or may not have been applied)";
@@ -456,7 +549,13 @@ static void api_run(struct api *api, const struct api_request *request, struct a
         api_response_clear(&refusal);
     }
     if (response->exit_code == EXIT_DONE && is_change(request)) api->has_written = true;
+    api->has_succeeded = response->exit_code == EXIT_DONE;
     response->follows_write = api->has_written && attempt->reads;
+    if (api->context.name != NULL &&
+        (response->exit_code == EXIT_NO_SERVER || response->exit_code == EXIT_DENIED)) {
+        g_autofree char *message = g_steal_pointer(&response->error);
+        response->error = g_strdup_printf("context '%s': %s", api->context.name, message);
+    }
 }
 
 bool api_send(struct api *api, const struct api_request *request, struct api_response *response)

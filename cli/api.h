@@ -15,16 +15,19 @@
 #include <stdint.h>
 #include <uv.h>
 
+#define API_PORT_DEFAULT "4700"
+
 struct api;
-/* For the servers of --server, BROOD_ADDR, or the default. A token from a file follows changes of
- * that file. NULL: an error was printed, and
- * `*exit_code` is set. */
+/* For the cluster that the options, the environment or the current context select, as described in
+ * docs/guides/contexts.md. A token from a file follows changes of that file. NULL: an error was
+ * printed, and `*exit_code` is set. */
 struct api *api_open(int *exit_code);
 /* The same with this token instead of the user's own. NULL: with none. */
 struct api *api_open_as(const char *token, int *exit_code);
 /* For exactly the servers, CAs and credentials of `context`, which is not kept and needs no name.
  * Options, the environment and the stored contexts are ignored. */
 struct api *api_open_at(const struct context *context, int *exit_code);
+/* If a stored context was used with success, first updates it; see trust_refresh. Accepts NULL. */
 void api_close(struct api *api);
 /* As g_autofree, for a local `struct api *`. */
 #define api_autoclose __attribute__((cleanup(api_cleanup)))

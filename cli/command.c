@@ -33,12 +33,14 @@ static bool parse_output(const struct cli_option *option, const char *text, GErr
 }
 
 const struct cli_option global_option_table[] = {
+    {"context", 0, OPTION_TEXT(&global_options.context, "NAME"),
+     "Cluster from 'brood login' to use (default: $BROOD_CONTEXT, or the current context)"},
     {"server", 's', OPTION_TEXT(&global_options.server, "URL[,URL]"),
-     "Servers to try in turn (default: $BROOD_ADDR, or http://127.0.0.1:4700)"},
+     "Servers to try in turn (default: $BROOD_ADDR, the context, or http://127.0.0.1:4700)"},
     {"token", 0, OPTION_TEXT(&global_options.token, "TOKEN"),
      "API token; prefer $BROOD_TOKEN, because other users can see the command line"},
     {"token-file", 0, OPTION_TEXT(&global_options.token_file, "FILE"),
-     "File with the token (default: $BROOD_TOKEN_FILE, or ~/.config/brood/token)"},
+     "File with the token (default: $BROOD_TOKEN_FILE)"},
     {"cacert", 0, OPTION_TEXT(&global_options.cacert, "FILE"),
      "CA certificate of the cluster (default: $BROOD_CACERT)"},
     {"cert", 0, OPTION_TEXT(&global_options.cert, "FILE"),
@@ -49,6 +51,14 @@ const struct cli_option global_option_table[] = {
      "Output format: table (default), wide, json or name"},
     {0},
 };
+
+const char *command_setting(const char *option, const char *variable)
+{
+    const char *address = getenv("BROOD_ADDR");
+    bool hidden = global_options.context != NULL && address != NULL && *address != '\0';
+    const char *value = option != NULL || hidden ? option : getenv(variable);
+    return value != NULL && *value != '\0' ? value : NULL;
+}
 
 int global_options_end(int argc, char *const *argv)
 {

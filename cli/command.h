@@ -69,11 +69,15 @@ enum output_format { OUTPUT_TABLE, OUTPUT_WIDE, OUTPUT_JSON, OUTPUT_NAME };
 struct global_options {
     char *server; /* URL[,URL] */
     enum output_format output;
-    char *cacert, *cert, *key, *token, *token_file; /* NULL: not given */
+    char *context, *cacert, *cert, *key, *token, *token_file; /* NULL: not given */
     bool markdown; /* -o markdown: OUTPUT_TABLE in another notation */
 };
 extern struct global_options global_options;
 extern const struct cli_option global_option_table[];
+
+/* Returns `option`, or else the value of the environment variable; NULL if that is empty or unset.
+ * BROOD_ADDR and the credentials beside it describe one cluster, so --context hides them all. */
+const char *command_setting(const char *option, const char *variable);
 
 /* The index of the first word of argv[1…] that is neither a global option nor its value. */
 int global_options_end(int argc, char *const *argv);

@@ -23,6 +23,12 @@ typedef struct context {
 void context_clear(struct context *context);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(cli_context, context_clear)
 
+/* The URLs to try, separated by commas; borrowed. */
+static inline const char *context_servers(const struct context *context)
+{
+    return context->known_servers != NULL ? context->known_servers : context->servers;
+}
+
 /* Returns the names of all contexts, for g_strfreev, or NULL with an error. */
 char **context_names(GError **error);
 /* Fills the zeroed `context`. A NULL `name` means the current context; if there is none, the call
@@ -30,7 +36,7 @@ char **context_names(GError **error);
 bool context_load(const char *name, struct context *context, GError **error);
 
 /* Stores a copy of `context`, and makes it current. It replaces a context of the same name only if
- * that has the same cluster id or the same CAs, or has no token. Otherwise it fails with
+ * that is of the same cluster, or has no token. Otherwise it fails with
  * ERROR_STALE, because that token may be the only one of another cluster. */
 bool context_store(const struct context *context, GError **error);
 /* Saves what has been learned about a loaded context. Does nothing if that has been removed or has

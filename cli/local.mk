@@ -3,7 +3,7 @@ noinst_LIBRARIES += cli/libcli.a
 cli_libcli_a_SOURCES = \
 	cli/api.c cli/api.h \
 	cli/command.c cli/command.h cli/command_list.h \
-	cli/context.h cli/trust.h \
+	cli/context.c cli/context.h \
 	cli/dev_unit.c cli/dev_unit.h \
 	cli/exit_code.c cli/exit_code.h \
 	cli/foreground.c cli/foreground.h \
@@ -12,6 +12,7 @@ cli_libcli_a_SOURCES = \
 	cli/rollout_request.c cli/rollout_request.h \
 	cli/secret_input.c cli/secret_input.h \
 	cli/token_lookup.c cli/token_lookup.h \
+	cli/trust.c cli/trust.h \
 	cli/commands/api.c \
 	cli/commands/apply.c \
 	cli/commands/blobs.c \
@@ -26,6 +27,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/import.c \
 	cli/commands/lease.c \
 	cli/commands/list.c \
+	cli/commands/login.c \
 	cli/commands/logs.c \
 	cli/commands/message.c \
 	cli/commands/names.c \

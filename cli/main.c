@@ -61,14 +61,13 @@ static int print_overview(enum exit_code exit_code)
         if (commands[i]->summary != NULL)
             fprintf(out, "  %-20s %s\n", commands[i]->name, commands[i]->summary);
     fputs("\nOptions for all commands that contact a server:\n"
-          "  -s, --server URL[,URL]   Servers to try in turn\n"
-          "                           (default: $BROOD_ADDR, or http://127.0.0.1:4700)\n"
+          "      --context NAME       Cluster from 'brood login' ($BROOD_CONTEXT)\n"
+          "  -s, --server URL[,URL]   Servers to try in turn (default: $BROOD_ADDR,\n"
+          "                           the context, or http://127.0.0.1:4700)\n"
           "      --cacert FILE        CA certificate of the cluster ($BROOD_CACERT)\n"
           "      --cert, --key FILE   Client certificate ($BROOD_CERT, $BROOD_CERT_KEY)\n"
           "      --token TOKEN        API token ($BROOD_TOKEN is safer)\n"
-          "      --token-file FILE    File with the token\n"
-          "                           (default: $BROOD_TOKEN_FILE, or\n"
-          "                           ~/.config/brood/token)\n"
+          "      --token-file FILE    File with the token ($BROOD_TOKEN_FILE)\n"
           "  -o, --output FORMAT      table (default), wide, json or name\n"
           "  -h, --help               Help on a command: brood COMMAND --help\n"
           "      --version            Print the version\n"

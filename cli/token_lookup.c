@@ -28,24 +28,13 @@ bool token_read_file(const char *path, bool required, char **secret)
     return command_reject(EXIT_DENIED, "cannot read the token: %s", error->message);
 }
 
-static bool read_and_keep_path(const char *file, bool required, char **secret, char **path)
-{
-    if (!token_read_file(file, required, secret)) return false;
-    *path = g_strdup(file);
-    return true;
-}
-
 bool token_find(char **secret, char **path)
 {
-    const char *text = g_getenv("BROOD_TOKEN"), *file = g_getenv("BROOD_TOKEN_FILE");
+    const char *text = command_setting(NULL, "BROOD_TOKEN"), *file = global_options.token_file;
     if (global_options.token != NULL) return token_parse(global_options.token, "--token", secret);
-    if (global_options.token_file != NULL)
-        return read_and_keep_path(global_options.token_file, true, secret, path);
-    if (text != NULL && *text != '\0') return token_parse(text, "BROOD_TOKEN", secret);
-    if (file != NULL && *file != '\0') return read_and_keep_path(file, true, secret, path);
-    if (g_getenv("HOME") == NULL && g_getenv("XDG_CONFIG_HOME") == NULL) return true;
-    g_autofree char *usual = g_build_filename(g_get_user_config_dir(), "brood", "token", NULL);
-    return read_and_keep_path(usual, false, secret, path);
+    if (file == NULL && text != NULL) return token_parse(text, "BROOD_TOKEN", secret);
+    *path = g_strdup(file != NULL ? file : command_setting(NULL, "BROOD_TOKEN_FILE"));
+    return *path == NULL || token_read_file(*path, true, secret);
 }
 
 char *token_reread(const char *path)

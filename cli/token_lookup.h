@@ -5,7 +5,7 @@
 
 #include "cli/api.h"
 
-/* The first of --token, --token-file, BROOD_TOKEN, BROOD_TOKEN_FILE and ~/.config/brood/token; for
+/* The first of --token, --token-file, BROOD_TOKEN and BROOD_TOKEN_FILE; for
  * g_free. `*secret` stays NULL where there is none. If the source is a file, `*path` is set to its
  * name, for g_free. */
 bool token_find(char **secret, char **path);

@@ -222,9 +222,9 @@ struct raft_node *controlplane_start(struct controlplane *plane,
                                           .batch_over = on_batch_over,
                                           .failed = on_failed,
                                           .recovered = on_recovered};
-    leader_loop_start(plane->leader, plane->options.lease_ms, options->bootstrap,
-                      options->bootstrap_count);
     leader_loop_set_addresses(plane->leader, options->address, plane->options.http);
+    leader_loop_start(plane->leader, plane->options.cluster_name, plane->options.lease_ms,
+                      options->bootstrap, options->bootstrap_count);
     plane->node = raft_node_open(options, &hooks, error);
     if (plane->node == NULL) return NULL;
     shared_state_attach(plane->state, plane->node);

@@ -13,6 +13,7 @@
 struct controlplane_options {
     uint64_t server_id;
     const char *http;              /* its advertised API address; borrowed; NULL: as in the state */
+    const char *cluster_name;      /* for a cluster that has none; borrowed; may be NULL */
     int64_t lease_ms;              /* of a new cluster */
     bool lease_given;              /* by the operator; warn if the cluster's lease differs */
     struct loop_watch *watch;      /* may be NULL */

@@ -117,7 +117,7 @@ static void propose_membership(void *loop, Brood__Command *command)
     propose(loop, command, NULL);
 }
 
-static void name_cluster(struct leader_loop *loop)
+static void create_cluster(struct leader_loop *loop)
 {
     char *id = random_id_new(NULL);
     if (id == NULL) return; /* until the next tick */
@@ -146,6 +146,15 @@ static void record_addresses(struct leader_loop *loop, const struct state *state
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_copy(&put.base);
     propose(loop, command, &loop->in_flight);
+}
+
+static void name_cluster(struct leader_loop *loop)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
+    command->put_cluster = message_new(&brood__put_cluster__descriptor);
+    command->put_cluster->name = g_strdup(loop->new_cluster->name);
+    propose(loop, command, NULL);
 }
 
 static void settle_era(struct leader_loop *loop)
@@ -328,7 +337,9 @@ static void become_leader(struct leader_loop *loop)
     name_leases_clear(loop->names);
     rebalance_clear(loop->rebalance);
     rollout_timers_clear(loop->rollouts);
-    if (state_settings(state).cluster_id[0] == '\0') name_cluster(loop);
+    if (state_settings(state).cluster_id[0] == '\0') create_cluster(loop);
+    else if (state_settings(state).name == NULL && loop->new_cluster->name != NULL)
+        name_cluster(loop);
     record_addresses(loop, state);
 }
 
@@ -545,7 +556,7 @@ static void on_tick(uv_timer_t *timer)
     if (!loop->leads) return;
     const struct state *state = shared_state_peek(loop->state);
     if (state_settings(state).cluster_id[0] == '\0') {
-        if (loop->in_flight == 0) name_cluster(loop);
+        if (loop->in_flight == 0) create_cluster(loop);
         return;
     }
     record_addresses(loop, state);
@@ -596,12 +607,13 @@ struct leader_loop *leader_loop_open(uv_loop_t *uv, struct proposals *proposals,
     return loop;
 }
 
-void leader_loop_start(struct leader_loop *loop, int64_t lease_ms,
+void leader_loop_start(struct leader_loop *loop, const char *cluster_name, int64_t lease_ms,
                        const struct raft_node_member *members, size_t count)
 {
     g_assert(loop->new_cluster == NULL);
     Brood__PutCluster *put = loop->new_cluster = message_new(&brood__put_cluster__descriptor);
     put->has_lease_ms = put->has_kill_budget_ms = true;
+    put->name = g_strdup(cluster_name);
     put->lease_ms = lease_ms;
     put->kill_budget_ms = KILL_BUDGET_MS;
     put->n_servers = count;

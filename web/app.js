@@ -336,7 +336,10 @@ function drawHealth(problems, total) {
   setText(document.getElementById('health-word'), health.word);
   setText(document.getElementById('count-children'),
       store.loaded ? formatNumber(store.children.size) : '');
-  document.title = total > 0 ? `(${total}) brood` : 'brood';
+  const clusterName = store.cluster?.name ?? '';
+  setText(document.getElementById('cluster-name'), clusterName);
+  const title = clusterName ? `${clusterName} · brood` : 'brood';
+  document.title = total > 0 ? `(${total}) ${title}` : title;
   if (!store.loaded) return;
   const servers = store.cluster?.servers ?? [];
   const leader = store.leaderless ? null : store.cluster?.leader?.id;

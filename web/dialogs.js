@@ -6,6 +6,7 @@ import {element} from './format.js';
 export function confirmAction(
     {title, text, confirm, danger = false, field = null, fieldLabel = ''}) {
   const dialog = document.getElementById('dialog');
+  const cluster = document.getElementById('cluster-name').textContent;
   const go = element('button',
       {type: 'submit', value: 'yes', class: danger ? 'button danger' : 'button primary'}, confirm);
   // Not a submit button, because Enter in a field presses the first of those.
@@ -14,6 +15,7 @@ export function confirmAction(
   // Not a form that is sent anywhere: method=dialog closes the dialog with the button's value.
   const form = element('form', {method: 'dialog'}, element('h2', {id: 'dialog-title'}, title),
       element('p', {id: 'dialog-text'}, text),
+      cluster ? element('p', {}, 'Cluster: ', element('strong', {}, cluster)) : null,
       field && element('label', {class: 'dialog-choice'}, element('span', {}, fieldLabel), field),
       element('div', {class: 'dialog-buttons'}, cancel, go));
   dialog.replaceChildren(form);

@@ -74,6 +74,8 @@ static void print_plan(const cJSON *report)
     show_table(columns_table(plan_columns, json_member(report, "plan")));
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
            plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
+    if (json_string(report, "cluster_name") != NULL)
+        printf(" in cluster %s", json_string(report, "cluster_name"));
     JSON_EACH (step, json_member(report, "supervisors")) {
         if (!json_is(step, "action", "none"))
             printf("; supervisor %s: %s", name_of(step), json_string_or_empty(step, "action"));

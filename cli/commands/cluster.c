@@ -73,7 +73,8 @@ static void print_cluster(const struct api_response *response)
         return;
     }
     const Brood__Cluster *cluster = response->cluster;
-    printf("cluster %s, ", cluster->cluster_id);
+    if (cluster->name != NULL) printf("cluster %s, id %s, ", cluster->name, cluster->cluster_id);
+    else printf("cluster %s, ", cluster->cluster_id);
     if (cluster->era > 1) printf("era %" G_GUINT64_FORMAT ", ", cluster->era);
     printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
            cluster->index);

@@ -60,6 +60,9 @@ static char *list_path(const char *kind, const char *prefix)
 
 static int offer_names(const char *prefix, const char *kind)
 {
+    g_auto(GStrv) contexts = g_strcmp0(kind, "CONTEXT") == 0 ? context_names(NULL) : NULL;
+    for (size_t i = 0; contexts != NULL && contexts[i] != NULL; i++)
+        offer(prefix, contexts[i], "");
     g_autofree char *path = list_path(kind, prefix);
     if (path == NULL) return EXIT_DONE;
     alarm(SERVER_LIMIT_S);

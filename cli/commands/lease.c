@@ -16,6 +16,7 @@
 /* -1: not given. */
 static struct {
     int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms, node_retention_ms, timeout_ms;
+    char *name;
 } options = {-1, -1, -1, -1, -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option wait_options[] = {
@@ -87,6 +88,7 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
 /* ------------------------------------------------------------------ cluster set */
 
 static const struct cli_option set_options[] = {
+    {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Name of the cluster"},
     {"lease", 0, OPTION_DURATION(&options.lease_ms), "Node lease duration, from 2s to 5m"},
     {"max-outage", 0, OPTION_DURATION(&options.max_outage_ms),
      "How long children survive an outage of the servers, up to 7d; 0 disables witnesses"},
@@ -102,6 +104,7 @@ static void print_settings(const Brood__Cluster *cluster)
     g_autofree char *outage = human_format_duration(cluster->max_outage_ms);
     g_autofree char *records = human_format_duration(cluster->retention_ms);
     g_autofree char *nodes = human_format_duration(cluster->node_retention_ms);
+    if (cluster->name != NULL) printf("name %s, ", cluster->name);
     printf(
         "lease %gs, max outage %s, retention %s, node retention %s: in effect on all live nodes\n",
         (double)cluster->lease_ms / 1000, outage, records, nodes);
@@ -118,6 +121,7 @@ static int run_cluster_set(const struct invocation *call)
     if (options.max_outage_ms > LIMIT_OUTAGE_MAX_MS)
         return command_fail(EXIT_USAGE, "--max-outage must not exceed %dd",
                             LIMIT_OUTAGE_MAX_MS / DAY_MS);
+    patch.name = options.name;
     if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
     if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
     if (options.retention_ms >= 0) MESSAGE_SET(&patch, retention_ms, options.retention_ms);
@@ -130,7 +134,7 @@ static int run_cluster_set(const struct invocation *call)
 
 const struct command cluster_set_command = {
     .name = "cluster set",
-    .summary = "Change the lease, the maximum outage or the retention",
+    .summary = "Change the cluster's name, lease or other settings",
     .usage = "[OPTION...]",
     .description = "Changes the settings of a running cluster, and waits until every live\n"
                    "node has applied them. On timeout, it lists the nodes that have not, and\n"

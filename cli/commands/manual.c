@@ -151,7 +151,10 @@ static void write_overview(void)
     g_string_append(page, ".SH ENVIRONMENT\n"
                           ".TP\n"
                           "\\fBBROOD_ADDR\\fR\n"
-                          "The default for \\-\\-server\n");
+                          "The default for \\-\\-server\n"
+                          ".TP\n"
+                          "\\fBBROOD_CONTEXT\\fR\n"
+                          "The default for \\-\\-context\n");
 }
 
 static bool save(const char *directory, const char *name)

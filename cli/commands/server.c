@@ -31,6 +31,8 @@ static const struct cli_option server_options[] = {
      "Number of initial servers in a new cluster"},
     {"join", 0, OPTION_TEXT(&config.join, "A,B,C"),
      "HTTP addresses of all initial servers, or of some members of a running cluster"},
+    {"cluster-name", 0, OPTION_TEXT(&config.cluster_name, "NAME"),
+     "Name to give the cluster if it has none"},
     {"lease-ms", 0, OPTION(parse_lease, &config.lease_ms, "MS"),
      "Node lease duration for a new cluster (default: 15000)"},
     {"election-ms", 0, OPTION_NUMBER(&config.election_ms, "MS"),

@@ -49,6 +49,7 @@ static struct server_options options_of(const struct config *config)
                                    .snapshot_threshold = (unsigned)config->snapshot_threshold,
                                    .snapshot_trailing = (unsigned)config->snapshot_trailing,
                                    .disk_reserve = config->disk_reserve,
+                                   .cluster_name = config->cluster_name,
                                    .lease_ms = config->lease_ms,
                                    .lease_given = config->lease_given,
                                    .backups = {.folder = config->snapshot_dir,

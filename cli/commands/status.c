@@ -24,7 +24,7 @@ static const char *advice_for(const struct api_response *failed)
     if (failed->untrusted)
         return "check --cacert or BROOD_CACERT, the host in the URL, and the clock";
     if (failed->exit_code == EXIT_DENIED && !failed->foreign)
-        return "check the token in --token or BROOD_TOKEN";
+        return "check the token in --token or BROOD_TOKEN, or run 'brood login'";
     if (failed->status == 0 && !failed->foreign)
         return "check that a server is running at that address, and check the network";
     if (failed->foreign || failed->status < 500)
@@ -92,6 +92,7 @@ static void print_status(const Brood__ClusterStatus *status)
     else printf("%u %s found:\n%s", errors, errors == 1 ? "problem" : "problems", top->str);
     puts(status->summary);
     if (status->tolerance != NULL) puts(status->tolerance->detail);
+    if (status->cluster_name != NULL) printf("cluster name: %s\n", status->cluster_name);
     if (status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
     fputs(rest->str, stdout);
 }

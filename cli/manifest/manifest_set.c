@@ -251,14 +251,16 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
             cJSON_AddItemToArray(names, cJSON_CreateString(json_string_or_empty(step, "name")));
     }
     if (names->child == NULL) return EXIT_DONE;
-    const char *field = NULL;
+    const char *field = NULL, *cluster = json_string_or_empty(result, "cluster_name");
     g_autofree char *place = manifest_place(manifest, set->files, &field),
                     *list = words_text(names);
     return command_fail(
         EXIT_CONFLICT,
-        "%s: 'prune' would remove %s, which another manifest with the owner '%s' may still list; "
+        "%s: 'prune' would remove %s%s%s, which another manifest with the owner '%s' may still "
+        "list; "
         "pass the directory with all of that owner's manifests, or confirm with --prune",
-        place, list, json_string(manifest, "owner"));
+        place, list, *cluster != '\0' ? " from cluster " : "", cluster,
+        json_string(manifest, "owner"));
 }
 
 static int post(const struct manifest_set *set, struct api *api, const char *path,

@@ -152,10 +152,12 @@ char *plan_text(const cJSON *report, enum plan_style style)
         g_string_append(g_string_prepend(text, "```diff\n"), "```\n\n");
     if (json_member(report, "supervisors") != NULL) {
         g_autofree char *left_over = plan_left_over(report);
-        g_string_append_printf(
-            text, "%s%u to create, %u to update, %u to delete, %u unchanged%s\n%s", bold,
-            plan_count(report, "create"), plan_count(report, "update"),
-            plan_count(report, "delete"), plan_count(report, "none"), bold, left_over);
+        const char *cluster = json_string_or_empty(report, "cluster_name");
+        g_string_append_printf(text,
+                               "%s%u to create, %u to update, %u to delete, %u unchanged%s%s%s\n%s",
+                               bold, plan_count(report, "create"), plan_count(report, "update"),
+                               plan_count(report, "delete"), plan_count(report, "none"),
+                               *cluster != '\0' ? " in cluster " : "", cluster, bold, left_over);
     }
     return g_string_free(text, FALSE);
 }

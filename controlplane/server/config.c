@@ -2,6 +2,7 @@
 #include "lib/base/address.h"
 #include "lib/base/error.h"
 #include "lib/base/proxy.h"
+#include "lib/model/spec/spec.h"
 #include <string.h>
 
 static bool refuse(GError **error, const char *flag, const char *why)
@@ -179,6 +180,9 @@ bool config_check(struct config *config, GError **error)
     }
     if (!normalise_proxies(config, error)) return false;
     if (!check_exposure(config, error)) return false;
+    struct fault fault;
+    if (config->cluster_name != NULL && !name_check(config->cluster_name, "", &fault))
+        return error_set(error, ERROR_INVALID, "--cluster-name: %s", fault.detail);
     return check_range("lease-ms", config->lease_ms, LIMIT_LEASE_MIN_MS, LIMIT_LEASE_MAX_MS,
                        error) &&
            check_range("election-ms", config->election_ms, 100, 60000, error) &&

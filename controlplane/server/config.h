@@ -18,6 +18,7 @@ struct config {
     char *join;           /* host:port,host:port: HTTP addresses of the first servers, or of those
                            * that run */
     bool joins;           /* not an initial server (set by config_check) */
+    char *cluster_name;   /* for a cluster that has none; may be NULL */
     gint64 lease_ms;      /* of a new cluster */
     bool lease_given;     /* it is not merely the default */
     int election_ms, heartbeat_ms;

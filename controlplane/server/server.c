@@ -127,6 +127,7 @@ struct server *server_open(const struct server_options *options, GError **error)
     server->watch = loop_watch_open(&server->loop, options->election_timeout_ms / 3);
     const struct controlplane_options plane = {.server_id = options->id,
                                                .http = options->http,
+                                               .cluster_name = options->cluster_name,
                                                .lease_ms = options->lease_ms,
                                                .lease_given = options->lease_given,
                                                .watch = server->watch,

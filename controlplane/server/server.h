@@ -21,9 +21,10 @@ struct server_options {
     struct peer_options peers; /* without the cluster, which server_start sets */
     unsigned election_timeout_ms, heartbeat_ms;
     unsigned snapshot_threshold, snapshot_trailing;
-    int64_t disk_reserve; /* bytes that are kept free; see disk_reserve_bytes */
-    int64_t lease_ms;     /* of a new cluster */
-    bool lease_given;     /* by the operator: report it if the cluster has another */
+    int64_t disk_reserve;     /* bytes that are kept free; see disk_reserve_bytes */
+    const char *cluster_name; /* for a cluster that has none; borrowed; may be NULL */
+    int64_t lease_ms;         /* of a new cluster */
+    bool lease_given;         /* by the operator: report it if the cluster has another */
     struct backup_options backups;
     const char *pid_file;
 };

@@ -75,6 +75,7 @@ void cluster_get(struct request *request)
     const struct state *state = request_read_lock(request);
     struct cluster_settings settings = state_settings(state);
     cluster->cluster_id = g_strdup(settings.cluster_id);
+    cluster->name = g_strdup(settings.name);
     MESSAGE_SET(cluster, era, state_era(state).number);
     MESSAGE_SET(cluster, settling, state_era(state).settling);
     MESSAGE_SET(cluster, index, request->shown_index);

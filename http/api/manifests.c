@@ -90,8 +90,11 @@ static void apply_done(struct request *request, struct apply_result *result)
 {
     if (result->left_over != NULL && result->left_over->len > 0)
         hide_foreign(request, result->left_over);
+    char *cluster_name = g_strdup(state_settings(request_read_lock(request)).name);
+    request_read_unlock(request);
     request->shown_index = result->revision;
     message_autofree Brood__ApplyResponse *response = response_of(result);
+    response->cluster_name = cluster_name;
     if (gate_is_preview(request)) warn_of_uncompared(response, request->data);
     if (!wait_begin(request, result, MHD_HTTP_OK, &response->base))
         response_message(request, MHD_HTTP_OK, &response->base);

@@ -166,6 +166,7 @@ void problems_status(struct request *request)
     const struct state *state = request_read_lock(request);
     status->summary = summarize(state, request->caller.rules);
     status->cluster_id = g_strdup(state_settings(state).cluster_id);
+    status->cluster_name = g_strdup(state_settings(state).name);
     status->tolerance = cluster_leases_tolerance(request->thread, state);
     request_read_unlock(request);
 

@@ -66,6 +66,7 @@ struct client {
     CURLM *multi;
     GHashTable *fd_of_ends, *ends_of_fd; /* open connections: see connection_is_dead */
     struct tls_watch *tls;
+    bool skips_verification;
     char *authorization;               /* the whole header; NULL: none */
     client_token_source *token_source; /* may be NULL */
     void *token_data;
@@ -567,6 +568,11 @@ struct client *client_open(uv_loop_t *loop, GError **error)
     return client;
 }
 
+void client_skip_verification(struct client *client)
+{
+    client->skips_verification = true;
+}
+
 void client_set_tls(struct client *client, struct tls_watch *watch)
 {
     client->tls = watch;
@@ -704,6 +710,11 @@ struct client_call *client_send(struct client *client, const struct client_reque
     call->credentials = tls_watch_current(client->tls);
     curl_tls_set(easy, call->credentials, request->pinned_key);
     client_refresh_token(client);
+    if (client->skips_verification) {
+        g_assert(client->authorization == NULL);
+        curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, 0L);
+        curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 0L);
+    }
     call_set_headers(call, request);
     call_set_method(call, request);
     call_set_limits(call);

@@ -24,6 +24,9 @@ void client_close(struct client *client, void (*closed)(void *data), void *data)
 /* Later requests use the cluster credentials that are current at that time (see curl_tls_set).
  * Borrows `watch`; NULL, the default: no credentials. */
 void client_set_tls(struct client *client, struct tls_watch *watch);
+/* Later requests accept any server certificate. This is only for fetching a CA that the caller then
+ * checks against a fingerprint; the client must have no token. */
+void client_skip_verification(struct client *client);
 /* With more than `count` connections, one is closed when its request ends. At first 256. */
 void client_keep_connections(struct client *client, unsigned count);
 /* Later requests carry this bearer token, which is copied; NULL: none, as at first. */

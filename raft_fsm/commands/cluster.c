@@ -2,6 +2,7 @@
  * list of servers: see controlplane/decide/membership.h. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
@@ -202,6 +203,7 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
                        struct apply_result *result)
 {
     if (!lease_settings_check(state, command, &result->fault)) return false;
+    if (command->name != NULL && !name_check(command->name, "/name", &result->fault)) return false;
     if (command->stop_stray != NULL && state_stray(state, command->stop_stray) == NULL)
         return fault_set(&result->fault, FAULT_CONFLICT, "/stop_stray",
                          "there is no unexpected process named '%.64s'", command->stop_stray);
@@ -234,6 +236,10 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
     }
     lease_settings_apply(state, command);
     era_apply_requests(state, command);
+    if (command->name != NULL && g_strcmp0(command->name, state->cluster_name) != 0) {
+        string_set(&state->cluster_name, command->name);
+        state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "name", -1, -1, NULL);
+    }
     if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
         string_set(&state->cluster_id, command->cluster_id);
     if (command->has_rebalance && command->rebalance != state->rebalance) {

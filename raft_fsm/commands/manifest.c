@@ -692,9 +692,25 @@ static bool check_form(const struct checking *checking)
 }
 
 /* The caller of a preview cannot push files, so those of the manifest need not exist then. */
+static bool check_cluster(const struct state *state, const Brood__Release *release,
+                          struct fault *fault)
+{
+    const char *name = state_settings(state).name;
+    if (release == NULL || release->cluster == NULL || g_strcmp0(release->cluster, name) == 0)
+        return true;
+    if (name == NULL)
+        return fault_set(fault, FAULT_CONFLICT, "/cluster",
+                         "the manifest is for the cluster '%s', but this cluster has no name",
+                         release->cluster);
+    return fault_set(fault, FAULT_CONFLICT, "/cluster",
+                     "the manifest is for the cluster '%s', but this is '%s'", release->cluster,
+                     name);
+}
+
 bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
+    if (!check_cluster(state, command->release, &result->fault)) return false;
     if (command->has_if_index && command->if_index < state->specs_index) {
         return fault_set(&result->fault, FAULT_PRECONDITION, "",
                          "specs have changed since the requested index %" G_GUINT64_FORMAT

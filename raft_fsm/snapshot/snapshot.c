@@ -162,6 +162,7 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
     MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
     header->cluster_id = g_strdup(state->cluster_id);
+    header->cluster_name = g_strdup(state->cluster_name);
     MESSAGE_SET(header, lease_ms, state->lease_ms);
     MESSAGE_SET(header, kill_budget_ms, state->kill_budget_ms);
     MESSAGE_SET(header, max_outage_ms, state->max_outage_ms);

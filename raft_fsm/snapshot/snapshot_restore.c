@@ -48,6 +48,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->tokens->bootstrapped = header->tokens_bootstrapped;
     state->tokens->index = header->revision;
     state->forgotten_revision = header->forgotten_revision;
+    string_set(&state->cluster_name, header->cluster_name);
     string_set(&state->cluster_id, header->cluster_id != NULL ? header->cluster_id : "");
     state->lease_ms = header->lease_ms;
     state->kill_budget_ms = header->kill_budget_ms;

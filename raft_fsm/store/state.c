@@ -147,6 +147,7 @@ void state_free(struct state *state)
     g_tree_unref(state->child_events);
     string_cache_free(state->strings);
     g_free(state->cluster_id);
+    g_free(state->cluster_name);
     message_free(state->terms);
     g_ptr_array_unref(state->servers);
     g_array_unref(state->removed_servers);
@@ -403,6 +404,7 @@ uint64_t state_cluster_index(const struct state *state)
 struct cluster_settings state_settings(const struct state *state)
 {
     return (struct cluster_settings){.cluster_id = state->cluster_id,
+                                     .name = state->cluster_name,
                                      .lease_ms = state->lease_ms,
                                      .kill_budget_ms = state->kill_budget_ms,
                                      .max_outage_ms = state->max_outage_ms,

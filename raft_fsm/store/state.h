@@ -428,7 +428,8 @@ GHashTable *state_apart_nodes(const struct state *state, const char *name,
 bool apart_names(const char *entry, const struct child_record *child);
 
 struct cluster_settings {
-    const char *cluster_id; /* "" until the first leader has named it */
+    const char *cluster_id; /* "" until the first leader has chosen it */
+    const char *name;       /* given by the operator; NULL: none */
     /* The operator's settings. Nodes hold leases under state_lease_terms, which are derived from
      * them. */
     int64_t lease_ms, kill_budget_ms, max_outage_ms;

@@ -148,6 +148,7 @@ struct state {
     Brood__Authority *authority; /* see state_authority */
     const Brood__Caller *caller; /* of the command under way; may be NULL */
     char *cluster_id;
+    char *cluster_name;
     uint32_t format;
     int64_t lease_ms, kill_budget_ms, max_outage_ms, maintenance_ms; /* see cluster_settings */
     uint64_t maintenance_until;

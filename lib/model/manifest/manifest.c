@@ -118,6 +118,18 @@ static bool read_supervisor(const cJSON *object, Brood__ApplyManifest__Part *par
     return supervisor_check(part->supervisor_spec, "", fault);
 }
 
+/* A release is applied as a whole, so a cluster that one manifest requires is required for all. */
+static bool require_cluster(const struct reading *reading, const char *name)
+{
+    Brood__Release *release = reading->manifest->release;
+    if (name == NULL) return true;
+    if (!name_check(name, "/cluster", reading->fault)) return false;
+    if (release->cluster == NULL) release->cluster = g_strdup(name);
+    return strcmp(release->cluster, name) == 0 ||
+           fault_set(reading->fault, FAULT_INVALID, "/cluster",
+                     "another manifest of the release is for the cluster '%s'", release->cluster);
+}
+
 static bool read_release(struct reading *reading, const cJSON *object)
 {
     cJSON *members = members_of(&brood__release__descriptor, object);
@@ -131,7 +143,7 @@ static bool read_release(struct reading *reading, const cJSON *object)
     reading->update = own->update = update_policy_merge(common->update, update);
     reading->part->owner = g_strdup(own->owner != NULL ? own->owner : common->owner);
     MESSAGE_SET(reading->part, allow_empty, (own->has_allow_empty ? own : common)->allow_empty);
-    return release_check(own, reading->fault);
+    return release_check(own, reading->fault) && require_cluster(reading, own->cluster);
 }
 
 static void add_description(void *from, void *to)
@@ -407,7 +419,8 @@ static bool read_list(struct reading *reading, const cJSON *object)
     if (common == NULL) return false;
     g_ptr_array_add(reading->releases, common);
     reading->common = common;
-    if (!release_check(common, fault) || !read_flag(object, "prune", &reading->all_prune, fault) ||
+    if (!release_check(common, fault) || !require_cluster(reading, common->cluster) ||
+        !read_flag(object, "prune", &reading->all_prune, fault) ||
         !read_flag(object, "adopt", &reading->all_adopt, fault))
         return false;
     const cJSON *list = member(object, "manifests");

@@ -1,0 +1,185 @@
+#include "cli/context.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
+#include "lib/model/spec/spec.h"
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+/* The file has a group for each context, with these keys. One group may also have CURRENT. */
+static const struct {
+    const char *key;
+    size_t offset;
+} fields[] = {
+    {"servers", offsetof(struct context, servers)},
+    {"known-servers", offsetof(struct context, known_servers)},
+    {"cluster-id", offsetof(struct context, cluster_id)},
+    {"ca", offsetof(struct context, authority)},
+    {"token", offsetof(struct context, token)},
+    {"cert", offsetof(struct context, certificate)},
+    {"key", offsetof(struct context, key)},
+};
+#define FIELD(context, i) G_STRUCT_MEMBER(char *, context, fields[i].offset)
+#define CURRENT "current"
+
+void context_clear(struct context *context)
+{
+    g_clear_pointer(&context->name, g_free);
+    for (size_t i = 0; i < G_N_ELEMENTS(fields); i++)
+        g_clear_pointer(&FIELD(context, i), g_free);
+}
+
+/* ---------------------------------------------------------------- reading */
+
+static char *file_path(void)
+{
+    return g_build_filename(g_get_user_config_dir(), "brood", "contexts", NULL);
+}
+
+static GKeyFile *read_file(GError **error)
+{
+    g_autofree char *path = file_path();
+    g_autoptr(GKeyFile) file = g_key_file_new();
+    g_autoptr(GError) cause = NULL;
+    if (!g_file_test(path, G_FILE_TEST_EXISTS) ||
+        g_key_file_load_from_file(file, path, G_KEY_FILE_KEEP_COMMENTS, &cause))
+        return g_steal_pointer(&file);
+    /* GLib quotes a malformed line, which may contain a token. */
+    error_set(error, ERROR_INVALID, "cannot read '%s': %s", path,
+              cause->domain == G_FILE_ERROR ? cause->message : "the file is malformed");
+    return NULL;
+}
+
+static bool check_exists(GKeyFile *file, const char *name, GError **error)
+{
+    return g_key_file_has_key(file, name, "servers", NULL) ||
+           error_set(error, ERROR_NOT_FOUND, "there is no context '%s'; see 'brood context ls'",
+                     name);
+}
+
+static bool read_group(GKeyFile *file, const char *name, struct context *context, GError **error)
+{
+    if (!check_exists(file, name, error)) return false;
+    context->name = g_strdup(name);
+    for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
+        FIELD(context, i) = g_key_file_get_string(file, name, fields[i].key, NULL);
+        if (FIELD(context, i) == NULL && g_key_file_has_key(file, name, fields[i].key, NULL))
+            return error_set(error, ERROR_INVALID, "'%s' of the context '%s' is malformed",
+                             fields[i].key, name);
+    }
+    return true;
+}
+
+char **context_names(GError **error)
+{
+    g_autoptr(GKeyFile) file = read_file(error);
+    return file != NULL ? g_key_file_get_groups(file, NULL) : NULL;
+}
+
+bool context_load(const char *name, struct context *context, GError **error)
+{
+    g_autoptr(GKeyFile) file = read_file(error);
+    if (file == NULL) return false;
+    g_auto(GStrv) names = g_key_file_get_groups(file, NULL);
+    for (size_t i = 0; name == NULL && names[i] != NULL; i++)
+        if (g_key_file_get_boolean(file, names[i], CURRENT, NULL)) name = names[i];
+    return name == NULL || read_group(file, name, context, error);
+}
+
+/* ---------------------------------------------------------------- changing */
+
+typedef bool edit_function(GKeyFile *file, const struct context *context, GError **error);
+
+/* The lock is on the directory, because the file is replaced. */
+static bool change_file(edit_function *edit, const struct context *context, GError **error)
+{
+    g_autofree char *path = file_path(), *directory = g_path_get_dirname(path);
+    if (g_mkdir_with_parents(directory, 0700) != 0) return fail_errno(error, "create", directory);
+    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (lock < 0) return fail_errno(error, "open", directory);
+    bool locked = flock(lock, LOCK_EX) == 0 || fail_errno(error, "lock", directory);
+    g_autoptr(GKeyFile) file = locked ? read_file(error) : NULL;
+    g_autofree char *text =
+        file != NULL && edit(file, context, error) ? g_key_file_to_data(file, NULL, NULL) : NULL;
+    bool saved = text != NULL && new_file_replace(path, text, strlen(text), error);
+    close(lock);
+    return saved;
+}
+
+static void write_group(GKeyFile *file, const struct context *context)
+{
+    for (size_t i = 0; i < G_N_ELEMENTS(fields); i++) {
+        const char *value = FIELD(context, i);
+        if (value != NULL) g_key_file_set_string(file, context->name, fields[i].key, value);
+        else g_key_file_remove_key(file, context->name, fields[i].key, NULL);
+    }
+}
+
+static bool edit_use(GKeyFile *file, const struct context *context, GError **error)
+{
+    g_auto(GStrv) names = g_key_file_get_groups(file, NULL);
+    for (size_t i = 0; names[i] != NULL; i++)
+        g_key_file_set_boolean(file, names[i], CURRENT, g_str_equal(names[i], context->name));
+    return check_exists(file, context->name, error);
+}
+
+/* The ids come first, because one CA may serve several clusters. */
+static bool is_same_cluster(const struct context *a, const struct context *b)
+{
+    if (a->cluster_id != NULL && b->cluster_id != NULL)
+        return g_str_equal(a->cluster_id, b->cluster_id);
+    return g_strcmp0(a->authority, b->authority) == 0;
+}
+
+static bool edit_store(GKeyFile *file, const struct context *context, GError **error)
+{
+    g_auto(cli_context) old = {0};
+    struct fault fault;
+    if (!name_check(context->name, "", &fault))
+        return error_set(error, ERROR_INVALID, "cannot name the context: %s", fault.detail);
+    if (read_group(file, context->name, &old, NULL) && old.token != NULL &&
+        !is_same_cluster(&old, context))
+        return error_set(error, ERROR_STALE,
+                         "the context '%s' belongs to another cluster, at %s; choose another "
+                         "name, or run 'brood context rm %s'",
+                         old.name, old.servers, old.name);
+    write_group(file, context);
+    return edit_use(file, context, error);
+}
+
+static bool edit_update(GKeyFile *file, const struct context *context, GError **error)
+{
+    (void)error;
+    g_auto(cli_context) old = {0};
+    if (read_group(file, context->name, &old, NULL) && g_strcmp0(old.token, context->token) == 0 &&
+        g_strcmp0(old.servers, context->servers) == 0)
+        write_group(file, context);
+    return true;
+}
+
+static bool edit_remove(GKeyFile *file, const struct context *context, GError **error)
+{
+    return g_key_file_remove_group(file, context->name, NULL) ||
+           check_exists(file, context->name, error);
+}
+
+bool context_store(const struct context *context, GError **error)
+{
+    return change_file(edit_store, context, error);
+}
+
+bool context_update(const struct context *context, GError **error)
+{
+    return change_file(edit_update, context, error);
+}
+
+bool context_use(const char *name, GError **error)
+{
+    return change_file(edit_use, &(struct context){.name = (char *)name}, error);
+}
+
+bool context_remove(const char *name, GError **error)
+{
+    return change_file(edit_remove, &(struct context){.name = (char *)name}, error);
+}
