@@ -1,10 +1,9 @@
-"""Stands in for `systemctl` and `scp` on the machines of test_operating.py: it controls the
-services according to their units, and copies between the machines' directories."""
+"""Stands in for `systemctl` and `ssh` on the machines of test_operating.py: it controls the
+services according to their units, and runs commands on other machines."""
 
 import os
 import re
 import select
-import shutil
 import signal
 import socket
 import subprocess
@@ -12,10 +11,8 @@ import sys
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", ".."))
 PATIENCE_S = 100
-MACHINES = {("server", number): f"10.0.0.{number}" for number in (1, 2, 3, 4)} | {
-    ("node", number): f"10.0.0.1{number}" for number in (1, 2, 3)
-}
-MACHINES["desk", 1] = "10.0.0.100"
+NODES = ["m1", "m2", "m3", "m4"]
+MACHINES = {name: f"10.0.0.{name[1]}" for name in NODES} | {"desk": "10.0.0.100"}
 
 
 def unit_setting(service, key):
@@ -56,13 +53,18 @@ def service_stop(service):
     signal.pidfd_send_signal(process, signal.SIGTERM)
     if not select.select([process], [], [], PATIENCE_S)[0]:
         sys.exit(f"{service} does not stop")
+    os.unlink(f"/run/{service}.pid")
+
+
+def is_started(service):
+    return os.path.exists(f"/run/{service}.pid")
 
 
 def systemctl(verb, *arguments):
     service = arguments[-1]
-    if verb in ("stop", "restart"):
+    if verb in ("stop", "restart") and is_started(service):
         service_stop(service)
-    if verb in ("start", "restart", "enable"):
+    if verb in ("start", "restart") and not is_started(service):
         service_start(service)
     if verb == "reload":
         subprocess.run(
@@ -73,12 +75,17 @@ def systemctl(verb, *arguments):
         )
 
 
-def scp(*arguments):
-    address, _, folder = arguments[-1].removeprefix("root@").partition(":")
-    kind, number = next(key for key in MACHINES if MACHINES[key] == address)
-    for file in arguments[:-1]:
-        shutil.copy(file, f"../../{kind}{number}{folder or '/home'}")
+def shell_on(place, commands):
+    """The command line that runs `commands` on the machine whose files are in `place`."""
+    with open(f"{place}/pid", encoding="ascii") as file:
+        enter = ["nsenter", "-t", file.read(), "--net", "--mount", "--uts"]
+    return [*enter, "env", f"HOME={place}/home", "bash", "-euc", f"cd\n{commands}"]
+
+
+def ssh(host, *words):
+    name = next(name for name in MACHINES if MACHINES[name] == host.removeprefix("root@"))
+    os.execvp("nsenter", shell_on(os.path.abspath(f"../../{name}"), " ".join(words)))
 
 
 if __name__ == "__main__":
-    {"systemctl": systemctl, "scp": scp}[sys.argv[1]](*sys.argv[2:])
+    {"systemctl": systemctl, "ssh": ssh}[sys.argv[1]](*sys.argv[2:])

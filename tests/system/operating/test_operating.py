@@ -1,6 +1,6 @@
 """Runs the commands of each page in PAGES, in the page's order, on the machines that it names.
 A machine is a network namespace with its own /etc and /var/lib. Each block of commands begins with
-where it runs: "# on server 1", "# on each node", "# on your machine" or "# anywhere". The pages
+where it runs: "# on m1", "# on each node", "# on your machine" or "# anywhere". The pages
 that begin with ./quickstart run in one shell on one machine."""
 
 import http.client
@@ -15,24 +15,27 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, expect, remark, run
+from tests.lib.harness import ROOT, expect, expect_equal, remark, run, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.operating import stand_ins
-from tests.system.operating.stand_ins import MACHINES, PATIENCE_S
+from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
 
 
 class Machine:
-    def __init__(self, kind, number, scratch):
-        self.number, self.name = number, f"{kind}{number}"
+    def __init__(self, name, scratch):
+        self.name = name
         place = os.path.join(scratch, self.name)
         shutil.copytree("/etc", place + "/etc", symlinks=True)
-        with open(place + "/etc/passwd", "a", encoding="ascii") as users, open(
-            place + "/etc/group", "a", encoding="ascii"
-        ) as groups:
-            users.write("brood:x:64700:64700::/:/bin/false\n")
-            groups.write("brood:x:64700:\n")
-        for directory in ("/etc/brood", "/lib", "/run", "/log", "/home"):
-            os.makedirs(place + directory, exist_ok=True)
+        shutil.rmtree(place + "/etc/brood", ignore_errors=True)
+        for directory in ("/etc/brood", "/lib", "/run/systemd/system", "/log", "/home"):
+            os.makedirs(place + directory)
+        for kind in ("server", "agent"):
+            text = (ROOT / f"packaging/{kind}.conf.in").read_text("utf-8")
+            if kind == "server":
+                # A warden refuses a reload if an agent cannot start within the lease.
+                text += "lease-ms = 30000\n"
+            with open(f"{place}/etc/brood/{kind}.conf", "w", encoding="utf-8") as file:
+                file.write(text.replace("@statedir@", "/var/lib"))
         binds = " && ".join(
             f"mount --bind {place}/{source} {target}"
             for source, target in (
@@ -40,18 +43,21 @@ class Machine:
                 ("lib", "/var/lib"),
                 ("run", "/run"),
                 ("log", "/var/log"),
+                ("etc", "/usr/local/etc"),  # `brood init` must not find an installed brood
             )
+            if os.path.isdir(target)
         )
         self.holder = subprocess.Popen(
             [
                 "unshare",
                 "--net",
                 "--mount",
+                "--uts",
                 "--propagation",
                 "private",
                 "sh",
                 "-c",
-                f"{binds} && ip link set lo up && echo ready && exec sleep infinity",
+                f"{binds} && hostname {name} && ip link set lo up && echo ready && exec sleep infinity",
             ],
             stdout=subprocess.PIPE,
         )
@@ -72,29 +78,28 @@ class Machine:
         )
         run("ip", "link", "set", self.name, "master", "br0", "up")
         inside = ("nsenter", "-t", str(self.holder.pid), "-n", "ip")
-        run(*inside, "addr", "add", MACHINES[kind, number] + "/24", "dev", "eth0")
+        run(*inside, "addr", "add", MACHINES[name] + "/24", "dev", "eth0")
         run(*inside, "link", "set", "eth0", "up")
         self.place = place
+        with open(place + "/pid", "w", encoding="ascii") as file:
+            file.write(str(self.holder.pid))
 
-    def shell(self, commands, environment):
-        return subprocess.run(
-            [
-                "nsenter",
-                "-t",
-                str(self.holder.pid),
-                "-n",
-                "-m",
-                "bash",
-                "-euc",
-                "cd " + self.place + "/home\n" + commands,
-            ],
+    def shell(self, commands, environment, typed=""):
+        """Returns the output of the commands, which must succeed."""
+        done = subprocess.run(
+            stand_ins.shell_on(self.place, commands),
             env=environment,
-            stdin=subprocess.DEVNULL,
+            input=typed,
             capture_output=True,
             text=True,
             timeout=3 * PATIENCE_S,
             check=False,
         )
+        expect(
+            done.returncode == 0,
+            f"on {self.name}, exit code {done.returncode}:\n{commands}\n{done.stdout}{done.stderr}",
+        )
+        return done.stdout
 
 
 # ---------------------------------------------------------------- the page
@@ -104,36 +109,16 @@ def blocks(page, language):
     return re.findall(rf"^```{language}\n(.*?)^```$", page, re.M | re.S)
 
 
-def places(machines, commands):
-    where = re.match(
-        r"# (?:(anywhere|on your machine)|on (each|)\s?(server|node)(?: (\d))?)\n", commands
-    )
-    if where is None:
-        raise AssertionError(f"this block does not say where it runs:\n{commands}")
-    if where.group(1):
-        return [machines["desk", 1]]
-    if where.group(2):
-        return [machines[where.group(3), number] for number in (1, 2, 3)]
-    return [machines[where.group(3), int(where.group(4))]]
-
-
 def run_page(page, machines, environment):
-    """Returns how the last block ended."""
+    """FINGERPRINT stands for the one that an earlier command has printed."""
+    places = {"anywhere": ["desk"], "on your machine": ["desk"], "on each node": NODES}
+    places |= {f"on {name}": [name] for name in NODES}
+    printed = ""
     for commands in blocks(page, "sh"):
-        for machine in places(machines, commands):
-            done = machine.shell(
-                re.sub(r"^N=1$", f"N={machine.number}", commands, flags=re.M), environment
-            )
-            if done.returncode != 0:
-                raise AssertionError(
-                    f"on {machine.name}, exit code {done.returncode}:\n{commands}\n"
-                    f"{done.stdout}{done.stderr}"
-                )
-        for line in re.findall(r"^export (.*)$", commands, re.M):
-            environment.update(
-                word.replace("$PWD", machine.place + "/home").split("=") for word in line.split()
-            )
-    return done
+        for fingerprint in re.findall(r"--fingerprint (\S+)", printed):
+            commands = commands.replace("FINGERPRINT", fingerprint)
+        for name in places[commands.splitlines()[0].removeprefix("# ")]:
+            printed += machines[name].shell(commands, environment)
 
 
 # The cluster that ./quickstart starts. test_quickstart.py tests that script itself.
@@ -152,47 +137,58 @@ def try_after_quickstart(page, machines, environment):
     script, begun = "".join(blocks(page, "sh")), time.monotonic()
     script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
     script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
-    done = machines["desk", 1].shell(f"{QUICKSTART}set -x\n{script}", environment)
-    if done.returncode != 0 or not script:
-        raise AssertionError(f"exit code {done.returncode}:\n{done.stdout}{done.stderr}")
+    expect(script, "the page has no commands")
+    machines["desk"].shell(f"{QUICKSTART}set -x\n{script}", environment)
     return f"{len(blocks(page, 'sh'))} blocks of commands, {time.monotonic() - begun:.1f} s"
 
 
-def try_cluster_setup(page, machines, environment):
-    begun = time.monotonic()
-    last = run_page(page, machines, environment)
-    took = time.monotonic() - begun
-    found = machines["desk", 1].shell("brood ps; brood nodes; brood cluster", environment).stdout
-    if (
-        "(forbidden" not in last.stderr
-        or "other" in found
-        or len(re.findall(r"^front.*running", found, re.M)) != 3
-    ):
-        raise AssertionError(
-            "the token has not deployed under its supervisor alone:\n"
-            f"{last.stdout}{last.stderr}{found}"
-        )
-    if len(re.findall(r"^n\d .*ready", found, re.M)) != 3 or found.count(":4700") < 3:
-        raise AssertionError(f"there are not three servers and three nodes:\n{found}")
-    count = len(re.findall(r"\b(?:brood [a-z]|scp |cat |export )", "".join(blocks(page, "sh"))))
-    return f"{count} commands, {took:.1f} s"
+def expect_cluster(machine, environment, voters, nodes):
+    """Waits for these members, and for three running replicas."""
+
+    def is_complete():
+        found = machine.shell("brood cluster; brood nodes; brood ps", environment)
+        expect_equal(re.findall(r"^(\d) +voter", found, re.M), voters, found)
+        expect_equal(re.findall(r"^(m\d) +ready", found, re.M), nodes, found)
+        return len(re.findall(r"^\w+-\d .*running", found, re.M)) == 3
+
+    wait_until("the cluster is as the page says", is_complete, PATIENCE_S, 0.2)
+
+
+def try_three_machines(page, machines, environment):
+    """The lines "MACHINE# COMMAND". The user pastes the token when `brood join` asks for it."""
+    setup, use = (block.splitlines() for block in blocks(page, "console"))
+    expect(len(setup) <= 5, "setting up the cluster takes more than five commands")
+    token = ""
+    for name, command in (line.split("# ", 1) for line in setup + use):
+        printed = machines[name].shell(command, environment, token)
+        token = printed if command.startswith("brood token join") else token
+    expect_cluster(machines["m1"], environment, ["1", "2", "3"], NODES[:3])
+    status = machines["m1"].shell(
+        "brood context show --print ca >ca.pem\n"
+        "curl -s --noproxy '*' --cacert ca.pem -o /dev/null -w '%{http_code}' "
+        "https://10.0.0.3:4700/v1/children",
+        environment,
+    )
+    expect_equal(status, "401", "the status of a request over TLS without a token")
+    return f"{len(setup)} commands"
 
 
 def try_operating(page, machines, environment):
-    # A warden refuses a reload if the machine is too slow to start an agent within the lease.
-    page = page.replace("bootstrap-expect = 3\n", "bootstrap-expect = 3\nlease-ms = 30000\n")
+    """The page continues with the cluster of cluster-setup.md."""
+    desk = machines["desk"]
+    run_page((ROOT / "docs/guides/cluster-setup.md").read_text("utf-8"), machines, environment)
+    expect_cluster(desk, environment, ["1", "2", "3"], NODES)
     run_page(page, machines, environment)
-    return (
-        f"{len(blocks(page, 'sh'))} blocks of commands, "
-        f"{check_metrics(machines['desk', 1].place + '/home')} figures"
-    )
+    expect_cluster(desk, environment, ["1", "2", "4"], ["m1", "m2", "m4"])
+    desk.shell("brood context show --print ca >ca.pem", environment)
+    return f"{check_metrics(desk.place + '/home')} figures"
 
 
 PAGES = {
     "README.md": try_after_quickstart,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
-    "docs/guides/cluster-setup.md": try_cluster_setup,
+    "README.md#a-cluster-of-three-machines": try_three_machines,
     "docs/guides/operating.md": try_operating,
 }
 MANUAL = {"docs/tutorials/getting-started.md"}  # takes half a minute
@@ -226,20 +222,21 @@ def try_page(build, name, scratch):
     ):
         run("ip", *command.split())
     os.mkdir(scratch + "/bin")
-    for tool in ("systemctl", "scp"):
+    for tool in ("systemctl", "ssh"):
         with open(f"{scratch}/bin/{tool}", "w", encoding="utf-8") as file:
             file.write(f'#!/bin/sh\nexec {sys.executable} {stand_ins.__file__} {tool} "$@"\n')
         os.chmod(f"{scratch}/bin/{tool}", 0o755)
     environment = dict(
         os.environ, PATH=f"{scratch}/bin:{build}:{os.environ['PATH']}", BROOD_BUILD=build
     )
-    environment.pop("BROOD_ADDR", None)
-    machines = {key: Machine(*key, scratch) for key in MACHINES}
-    remark(PAGES[name]((ROOT / name).read_text("utf-8"), machines, environment))
+    for variable in ("BROOD_ADDR", "BROOD_CONTEXT", "XDG_CONFIG_HOME"):
+        environment.pop(variable, None)
+    machines = {key: Machine(key, scratch) for key in MACHINES}
+    remark(PAGES[name]((ROOT / name.partition("#")[0]).read_text("utf-8"), machines, environment))
 
 
 @pytest.mark.root
-@pytest.mark.needs("nsenter", "ip", "curl")
+@pytest.mark.needs("nsenter", "ip", "curl", "hostname")
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "page",
