@@ -57,7 +57,8 @@ class Machine:
                 "private",
                 "sh",
                 "-c",
-                f"{binds} && hostname {name} && ip link set lo up && echo ready && exec sleep infinity",
+                f"{binds} && hostname {name} && ip link set lo up "
+                "&& echo ready && exec sleep infinity",
             ],
             stdout=subprocess.PIPE,
         )

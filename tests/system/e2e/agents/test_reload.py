@@ -78,7 +78,10 @@ def replaced(path, text):
 
 
 def passes_check_then(command):
-    return f'#!/bin/sh\ncase "$*" in *--check) exit 80;; esac\n{command}\n'
+    """The check reports new settings that cannot work, so the warden must not keep them."""
+    return (
+        f'#!/bin/sh\ncase "$*" in *--check) printf "brood\\0wrong\\0"; exit 80;; esac\n{command}\n'
+    )
 
 
 @pytest.mark.timeout(120)

@@ -1,6 +1,8 @@
 """A sole server changes its address and gains fellow servers, while the children keep running."""
 
+import json
 import os
+import pathlib
 import shutil
 import signal
 
@@ -28,6 +30,17 @@ def server_at(cluster, number, place, join=None, name=None):
 def expect_refusal(server, reason):
     expect_equal(server.start().process.wait(20 * server.cluster.slow), 1, "exit code")
     expect(reason in server.log_text().splitlines()[-1], server.log_text())
+
+
+def as_interrupted_join(server, leader):
+    """Turns an early copy of the leader's directory into that of `server`, which was killed when it
+    had received that much of the log."""
+    member = {"id": server.number, "http": server.http, "raft": server.raft, "token": "0" * 32}
+    name = json.loads(pathlib.Path(leader.directory, "server.json").read_text())["cluster"]
+    pathlib.Path(server.directory, "server.json").write_text(json.dumps(member | {"cluster": name}))
+    mark = pathlib.Path(server.directory, "raft.mark")
+    mark.write_text(f"{mark.read_text()}id={server.number}\naddress={server.raft}\n")
+    expect_equal(leader.api("POST", "/v1/cluster/servers", member, 30)[0] // 100, 2, "the addition")
 
 
 def reconfigure(cluster, *options):
@@ -84,8 +97,9 @@ def test_only_a_sole_server_with_its_original_directory_moves(cluster):
     wait_voters(moved, [1])
     moved.end()  # the log's configuration still has the first address
     wait_voters(moved.start(), [1])
-    second = server_at(cluster, 2, 3, join=2).start()
-    wait_voters(second, [1, 2])
+    second = server_at(cluster, 2, 3, join=2, name="copy")
+    as_interrupted_join(second, moved)
+    wait_voters(second.start(), [1, 2])
     moved.end()
     expect_refusal(first, "has other servers")
     moved.start()
