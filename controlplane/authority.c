@@ -1,4 +1,5 @@
 #include "controlplane/authority.h"
+#include "controlplane/proposals.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/files/new_file.h"
@@ -54,7 +55,7 @@ Brood__Authority *authority_new(const Brood__Authority *previous, const struct s
     message_autofree Brood__Authority *made = message_new(&brood__authority__descriptor);
     made->version = 1;
     made->lifetime_ms = LIMIT_CERTIFICATE_DEFAULT_MS;
-    if (!tls_issue_authority(AUTHORITY_LIFETIME_S, &pair, error) ||
+    if (!tls_issue_authority(LIMIT_AUTHORITY_MS / 1000, &pair, error) ||
         !tls_pair_export(&pair, &made->certificate, &key, error) ||
         (previous != NULL && !inherit(made, &pair, previous, keys, error))) {
         return NULL;
@@ -87,6 +88,16 @@ char *authority_sign(const Brood__Authority *authority, const struct secret_keys
         if (earlier->expires_at > clock_wall_ms())
             g_string_append(chain, earlier->cross_certificate);
     return g_string_free(chain, FALSE);
+}
+
+void authority_propose(Brood__Authority *authority, struct proposals *proposals)
+{
+    Brood__PutAuthority put = BROOD__PUT_AUTHORITY__INIT;
+    Brood__Command command = BROOD__COMMAND__INIT;
+    put.authority = authority;
+    command.kind_case = BROOD__COMMAND__KIND_PUT_AUTHORITY;
+    command.put_authority = &put;
+    proposals_submit_detached(proposals, &command);
 }
 
 bool authority_write(const Brood__Authority *authority, const char *directory, GError **error)

@@ -7,7 +7,6 @@
 #include "lib/model/schema/storage.pb-c.h"
 #include "lib/tls/issue.h"
 
-#define AUTHORITY_LIFETIME_S (INT64_C(10) * 365 * 86400)
 /* A client's CA file stays usable for this many rotations. */
 #define AUTHORITY_PREDECESSORS_MAX 4
 
@@ -22,6 +21,10 @@ Brood__Authority *authority_new(const Brood__Authority *previous, const struct s
  * errors  `keys` (may be NULL) cannot open the CA's key, or the CA has expired */
 char *authority_sign(const Brood__Authority *authority, const struct secret_keys *keys,
                      const struct tls_subject *subject, const char *public_key, GError **error);
+
+struct proposals;
+/* Proposes to store a copy in the replicated state, and does not wait for the result. */
+void authority_propose(Brood__Authority *authority, struct proposals *proposals);
 
 /* The copy in a server's --tls-dir; both block. Writing is atomic and durable. Reading returns a
  * message for message_free, or NULL with an error: G_FILE_ERROR_NOENT if there is no copy. */

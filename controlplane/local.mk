@@ -49,6 +49,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/receipts.c controlplane/decide/receipts.h \
 	controlplane/decide/reconciler.c controlplane/decide/reconciler.h \
 	controlplane/decide/rollout_timers.c controlplane/decide/rollout_timers.h \
+	controlplane/decide/rotation.c controlplane/decide/rotation.h \
 	controlplane/decide/scheduler.c controlplane/decide/scheduler.h \
 	controlplane/decide/spread.c controlplane/decide/spread.h \
 	controlplane/decide/terms_planner.c controlplane/decide/terms_planner.h \

@@ -47,6 +47,7 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
     struct peer_report *report = g_atomic_rc_box_new(struct peer_report);
     *report = (struct peer_report){.server = view->answered_by,
                                    .received_ms = now_ms,
+                                   .certificate_version = view->certificate_version,
                                    .clock_skew_ms = clock_skew_ms(view->answered_at),
                                    .round_trips_ms = {now_ms - sent_ms},
                                    .problems = g_ptr_array_new_with_free_func(message_free)};

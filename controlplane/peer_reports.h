@@ -15,9 +15,10 @@
 struct peer_report {
     uint64_t server;
     uint64_t received_ms;
-    int64_t clock_skew_ms;      /* how far its time of day was ahead of this server's */
-    uint64_t round_trips_ms[3]; /* of the last polls, the newest first; 0: not known */
-    GPtrArray *problems;        /* Brood__ClusterProblem: those of the server itself */
+    int64_t clock_skew_ms;        /* how far its time of day was ahead of this server's */
+    uint64_t round_trips_ms[3];   /* of the last polls, the newest first; 0: not known */
+    uint64_t certificate_version; /* see tls_identity.authority_version */
+    GPtrArray *problems;          /* Brood__ClusterProblem: those of the server itself */
 };
 /* The shortest recent round trip, which neither a handshake nor a brief stall affects. */
 uint64_t peer_report_round_trip_ms(const struct peer_report *report);

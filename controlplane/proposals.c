@@ -112,6 +112,19 @@ void proposals_submit(struct proposals *proposals, struct operation *operation,
     enqueue(proposals, operation);
 }
 
+static void free_detached(struct operation *operation)
+{
+    apply_result_clear(&operation->result);
+    g_free(operation);
+}
+
+void proposals_submit_detached(struct proposals *proposals, Brood__Command *command)
+{
+    struct operation *operation = g_new0(struct operation, 1);
+    operation->done = free_detached;
+    proposals_submit(proposals, operation, command);
+}
+
 void proposals_barrier(struct proposals *proposals, struct operation *operation)
 {
     operation->kind = OPERATION_BARRIER;

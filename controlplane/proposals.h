@@ -34,6 +34,8 @@ struct operation {
  * - FAULT_UNKNOWN_OUTCOME: leadership was lost on the way, or no quorum responded within 10 s. */
 void proposals_submit(struct proposals *proposals, struct operation *operation,
                       Brood__Command *command);
+/* The same without a result, for a caller that periodically compares the state with its goal. */
+void proposals_submit_detached(struct proposals *proposals, Brood__Command *command);
 /* Completes once this server has applied everything that any server had applied before this call,
  * so a read after that is linearizable. On FAULT_NO_LEADER (see raft_node_read_outcome), forward
  * the request to the leader. Any thread. */

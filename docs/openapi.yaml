@@ -3304,6 +3304,50 @@ paths:
           description: "No other voter is reachable"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/cluster/ca/rotate:
+    post:
+      operationId: rotateAuthority
+      tags: ["cluster"]
+      summary: "Replace the cluster's certificate authority"
+      description: "A new CA signs from now on, and every machine renews its certificate. After that, the previous CA is no longer trusted. `ca` in `GET /v1/cluster` shows the progress."
+      parameters:
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "202":
+          description: "The rotation has started"
+        "204":
+          description: "A rotation is already in progress; nothing was changed"
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409":
+          description: "The cluster has no CA of its own, or the leader cannot decrypt its key"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/ca:
+    get:
+      operationId: getAuthority
+      tags: ["cluster"]
+      summary: "Get the CA certificates that this server trusts"
+      security: []
+      description: "Over a connection that you could not verify, trust only a certificate whose SHA-256 fingerprint you know."
+      parameters:
+        - name: retired
+          in: query
+          description: "Append the earlier CAs, with which a client can still verify the servers"
+          schema: {"type": "boolean"}
+      responses:
+        "200":
+          description: "The certificates in PEM format, the newest first"
+          content: {"text/plain": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "404":
+          description: "The cluster has no CA of its own"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/cluster/snapshot:
     get:
       operationId: getSnapshot

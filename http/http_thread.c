@@ -1,4 +1,5 @@
 #include "http/http_thread.h"
+#include "http/api/authority.h"
 #include "lib/base/lock_scope.h"
 
 #include "http/agent_links.h"
@@ -150,7 +151,10 @@ static void on_tick(void *data)
     struct http_thread *thread = data;
     metrics_set_waiting(&thread->metrics, thread->suspended_count);
     gate_review(thread); /* tokens expire, and children leave scopes */
-    if (thread == thread->server->threads) agent_facts_tick(thread->server->agent_facts, thread);
+    if (thread == thread->server->threads) {
+        agent_facts_tick(thread->server->agent_facts, thread);
+        authority_tick(thread);
+    }
     http_thread_arm_waiters(thread);
 }
 

@@ -201,6 +201,8 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/cluster/servers/{name}/outcome", READ, ALL, outcome_of_server,
           .goal = GOAL_SERVER_JOINED, .parameters = {WAIT, "since"}),
     ROUTE(POST, "/v1/cluster/transfer", ADMIN, ALL, cluster_transfer),
+    ROUTE(POST, "/v1/cluster/ca/rotate", ADMIN, ALL, authority_rotate),
+    ROUTE_AT(HERE, GET, "/v1/ca", PUBLIC, NONE, authority_get, .parameters = {"retired"}),
 
     ROUTE_AT(HERE_CAUGHT_UP, GET, "/v1/cluster/snapshot", BACKUP, ALL, snapshot_get,
              .parameters = {"plain_secrets"}),

@@ -1,4 +1,5 @@
-/* cluster set, maintenance: change the lease settings, and wait until the nodes have them. */
+/* cluster set, cluster rotate-ca, maintenance: change the cluster's settings, and wait until the
+ * nodes have them. */
 #include "cli/command.h"
 #include "cli/output/human.h"
 #include "lib/base/message.h"
@@ -15,9 +16,10 @@
 
 /* -1: not given. */
 static struct {
-    int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms, node_retention_ms, timeout_ms;
+    int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms, node_retention_ms,
+        certificate_ms, timeout_ms;
     char *name;
-} options = {-1, -1, -1, -1, -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
+} options = {-1, -1, -1, -1, -1, -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option wait_options[] = {
     {"timeout", 't', OPTION_DURATION(&options.timeout_ms),
@@ -34,12 +36,12 @@ static int show(const struct api_response *response, void (*print)(const Brood__
 }
 
 /* For g_free. */
-static char *pending_text(const Brood__Cluster *cluster)
+static char *pending_text(char *const *names, size_t count)
 {
     GString *text = g_string_new(NULL);
-    for (size_t i = 0; i < cluster->n_lease_pending; i++)
-        g_string_append_printf(text, "%s%s", i > 0 ? ", " : "", cluster->lease_pending[i]);
-    if (cluster->n_lease_pending == LIMIT_NODES_NAMED) g_string_append(text, ", ...");
+    for (size_t i = 0; i < count; i++)
+        g_string_append_printf(text, "%s%s", i > 0 ? ", " : "", names[i]);
+    if (count == LIMIT_NODES_NAMED) g_string_append(text, ", ...");
     return g_string_free(text, FALSE);
 }
 
@@ -53,7 +55,7 @@ static bool is_in_effect(const Brood__ClusterPatch *patch, const Brood__Cluster 
 
 static int fail_pending(const Brood__Cluster *cluster)
 {
-    g_autofree char *nodes = pending_text(cluster);
+    g_autofree char *nodes = pending_text(cluster->lease_pending, cluster->n_lease_pending);
     if (cluster->n_lease_pending == 0) {
         return command_fail(EXIT_TIMED_OUT, "the change is stored, but the new lease settings are "
                                             "not in effect yet; run 'brood status'");
@@ -96,6 +98,8 @@ static const struct cli_option set_options[] = {
      "How long expired tokens, empty supervisors and removed specs are kept"},
     {"node-retention", 0, OPTION_DURATION(&options.node_retention_ms),
      "How long a lost or stopped node without children or data is kept"},
+    {"certificate-lifetime", 0, OPTION_DURATION(&options.certificate_ms),
+     "Lifetime of the certificates that the cluster issues, up to 365d"},
     {0},
 };
 
@@ -108,6 +112,9 @@ static void print_settings(const Brood__Cluster *cluster)
     printf(
         "lease %gs, max outage %s, retention %s, node retention %s: in effect on all live nodes\n",
         (double)cluster->lease_ms / 1000, outage, records, nodes);
+    if (cluster->ca == NULL) return;
+    g_autofree char *lifetime = human_format_duration(cluster->ca->certificate_lifetime_ms);
+    printf("new certificates are valid for %s\n", lifetime);
 }
 
 static int run_cluster_set(const struct invocation *call)
@@ -124,6 +131,8 @@ static int run_cluster_set(const struct invocation *call)
     patch.name = options.name;
     if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
     if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
+    if (options.certificate_ms >= 0)
+        MESSAGE_SET(&patch, certificate_lifetime_ms, options.certificate_ms);
     if (options.retention_ms >= 0) MESSAGE_SET(&patch, retention_ms, options.retention_ms);
     if (options.node_retention_ms >= 0)
         MESSAGE_SET(&patch, node_retention_ms, options.node_retention_ms);
@@ -144,6 +153,51 @@ const struct command cluster_set_command = {
     .run = run_cluster_set,
 };
 
+/* ------------------------------------------------------------------ cluster rotate-ca */
+
+static void print_rotated(const Brood__Cluster *cluster)
+{
+    printf("the CA has been replaced; its fingerprint is now %s\n"
+           "Save a new backup, because earlier ones contain only the previous CA.\n",
+           cluster->ca->fingerprint);
+}
+
+static int run_rotate(const struct invocation *call)
+{
+    struct api_request request = {.method = "POST", .path = "/v1/cluster/ca/rotate"};
+    g_auto(api_response) response = {0};
+    if (!api_send(call->api, &request, &response)) return api_fail(&response);
+    if (response.status == 204)
+        fputs("waiting for the rotation that is already in progress\n", stderr);
+    for (int64_t deadline_ms = monotonic_ms() + options.timeout_ms;; g_usleep(POLL_MS * 1000)) {
+        const Brood__ClusterAuthority *ca =
+            api_get_cluster(call->api, false, &response) ? response.cluster->ca : NULL;
+        if (ca != NULL && !ca->rotating && ca->n_pending == 0)
+            return show(&response, print_rotated);
+        if (monotonic_ms() < deadline_ms) continue;
+        if (ca == NULL) return api_fail(&response);
+        g_autofree char *names = pending_text(ca->pending, ca->n_pending);
+        return command_fail(
+            EXIT_TIMED_OUT,
+            "the rotation continues, and the previous CA is still trusted; waiting for %s",
+            ca->n_pending > 0 ? names : "the leader");
+    }
+}
+
+const struct command cluster_rotate_command = {
+    .name = "cluster rotate-ca",
+    .summary = "Replace the cluster's certificate authority",
+    .usage = "[OPTION...]",
+    .description =
+        "Creates a new CA, and waits until every machine has a certificate from it and\n"
+        "the previous CA is no longer trusted. No child is restarted, and clients that\n"
+        "have the previous CA file keep working. On timeout, it lists the machines that\n"
+        "are missing and exits with code 7; the rotation continues.\n\n"
+        "  brood cluster rotate-ca",
+    .options = {wait_options},
+    .run = run_rotate,
+};
+
 /* ------------------------------------------------------------------ maintenance */
 
 static const struct cli_option maintenance_options[] = {
@@ -160,7 +214,7 @@ static void print_maintenance(const Brood__Cluster *cluster)
         json_format_time(cluster->maintenance->ends_at, until);
         printf("maintenance is on until %.19sZ\n", until);
     }
-    g_autofree char *nodes = pending_text(cluster);
+    g_autofree char *nodes = pending_text(cluster->lease_pending, cluster->n_lease_pending);
     if (cluster->n_lease_pending > 0)
         printf("the current lease settings are not confirmed by these nodes: %s\n", nodes);
 }

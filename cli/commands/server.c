@@ -59,6 +59,8 @@ static const struct cli_option server_options[] = {
      "Number of API threads (default: 1)"},
     {"tls-cert", 0, OPTION_TEXT(&config.tls_cert, "FILE"),
      "Certificate for the API and Raft ports, from 'brood tls cert'; the API then requires tokens"},
+    {"tls-dir", 0, OPTION_TEXT(&config.tls_dir, "DIR"),
+     "Directory with the self-renewing certificate from 'brood init' or 'brood join'"},
     {"tls-key", 0, OPTION_TEXT(&config.tls_key, "FILE"), "Private key for --tls-cert"},
     {"tls-ca", 0, OPTION_TEXT(&config.tls_ca, "FILE"),
      "CA certificate for verifying servers, agents and clients"},
@@ -90,6 +92,8 @@ static int run_server(const struct invocation *call)
         config.pid_file = g_build_filename(config.data_dir, "server.pid", NULL);
     if (config.snapshot_every_ms < 1000)
         return command_fail(EXIT_USAGE, "--snapshot-every must be at least 1s");
+    if (config.tls_dir != NULL && secrets_key_file == NULL)
+        return command_fail(EXIT_USAGE, "--secrets-key-file is required with --tls-dir");
     if (!secret_read_keys(secrets_key_file, &config.secret_keys)) return EXIT_USAGE;
     int exit_code = server_main(&config, &error);
     secret_keys_free(config.secret_keys);

@@ -2,6 +2,7 @@
 
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/decide/bootstrap.h"
+#include "controlplane/server/certificate_keeper.h"
 #include "controlplane/server/first_start.h"
 #include "controlplane/server/readmission.h"
 #include "controlplane/server/removal_watch.h"
@@ -29,6 +30,7 @@ struct run {
     struct server_tokens tokens;
     struct http_server *http;
     struct removal_watch *removal_watch;
+    struct certificate_keeper *keeper; /* NULL: there is no --tls-dir */
 };
 
 static struct server_options options_of(const struct config *config)
@@ -87,10 +89,15 @@ static bool open_credentials(struct run *run, GError **error)
 
 static bool open_server(struct run *run, GError **error)
 {
-    /* Load these first: invalid credentials would otherwise show only in other servers' logs. */
-    if (!open_credentials(run, error)) return false;
     run->server = server_open(&run->options, error);
-    return run->server != NULL;
+    if (run->server == NULL) return false;
+    if (run->config->tls_dir != NULL)
+        run->keeper = certificate_keeper_open(run->config, run->options.id);
+    if (!open_credentials(run, error)) return false;
+    if (run->keeper != NULL)
+        certificate_keeper_start(run->keeper, server_controlplane(run->server),
+                                 run->options.peers.credentials);
+    return true;
 }
 
 static bool open_identity(struct run *run, GError **error)
@@ -175,7 +182,8 @@ static int await_readmission(struct run *run, GError **error)
 {
     g_autoptr(GError) damage = g_steal_pointer(error);
     struct status_board *board = server_controlplane(run->server)->status;
-    const struct tls_files files = tls_files_of(run->config);
+    struct tls_files files = tls_files_of(run->config);
+    if (run->keeper != NULL) files.certificate = NULL; /* it issues one for its new id itself */
     switch (readmission_wait(run->identity, &files, damage->message, board, error)) {
     case READMISSION_DONE: return START_AGAIN;
     case READMISSION_STOPPED: return EXIT_SUCCESS;
@@ -225,6 +233,7 @@ int server_main(const struct config *config, GError **error)
         exit_code = open_and_serve(&run, error);
         if (exit_code != START_AGAIN) brood_notify("STOPPING=1");
         removal_watch_close(run.removal_watch);
+        certificate_keeper_close(run.keeper);
         http_server_close(run.http);
         server_close(run.server);
         http_server_free(run.http);

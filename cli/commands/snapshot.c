@@ -1,6 +1,7 @@
 /* snapshot save, inspect, restore: save the cluster's state to a file, and create a single-server
  * cluster from such a file. */
 #include "cli/command.h"
+#include "controlplane/authority.h"
 #include "controlplane/consensus/raft_directory.h"
 #include "controlplane/consensus/raft_recovery.h"
 #include "controlplane/decide/token_review.h"
@@ -10,10 +11,12 @@
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/snapshot/snapshot_file.h"
+#include "raft_fsm/store/sealed_secrets.h"
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -264,14 +267,15 @@ static const struct cli_option restore_options[] = {
     {0},
 };
 
-/* Existing files are never touched. lost+found is ignored, because a new file system has it. */
+/* Existing files are never touched. lost+found is ignored, because a new file system has it, and
+ * so is tls, which is not part of the state. */
 static bool is_empty(const char *path, GError **error)
 {
     g_autoptr(GDir) directory = g_dir_open(path, 0, error);
     const char *name;
     if (directory == NULL) return false;
     while ((name = g_dir_read_name(directory)) != NULL) {
-        if (strcmp(name, "lock") == 0 || strcmp(name, "lost+found") == 0) continue;
+        if (g_strv_contains((const char *[]){"lock", "lost+found", "tls", NULL}, name)) continue;
         return error_set(error, ERROR_FAILED,
                          "'%s' is not empty: it contains '%s'; choose a new directory, because a "
                          "snapshot can only be restored "
@@ -279,6 +283,17 @@ static bool is_empty(const char *path, GError **error)
                          path, name);
     }
     return true;
+}
+
+/* With its copy of the CA, the server can issue the certificate that it needs to start. An existing
+ * copy is kept: after a rotation, the nodes no longer trust the CA in an earlier backup. */
+static bool restore_authority(const Brood__Authority *authority, GError **error)
+{
+    g_autofree char *directory = g_build_filename(options.data_dir, "tls", NULL);
+    message_autofree Brood__Authority *existing = authority_read(directory, NULL);
+    if (authority == NULL || existing != NULL) return true;
+    if (g_mkdir_with_parents(directory, 0700) != 0) return fail_errno(error, "create", directory);
+    return authority_write(authority, directory, error);
 }
 
 /* Writes the log last: without it, the server cannot be started yet. */
@@ -303,14 +318,15 @@ static bool make_server(const struct snapshot_file_contents *contents, const cha
            raft_node_restore(options.data_dir, &restore, error);
 }
 
-static bool restore_locked(const struct snapshot_file_contents *contents, const char *blobs,
-                           GError **error)
+static bool restore_locked(const struct snapshot_file_contents *contents, const struct state *state,
+                           const char *blobs, GError **error)
 {
     if (!raft_directory_check_owner(options.data_dir, error)) return false;
     int lock = raft_directory_lock(options.data_dir, error);
     if (lock < 0) return false;
     bool done = is_empty(options.data_dir, error);
-    if (done && !make_server(contents, blobs, error)) {
+    if (done && !(restore_authority(state_authority(state), error) &&
+                  make_server(contents, blobs, error))) {
         g_prefix_error(error, "writing to '%s' failed (empty the directory before you try again): ",
                        options.data_dir);
         done = false;
@@ -341,11 +357,13 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
     if (!options.allow_missing_blobs && !backup_blobs_verify(blobs, description, error))
         return accept_missing_blob(error);
     struct state *state = snapshot_restore(contents.records, contents.size, error);
-    bool done = state != NULL && restore_locked(&contents, blobs, error);
+    bool done = state != NULL && restore_locked(&contents, state, blobs, error);
     if (done) {
         /* A server refuses to listen beyond loopback without certificates. */
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
+        g_autofree char *managed = g_strdup_printf(" --tls-dir %s/tls", options.data_dir);
+        if (state_authority(state) != NULL) tls = managed;
         const char *key = description->n_secrets_keys > 0 ? " --secrets-key-file FILE" : "";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
                ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n"

@@ -20,26 +20,18 @@ struct blob_upkeep {
     struct periodic *task;
 };
 
-static void on_removed(struct operation *operation)
-{
-    apply_result_clear(&operation->result); /* after a refusal, the next round decides again */
-    g_free(operation);
-}
-
 /* The removal is rejected if the blob has meanwhile been pushed again or referenced. */
 static void propose_removal(struct blob_upkeep *upkeep, const Brood__Blob *blob)
 {
     Brood__Condition unchanged = BROOD__CONDITION__INIT;
     Brood__DeleteBlob removal = BROOD__DELETE_BLOB__INIT;
     Brood__Command command = BROOD__COMMAND__INIT;
-    struct operation *operation = g_new0(struct operation, 1);
     MESSAGE_SET(&unchanged, modify_index, blob->modify_index);
     removal.sha256 = blob->sha256;
     removal.condition = &unchanged;
     command.kind_case = BROOD__COMMAND__KIND_DELETE_BLOB;
     command.delete_blob = &removal;
-    operation->done = on_removed;
-    proposals_submit(upkeep->plane->proposals, operation, &command);
+    proposals_submit_detached(upkeep->plane->proposals, &command);
 }
 
 /* Replaces `*blob` (NULL at first) by a copy of the next one, with `used`. */

@@ -109,6 +109,8 @@ ROW(CREDENTIALS_REFUSED, ERROR, SERVER, "A server's new credentials are invalid"
     "correct the files named in the error; the server reloads them automatically")
 ROW(AGENT_CREDENTIALS_REFUSED, ERROR, NODE, "A node's new credentials are invalid",
     "correct the files named in the error; the agent reloads them automatically")
+ROW(CA_ROTATION_DELAYED, WARNING, CLUSTER, "The rotation of the CA is waiting for machines",
+    "start them, or give them up with 'brood nodes revoke NODE' or 'brood cluster remove ID'")
 ROW(SECRETS_KEY_MISSING, ERROR, SERVER, "A server lacks a secrets key",
     "add the missing key to the key file (--secrets-key-file) and restart the server; if no secret "
     "needs the key any more, run 'brood secret reseal'")

@@ -3,6 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/base/proxy.h"
 #include "lib/model/spec/spec.h"
+#include "lib/tls/directory.h"
 #include <string.h>
 
 static bool refuse(GError **error, const char *flag, const char *why)
@@ -24,8 +25,16 @@ static bool refuse_address(GError **error, const char *flag, const char *address
     return error_set(error, ERROR_INVALID, "--%s '%s' %s", flag, address, why);
 }
 
-static bool check_tls(const struct config *config, GError **error)
+static bool check_tls(struct config *config, GError **error)
 {
+    if (config->tls_dir != NULL) {
+        if (config->tls_cert != NULL || config->tls_key != NULL || config->tls_ca != NULL)
+            return refuse(error, "tls-dir",
+                          "cannot be combined with --tls-cert, --tls-key or --tls-ca");
+        config->tls_cert = g_build_filename(config->tls_dir, TLS_DIRECTORY_CERTIFICATE, NULL);
+        config->tls_key = g_build_filename(config->tls_dir, TLS_DIRECTORY_KEY, NULL);
+        config->tls_ca = g_build_filename(config->tls_dir, TLS_DIRECTORY_BUNDLE, NULL);
+    }
     const char *const given[] = {config->tls_cert, config->tls_key, config->tls_ca};
     static const char *const flags[] = {"tls-cert", "tls-key", "tls-ca"};
     for (size_t i = 0; i < G_N_ELEMENTS(given); i++) {

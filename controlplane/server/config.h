@@ -34,6 +34,7 @@ struct config {
     char *pid_file;
     struct secret_keys *secret_keys;   /* of --secrets-key-file */
     char *tls_cert, *tls_key, *tls_ca; /* all three or none */
+    char *tls_dir;                     /* instead of those, which config_check then sets */
     bool insecure;                     /* allows non-loopback addresses without TLS */
     char **allow_hosts;                /* further DNS names of the API */
     char **trusted_proxies;            /* IP addresses whose X-Forwarded-For is believed */

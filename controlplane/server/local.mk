@@ -3,6 +3,7 @@ noinst_LIBRARIES += controlplane/server/libserver.a
 controlplane_server_libserver_a_SOURCES = \
 	controlplane/server/backup_blobs.c controlplane/server/backup_blobs.h \
 	controlplane/server/backups.c controlplane/server/backups.h \
+	controlplane/server/certificate_keeper.c controlplane/server/certificate_keeper.h \
 	controlplane/server/cluster_client.c controlplane/server/cluster_client.h \
 	controlplane/server/config.c controlplane/server/config.h \
 	controlplane/server/first_start.c controlplane/server/first_start.h \

@@ -3,10 +3,19 @@
 #define BROOD_HTTP_API_AUTHORITY_H
 
 #include "controlplane/authority.h"
+#include "controlplane/decide/rotation.h"
 #include "http/request.h"
 
 /* A copy of the cluster's CA, for message_free. If there is none, responds with an error and
  * returns NULL. Takes the state's read lock. */
 Brood__Authority *authority_for_request(struct request *request);
+
+/* What this server knows about the certificates in use. Only the leader knows those of others. */
+struct rotation_facts authority_facts(struct http_thread *thread);
+/* Sets `ca` and `certificate_version`. With the read lock held. */
+void authority_describe(Brood__Cluster *cluster, struct http_thread *thread,
+                        const struct state *state);
+/* On the leader, begins or ends a rotation when that is due. Takes the state's read lock. */
+void authority_tick(struct http_thread *thread);
 
 #endif

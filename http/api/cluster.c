@@ -1,6 +1,7 @@
 /* cluster.c — the cluster: its leader and settings; adding and removing servers. */
 #include "http/api/cluster.h"
 #include "config.h"
+#include "http/api/authority.h"
 #include "http/api/blobs/server_removal.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
@@ -89,6 +90,7 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, flush_ms, thread->status.flush_ms);
     describe_servers(cluster, thread, state);
     cluster_leases_describe(cluster, thread, state);
+    authority_describe(cluster, thread, state);
     struct problem_list *list = problem_list_new(request->caller.rules);
     problems_add_own(list, thread, state);
     request_read_unlock(request);

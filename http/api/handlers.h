@@ -41,6 +41,8 @@ route_handler deployments_list, deployments_get, deployments_rollback, deploymen
 /* nodes.c */
 route_handler nodes_list, nodes_get, nodes_patch, nodes_cordon, nodes_uncordon, nodes_drain,
     nodes_confirm_dead, nodes_rebalance, nodes_act;
+/* authority.c */
+route_handler authority_get, authority_rotate;
 /* cluster.c */
 route_handler cluster_get, cluster_patch, cluster_self, cluster_trace, cluster_transfer,
     cluster_add_server, cluster_put_release, cluster_remove_server;

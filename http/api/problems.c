@@ -4,6 +4,7 @@
 #include "controlplane/decide/cluster_problems.h"
 #include "controlplane/decide/convergence.h"
 #include "controlplane/decide/problems.h"
+#include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
@@ -99,6 +100,8 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
                                         .viewer = viewer};
     cluster_problems_find(list, state, &facts);
     add_servers(list, thread, state);
+    const struct rotation_facts rotation = authority_facts(thread);
+    rotation_problems_find(list, state, &rotation);
     EACH_NODE (node, state, NULL) {
         struct agent_fact agent = agent_facts_get(thread->server->agent_facts, node->name);
         g_autofree char *error = *agent.error != '\0' ? g_utf8_make_valid(agent.error, -1) : NULL;

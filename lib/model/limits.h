@@ -108,6 +108,7 @@
 #define LIMIT_CERTIFICATE_MIN_MS 10000
 #define LIMIT_CERTIFICATE_MAX_MS 31536000000    /* a year */
 #define LIMIT_CERTIFICATE_DEFAULT_MS 2592000000 /* 30 days */
+#define LIMIT_AUTHORITY_MS 315360000000         /* of its CA: ten years */
 #define LIMIT_WITNESSES 5
 #define LIMIT_NODES_NAMED 20 /* in a list of GET /v1/cluster */
 /* An upper bound on the commands that a cluster has applied since its state was copied: BURST, plus

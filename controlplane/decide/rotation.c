@@ -1,0 +1,79 @@
+#include "controlplane/decide/rotation.h"
+#include "lib/base/message.h"
+#include "lib/model/limits.h"
+#include "raft_fsm/store/sealed_secrets.h"
+
+#define PATIENCE_MS 60000 /* machines that run have normally renewed by then */
+
+static bool is_rotating(const Brood__Authority *authority)
+{
+    return authority != NULL && authority->has_rotating_since_ms;
+}
+
+static bool has_lasted(const Brood__Authority *authority, const struct rotation_facts *facts,
+                       int64_t duration_ms)
+{
+    return facts->steady_ms > authority->rotating_since_ms + (uint64_t)duration_ms;
+}
+
+bool rotation_is_due(const struct state *state, uint64_t wall_ms)
+{
+    const Brood__Authority *authority = state_authority(state);
+    /* A date beyond the expiry is more likely a wrong clock. */
+    return authority != NULL && !is_rotating(authority) && wall_ms < authority->expires_at &&
+           wall_ms + LIMIT_AUTHORITY_MS / 2 >= authority->expires_at;
+}
+
+static void add_pending(GPtrArray *names, const struct state *state,
+                        const struct rotation_facts *facts)
+{
+    const Brood__Authority *authority = state_authority(state);
+    /* A server can return at any time, with a new certificate from its copy of the previous CA. */
+    for (size_t i = 0; i < state_server_count(state); i++) {
+        uint64_t id = state_server(state, i)->id;
+        if (facts->server_version(id, facts->data) < authority->first_version)
+            g_ptr_array_add(names, g_strdup_printf("server %" G_GUINT64_FORMAT, id));
+    }
+    /* A node that was absent for the lifetime of a certificate has to join again in any case. */
+    bool awaits_absent = !has_lasted(authority, facts, authority->lifetime_ms);
+    EACH_NODE (node, state, NULL) {
+        if ((awaits_absent || !node_is_gone(node)) &&
+            facts->node_version(node->name, facts->data) < authority->first_version)
+            g_ptr_array_add(names, g_strconcat("node ", node->name, NULL));
+    }
+}
+
+char **rotation_pending(const struct state *state, const struct rotation_facts *facts)
+{
+    GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
+    if (is_rotating(state_authority(state))) add_pending(names, state, facts);
+    g_ptr_array_set_size(names, (int)MIN(names->len, LIMIT_NODES_NAMED));
+    g_ptr_array_add(names, NULL);
+    return (char **)g_ptr_array_free(names, FALSE);
+}
+
+Brood__Authority *rotation_finish(const struct state *state, const struct rotation_facts *facts)
+{
+    g_auto(GStrv) pending = rotation_pending(state, facts);
+    if (!is_rotating(state_authority(state)) || pending[0] != NULL) return NULL;
+    Brood__Authority *next = message_copy(&state_authority(state)->base);
+    next->version++;
+    next->has_rotating_since_ms = false;
+    g_free(next->bundle);
+    next->bundle = g_strdup(next->certificate);
+    return next;
+}
+
+void rotation_problems_find(struct problem_list *list, const struct state *state,
+                            const struct rotation_facts *facts)
+{
+    const Brood__Authority *authority = state_authority(state);
+    g_auto(GStrv) pending = rotation_pending(state, facts);
+    if (pending[0] == NULL ||
+        !has_lasted(authority, facts, MIN(PATIENCE_MS, authority->lifetime_ms / 3)))
+        return;
+    g_autofree char *names = g_strjoinv(", ", pending);
+    problem_raise(list, PROBLEM_CA_ROTATION_DELAYED, NULL,
+                  "the previous CA stays trusted until these machines have new certificates: %s",
+                  names);
+}
