@@ -77,11 +77,10 @@ def replaced(path, text):
         os.rename(path + ".good", path)
 
 
-def passes_check_then(command):
-    """The check reports new settings that cannot work, so the warden must not keep them."""
-    return (
-        f'#!/bin/sh\ncase "$*" in *--check) printf "brood\\0wrong\\0"; exit 80;; esac\n{command}\n'
-    )
+def passes_check_then(command, arguments=()):
+    """The check reports `arguments` as the new command line."""
+    report = "".join(f"{argument}\\0" for argument in arguments)
+    return f'#!/bin/sh\ncase "$*" in *--check) printf "{report}"; exit 80;; esac\n{command}\n'
 
 
 @pytest.mark.timeout(120)
@@ -111,7 +110,7 @@ def test_a_reload_that_cannot_work_fails_and_leaves_the_agent_running(cluster):
     expect_failure(cluster, "wieght", "--config", str(settings))
     expect(process_alive(agent), "a failed reload has ended the agent")
 
-    with replaced(cluster.brood, passes_check_then("exit 1")):
+    with replaced(cluster.brood, passes_check_then("exit 1", ["brood", "must-not-be-kept"])):
         expect_new_session(
             cluster, lambda: expect_failure(cluster, "new agent failed (exited with code 1)")
         )
