@@ -225,7 +225,7 @@ static uint64_t find_pending_index(const struct state *state, const struct lease
 static void list_revoked(const struct state *state, Brood__LeaseGrant *grant)
 {
     for (struct node_cursor at = {0}; state_next_node(state, &at);) {
-        const struct token_record *record = state_node_token(state, at.node->name);
+        const struct token_record *record = state_node_credentials(state, at.node->name);
         if (is_gone(at.node) || record == NULL || record->token->revoked_index < at.node->session)
             continue;
         size_t count = ++grant->n_revoked_stragglers;

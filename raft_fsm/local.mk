@@ -36,6 +36,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handlers.h \
+	raft_fsm/commands/join.c \
 	raft_fsm/commands/lease_settings.c \
 	raft_fsm/commands/manifest.c \
 	raft_fsm/commands/names.c \

@@ -229,7 +229,7 @@ void nodes_revoke(struct request *request)
     bool known = false;
     if (!request_flag(request, "force", &known)) return;
     const struct state *state = request_read_lock(request);
-    known = known || state_node(state, name) != NULL || state_node_token(state, name) != NULL;
+    known = known || state_node(state, name) != NULL || state_node_credentials(state, name) != NULL;
     request_read_unlock(request);
     g_autofree char *id = g_strconcat(TOKEN_NODE_PREFIX, name, NULL);
     if (known && name_is_valid(name)) revoke_id(request, id);

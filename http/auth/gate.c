@@ -123,13 +123,10 @@ static bool parse_authorization(struct request *request, struct fault *fault)
 
 static void identify_by_token(struct caller *caller, const struct token_record *record)
 {
-    static const char *const prefixes[] = {[BROOD__TOKEN__KIND__USER] = "token:",
-                                           [BROOD__TOKEN__KIND__JOIN] = "join:",
-                                           [BROOD__TOKEN__KIND__NODE] = "node:"};
     const Brood__Token *token = record->token;
     caller->record = token_ref(record);
     caller->rules = token->kind == BROOD__TOKEN__KIND__USER ? token : NULL;
-    name_caller(caller, token->kind, prefixes[token->kind], token->name);
+    name_caller(caller, token->kind, caller->rules != NULL ? "token:" : "join:", token->name);
 }
 
 static uint64_t certified_ms(const struct request *request)
@@ -143,8 +140,8 @@ static bool check_credentials(const struct request *request, const struct state 
     const struct caller *caller = &request->caller;
     if (caller->record == NULL) {
         return caller->kind != BROOD__TOKEN__KIND__NODE ||
-               state_check_certificate(state, request->certificate.name, certified_ms(request),
-                                       fault);
+               state_check_certificate(state, request->certificate.name, request->certificate.key,
+                                       certified_ms(request), fault);
     }
     const struct token_record *now = state_token_by_hash(state, caller->hash);
     if (now == NULL || strcmp(now->token->id, caller->record->token->id) != 0)
@@ -223,10 +220,8 @@ static bool check_route(const struct request *request, const struct state *state
     case RIGHT_KNOWN: return !anonymous || need(request, "a token", fault);
     case RIGHT_AGENT:
         return is_for_path(request, BROOD__TOKEN__KIND__NODE) ||
-               need(request, "that node's own token or certificate", fault);
-    case RIGHT_JOIN:
-        return is_for_path(request, BROOD__TOKEN__KIND__JOIN) ||
-               need(request, "a join token for that node", fault);
+               need(request, "that node's own certificate", fault);
+    case RIGHT_JOIN: return token_kind_joins(kind) || need(request, "a join token", fault);
     case RIGHT_SERVER:
         return kind == BROOD__TOKEN__KIND__SERVER || need(request, "a server's certificate", fault);
     case RIGHT_BOOTSTRAP: /* a server that forwards it has checked the same */
@@ -278,8 +273,10 @@ Brood__Caller gate_caller(struct request *request)
     message.from = caller->from;
     message.request_id = request->id;
     if (caller->record != NULL) message.token = caller->record->token->id;
-    else if (caller->kind == BROOD__TOKEN__KIND__NODE)
+    if (caller->kind == BROOD__TOKEN__KIND__NODE) {
         MESSAGE_SET(&message, certified_at, certified_ms(request));
+        message.key = request->certificate.key;
+    }
     return message;
 }
 
@@ -392,9 +389,8 @@ static void refuse_unknown(struct request *request, bool bootstrapped)
 {
     struct fault fault;
     fault_set(&fault, FAULT_UNAUTHORIZED, "", "unknown token: %s",
-              bootstrapped
-                  ? "it was revoked or already used, is incomplete, or belongs to another cluster"
-                  : "this cluster has no tokens yet; run 'brood token bootstrap'");
+              bootstrapped ? "it was revoked, is incomplete, or belongs to another cluster"
+                           : "this cluster has no tokens yet; run 'brood token bootstrap'");
     gate_refuse(request, &fault);
 }
 

@@ -77,14 +77,15 @@
 #define LIMIT_NAMES 10000          /* external names: each refresh is a log entry */
 #define LIMIT_NAME_TTL_MIN_MS 1000 /* long enough for an election and a retried refresh */
 #define LIMIT_NAME_TTL_MAX_MS 86400000
-#define LIMIT_TOKENS 10000   /* those of nodes included */
-#define LIMIT_TOKEN_RULES 32 /* each request walks them */
+#define LIMIT_TOKENS 10000
+#define LIMIT_NODE_CREDENTIALS 100000 /* a removed node counts until its certificate expires */
+#define LIMIT_TOKEN_RULES 32          /* each request walks them */
 #define LIMIT_RULE_USERS 32
 #define LIMIT_TOKEN_MIN_BYTES 32 /* of a secret: a shorter one could be brute-forced */
 #define LIMIT_TOKEN_MAX_BYTES 256
 #define LIMIT_TOKEN_TTL_MS (INT64_C(36500) * 86400000)
-#define LIMIT_JOIN_TTL_MS 86400000 /* join tokens are often left in provisioning scripts */
-#define LIMIT_BACKDATED_MS 300000  /* how long before its issue a certificate may become valid */
+#define LIMIT_JOIN_TTL_MS (INT64_C(365) * 86400000) /* for the template of an autoscaling group */
+#define LIMIT_BACKDATED_MS 300000 /* how long before its issue a certificate may become valid */
 #define LIMIT_ADDRESS_BYTES 255
 #define LIMIT_WATCHES 512         /* names and groups that brood dns follows: a connection each */
 #define LIMIT_DNS_WAITING 1024    /* queries that wait for a server's first response */

@@ -51,20 +51,21 @@ struct tls_identity tls_identity_of_names(const char *const *names)
 char *tls_identity_format(const struct tls_identity *identity)
 {
     g_autofree char *name = tls_identity_dns_name(identity->role, identity->name);
-    return g_strdup_printf("%s %" PRId64 " %" PRId64 " %" PRIu64, name, identity->issued_s,
-                           identity->expires_s, identity->authority_version);
+    return g_strdup_printf("%s %s %" PRId64 " %" PRId64 " %" PRIu64, name, identity->key,
+                           identity->issued_s, identity->expires_s, identity->authority_version);
 }
 
 struct tls_identity tls_identity_parse(const char *text)
 {
     if (text == NULL) return nobody;
-    g_auto(GStrv) words = g_strsplit(text, " ", 4);
-    if (g_strv_length(words) != 4) return nobody;
+    g_auto(GStrv) words = g_strsplit(text, " ", 5);
+    if (g_strv_length(words) != 5) return nobody;
     struct tls_identity identity = of_name(words[0]);
+    g_strlcpy(identity.key, words[1], sizeof identity.key);
     bool good =
         identity.role != TLS_NOBODY &&
-        g_ascii_string_to_signed(words[1], 10, 0, INT64_MAX, &identity.issued_s, NULL) &&
-        g_ascii_string_to_signed(words[2], 10, 0, INT64_MAX, &identity.expires_s, NULL) &&
-        g_ascii_string_to_unsigned(words[3], 10, 0, UINT64_MAX, &identity.authority_version, NULL);
+        g_ascii_string_to_signed(words[2], 10, 0, INT64_MAX, &identity.issued_s, NULL) &&
+        g_ascii_string_to_signed(words[3], 10, 0, INT64_MAX, &identity.expires_s, NULL) &&
+        g_ascii_string_to_unsigned(words[4], 10, 0, UINT64_MAX, &identity.authority_version, NULL);
     return good ? identity : nobody;
 }

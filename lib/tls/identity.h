@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #define TLS_NAME_SIZE 64
+#define TLS_KEY_ID_SIZE 65
 
 enum tls_role { TLS_NOBODY, TLS_SERVER, TLS_AGENT, TLS_CLIENT };
 
@@ -18,6 +19,7 @@ struct tls_identity {
     uint64_t authority_version;
     /* Since 1970: when the certificate became valid, and when it or its chain expires. */
     int64_t issued_s, expires_s;
+    char key[TLS_KEY_ID_SIZE]; /* the SHA-256 of its public key, in lower-case hexadecimal */
 };
 
 /* The DNS name for a role other than TLS_NOBODY; for g_free. */

@@ -1,6 +1,7 @@
 #include "lib/tls/verify.h"
 #include "lib/base/error.h"
 #include <arpa/inet.h>
+#include <gnutls/abstract.h>
 #include <string.h>
 #include <time.h>
 
@@ -54,6 +55,15 @@ char **tls_certificate_names(gnutls_x509_crt_t certificate)
     return (char **)g_ptr_array_free(names, FALSE);
 }
 
+void tls_key_id(gnutls_pubkey_t key, char id[TLS_KEY_ID_SIZE])
+{
+    unsigned char digest[TLS_KEY_ID_SIZE / 2];
+    size_t size = sizeof digest, id_size = TLS_KEY_ID_SIZE;
+    if (gnutls_pubkey_get_key_id(key, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0 ||
+        gnutls_hex_encode(&(gnutls_datum_t){digest, sizeof digest}, id, &id_size) < 0)
+        id[0] = '\0';
+}
+
 static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
 {
     g_auto(GStrv) names = tls_certificate_names(certificate);
@@ -61,6 +71,10 @@ static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
     identity.authority_version = authority_version_of(certificate);
     identity.issued_s = gnutls_x509_crt_get_activation_time(certificate);
     identity.expires_s = gnutls_x509_crt_get_expiration_time(certificate);
+    gnutls_pubkey_t key = NULL;
+    if (gnutls_pubkey_init(&key) == 0 && gnutls_pubkey_import_x509(key, certificate, 0) == 0)
+        tls_key_id(key, identity.key);
+    gnutls_pubkey_deinit(key);
     return identity;
 }
 

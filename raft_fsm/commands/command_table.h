@@ -49,6 +49,7 @@
         permit_create_token, no_specs)                                                             \
     ROW(REVOKE_TOKEN, revoke_token, apply_revoke_token, check_revoke_token, USES_RESERVE,          \
         permit_revoke_token, no_specs)                                                             \
+    ROW(JOIN, join, apply_join, check_join, USES_RESERVE, permit_join, no_specs)                   \
     ROW(ADD_SERVER, add_server, apply_add_server, check_add_server, USES_RESERVE, permit_admin,    \
         no_specs)                                                                                  \
     ROW(REMOVE_SERVER, remove_server, apply_remove_server, check_remove_server, USES_RESERVE,      \

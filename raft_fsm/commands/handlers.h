@@ -50,9 +50,16 @@ void era_record_kills(struct state *state, const char *node,
 /* Applies `confirm_nodes` and `stop_stray`. */
 void era_apply_requests(struct state *state, const Brood__PutCluster *command);
 
+/* ---- join.c */
+/* Binds the name to the key with this SHA-256. Earlier certificates for other keys are refused. */
+void node_bind_key(struct state *state, const char *name, const char *key);
+/* For a node that is being removed: refuses its certificates, if a key is bound to its name. */
+void node_release_key(struct state *state, const char *name);
+/* Refuses the node's certificates and its key. The node can no longer renew its lease, so it
+ * becomes lost in the usual, safe way. */
+void node_revoke_credentials(struct state *state, const char *name);
+
 /* ---- tokens.c */
-/* Called when the node is removed. The record of an earlier revocation is kept. */
-void node_remove_token(struct state *state, const char *node);
 /* Removes the tokens that expired at least retention_ms ago. */
 void tokens_remove_expired(struct state *state);
 

@@ -167,8 +167,8 @@ static bool caller_has_credentials(const struct state *state)
 static bool has_new_credentials(const struct state *state, const struct node_record *old)
 {
     const Brood__Caller *caller = state->caller;
-    if (caller->token != NULL)
-        return state_token(state, caller->token)->stored_ms > old->registered_ms;
+    if (state_node_key(state, old->name) != NULL)
+        return state_node_credentials(state, old->name)->stored_ms > old->registered_ms;
     return caller->certified_at > old->certified_at &&
            caller->certified_at + LIMIT_BACKDATED_MS > state_date_of(state, old->departed_ms);
 }
@@ -455,7 +455,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
     if (command->kind == BROOD__NODE_CHANGE__KIND__REMOVE_NODE) {
         overlaps_end(state, command->name, NULL, 0);
         state_end_strays(state, command->name);
-        node_remove_token(state, command->name);
+        node_release_key(state, command->name);
         state_remove_node(state, command->name);
         return;
     }

@@ -657,12 +657,6 @@ static bool may_put_cluster(struct trial *trial, const Brood__Command *command)
            (!command->put_cluster->confirm_tokens || may_confirm_tokens(trial));
 }
 
-static const char *joining_node(const Brood__Command *command)
-{
-    const Brood__TokenRequest *token = command->create_token->token;
-    return token->kind == BROOD__TOKEN__KIND__NODE ? token->name : NULL;
-}
-
 static const char *registering_node(const Brood__Command *command)
 {
     return command->register_node->name;
@@ -676,9 +670,8 @@ static const char *reporting_node(const Brood__Command *command)
 struct permission {
     /* Whether a user's token may send the command. */
     bool (*user)(struct trial *trial, const Brood__Command *command);
-    /* The name of the node whose token of this kind may send it. NULL if no such token may. */
-    const char *(*node_token)(const Brood__Command *command);
-    const char *(*join_token)(const Brood__Command *command);
+    /* The name of the node whose agent sends it. NULL if agents do not. */
+    const char *(*node)(const Brood__Command *command);
     bool deploys;          /* it always needs `deploy`, and has a preview that needs only `read` */
     bool restricts_admins; /* `user` applies even to a token with all rights */
 };
@@ -686,10 +679,11 @@ struct permission {
 const struct permission permit_admin = {.user = is_admin};
 const struct permission permit_apply_manifest = {.user = may_apply, .deploys = true};
 const struct permission permit_child_request = {.user = may_request_child};
-const struct permission permit_create_token = {.user = may_create, .join_token = joining_node};
+const struct permission permit_create_token = {.user = may_create};
 const struct permission permit_delete_name = {.user = may_delete_name};
 const struct permission permit_delete_supervisor = {.user = may_remove_supervisor};
 const struct permission permit_deployment_request = {.user = may_steer};
+const struct permission permit_join = {.user = is_admin};
 const struct permission permit_node_change = {.user = may_change_node};
 const struct permission permit_operator = {.user = is_operator};
 const struct permission permit_put_blob = {.user = may_put_blob};
@@ -698,19 +692,24 @@ const struct permission permit_put_cluster = {.user = may_put_cluster, .restrict
 const struct permission permit_put_member = {.user = may_put_member};
 const struct permission permit_put_name = {.user = may_register};
 const struct permission permit_put_supervisor = {.user = may_put_supervisor};
-const struct permission permit_register_node = {.user = is_admin, .node_token = registering_node};
-const struct permission permit_report = {.user = is_admin, .node_token = reporting_node};
+const struct permission permit_register_node = {.user = is_admin, .node = registering_node};
+const struct permission permit_report = {.user = is_admin, .node = reporting_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_service_request = {.user = may_request};
 const struct permission permit_worker_request = {.user = may_request_worker};
 
-/* The node for which a token of this kind may send the command, or NULL. */
-static const char *node_of(const Brood__Command *command, Brood__Token__Kind kind)
+/* The role must match in both directions, so that an operator who wants a server does not get only
+ * a node. */
+static bool may_join(const Brood__Token *token, const Brood__Command *command, struct fault *fault)
 {
-    const struct permission *permission = command_permission(command);
-    if (kind == BROOD__TOKEN__KIND__JOIN)
-        return permission->join_token != NULL ? permission->join_token(command) : NULL;
-    return permission->node_token != NULL ? permission->node_token(command) : NULL;
+    bool for_server = token->kind == BROOD__TOKEN__KIND__SERVER_JOIN;
+    if (command_permission(command) == &permit_join &&
+        for_server == (command->join->server != NULL))
+        return true;
+    return fault_set(fault, FAULT_FORBIDDEN, "",
+                     "permission denied: this join token can only add %s",
+                     for_server ? "servers; a node requires one from 'brood token join'"
+                                : "nodes; a server requires one from 'brood token join --server'");
 }
 
 /* A command that refers to no existing object, such as an empty manifest, passes all scope
@@ -733,20 +732,16 @@ bool access_command(const struct state *state, const Brood__Command *command, st
     const Brood__Caller *caller = command->caller;
     if (caller == NULL) return true;
     if (caller->token == NULL) {
-        const char *node =
-            caller->has_certified_at ? node_of(command, BROOD__TOKEN__KIND__NODE) : NULL;
-        return node == NULL || state_check_certificate(state, node, caller->certified_at, fault);
+        const struct permission *permission = command_permission(command);
+        return !caller->has_certified_at || permission->node == NULL ||
+               state_check_certificate(state, permission->node(command), caller->key,
+                                       caller->certified_at, fault);
     }
     const struct token_record *record = state_token(state, caller->token);
     if (record == NULL || record->hash[0] == '\0')
         return fault_set(fault, FAULT_UNAUTHORIZED, "", "the token has been revoked");
     const Brood__Token *token = record->token;
-    if (token->kind != BROOD__TOKEN__KIND__USER) {
-        return g_strcmp0(node_of(command, token->kind), token->name) == 0 ||
-               fault_set(fault, FAULT_FORBIDDEN, "",
-                         "permission denied: the token is valid only for the agent of node '%s'",
-                         token->name);
-    }
+    if (token->kind != BROOD__TOKEN__KIND__USER) return may_join(token, command, fault);
     if (token_allows_all(token, ADMIN) && !command_permission(command)->restricts_admins)
         return true;
     return may_propose(state, token, command, fault);

@@ -31,7 +31,7 @@ static void remove_departed_nodes(struct state *state)
             keep(expired, overlap->node);
     }
     EACH_TREE_KEY (const char, name, expired) {
-        node_remove_token(state, name);
+        node_release_key(state, name);
         state_remove_node(state, name);
     }
 }

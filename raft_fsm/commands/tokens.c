@@ -1,4 +1,4 @@
-/* tokens.c — creates and revokes tokens, and exchanges a join token for a node token. */
+/* tokens.c — creates and revokes tokens. */
 #include "raft_fsm/store/tokens.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
@@ -17,11 +17,6 @@ static void remove_token(struct state *state, const struct token_record *record,
     note(state, record->token, type);
     deployments_note_revocation(state, record->token->id);
     state_remove_token(state, record->token->id);
-}
-
-static size_t token_count(const struct state *state)
-{
-    return (size_t)g_tree_nnodes(state->tokens->by_id);
 }
 
 /* An expired token is kept for a while, so that its holder learns why it is rejected. */
@@ -54,19 +49,19 @@ bool check_create_token(const struct state *state, const Brood__CreateToken *com
     if (state_token_by_hash(state, command->token->sha256) != NULL)
         return fault_set(&result->fault, FAULT_EXISTS, "/sha256",
                          "another token already has the same secret");
-    bool replaces = command->token->kind == BROOD__TOKEN__KIND__NODE; /* its join token */
-    return token_count(state) < LIMIT_TOKENS || replaces || too_many(&result->fault);
+    return g_hash_table_size(state->tokens->by_hash) < LIMIT_TOKENS || too_many(&result->fault);
 }
 
 static void set_expiry(const struct state *state, const Brood__TokenRequest *requested,
                        const Brood__Token *maker, Brood__Token *token)
 {
     MESSAGE_SET(token, created_at, state->stamp_ms);
-    if (requested->kind == BROOD__TOKEN__KIND__NODE) return;
     if (requested->has_ttl_ms)
         MESSAGE_SET(token, expires_at, state->stamp_ms + (uint64_t)requested->ttl_ms);
     else if (requested->kind == BROOD__TOKEN__KIND__JOIN)
         MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_JOIN_DEFAULT_MS);
+    else if (requested->kind == BROOD__TOKEN__KIND__SERVER_JOIN)
+        MESSAGE_SET(token, expires_at, state->stamp_ms + TOKEN_SERVER_JOIN_DEFAULT_MS);
     /* An admin token cannot create a token that outlives it. */
     if (maker == NULL || !maker->has_expires_at) return;
     if (!token->has_expires_at || token->expires_at > maker->expires_at)
@@ -81,9 +76,7 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
     const Brood__Caller *caller = state->caller;
     const struct token_record *maker =
         caller != NULL && caller->token != NULL ? state_token(state, caller->token) : NULL;
-    bool joins = requested->kind == BROOD__TOKEN__KIND__NODE;
-    g_autofree char *id = joins ? g_strconcat(TOKEN_NODE_PREFIX, requested->name, NULL)
-                                : g_strdup_printf("t-%" G_GUINT64_FORMAT, state->revision);
+    g_autofree char *id = g_strdup_printf("t-%" G_GUINT64_FORMAT, state->revision);
     Brood__Token token = BROOD__TOKEN__INIT;
     token.id = id;
     token.name = requested->name;
@@ -91,11 +84,6 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
     MESSAGE_BORROW(&token, rules, requested);
     token.created_by = caller != NULL ? caller->name : NULL;
     set_expiry(state, requested, maker != NULL ? maker->token : NULL, &token);
-    const struct token_record *former = state_token(state, id);
-    if (former != NULL && former->token->has_revoked_at)
-        MESSAGE_SET(&token, revoked_at, former->token->revoked_at);
-
-    if (joins && maker != NULL) remove_token(state, maker, "used");
     if (token_allows_all(&token, BROOD__RULE__RIGHT__ADMIN)) state->tokens->bootstrapped = true;
     result->token = token_ref(state_store_token(state, &token, requested->sha256));
     result->created = result->changed = true;
@@ -104,7 +92,7 @@ void apply_create_token(struct state *state, const Brood__CreateToken *command,
 
 /* ------------------------------------------------------------------ revoke */
 
-/* NULL if the id is not that of a node's token. */
+/* NULL if the id is not that of a node's credentials. */
 static const char *node_of(const char *id)
 {
     size_t size = strlen(TOKEN_NODE_PREFIX);
@@ -119,33 +107,8 @@ bool check_revoke_token(const struct state *state, const Brood__RevokeToken *com
         return fault_set(&result->fault, FAULT_NOT_FOUND, "", "token not found");
     /* A node with a certificate has no record yet, and a full table must not prevent its
      * revocation. */
-    return token_count(state) < LIMIT_TOKENS + LIMIT_NODES || too_many(&result->fault);
-}
-
-/* The node can no longer renew its lease, so it becomes lost in the usual, safe way. */
-static void revoke_node(struct state *state, char *id, const char *name)
-{
-    for (const struct token_record *record = state_token_after(state, NULL), *next; record != NULL;
-         record = next) {
-        next = state_token_after(state, record->token->id);
-        if (record->token->kind == BROOD__TOKEN__KIND__JOIN &&
-            strcmp(record->token->name, name) == 0)
-            remove_token(state, record, "revoked");
-    }
-    Brood__Token token = BROOD__TOKEN__INIT;
-    token.id = id;
-    token.name = (char *)name;
-    MESSAGE_SET(&token, kind, BROOD__TOKEN__KIND__NODE);
-    /* A clock that was set back may have been right before, and too late a date is the safe error.
-     */
-    uint64_t date_ms = state->latest_date_ms + (state->steady_ms - state->latest_steady_ms);
-    const struct node_record *node = state_node(state, name);
-    const struct token_record *former = state_token(state, id);
-    if (former != NULL) date_ms = MAX(date_ms, former->token->revoked_at);
-    MESSAGE_SET(&token, revoked_at, MAX(date_ms, node != NULL ? node->certified_at : 0));
-    MESSAGE_SET(&token, revoked_index, state->revision);
-    state_store_token(state, &token, "");
-    note(state, &token, "revoked");
+    return state_node_credentials_count(state) < LIMIT_NODE_CREDENTIALS + LIMIT_NODES ||
+           too_many(&result->fault);
 }
 
 void apply_revoke_token(struct state *state, const Brood__RevokeToken *command,
@@ -153,15 +116,11 @@ void apply_revoke_token(struct state *state, const Brood__RevokeToken *command,
 {
     if (!check_revoke_token(state, command, result)) return;
     const char *node = node_of(command->id);
-    if (node != NULL) revoke_node(state, command->id, node);
-    else remove_token(state, state_token(state, command->id), "revoked");
+    if (node != NULL) {
+        node_revoke_credentials(state, node);
+        note(state, state_token(state, command->id)->token, "revoked");
+    } else {
+        remove_token(state, state_token(state, command->id), "revoked");
+    }
     result->changed = true;
-}
-
-void node_remove_token(struct state *state, const char *node)
-{
-    const struct token_record *record = state_node_token(state, node);
-    if (record == NULL) return;
-    if (record->token->has_revoked_at) state_store_token(state, record->token, "");
-    else remove_token(state, record, "removed");
 }

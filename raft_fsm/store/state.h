@@ -454,6 +454,9 @@ size_t state_server_count(const struct state *state);
 const Brood__ServerRecord *state_server(const struct state *state, size_t i); /* sorted by id */
 const Brood__ServerRecord *state_find_server(const struct state *state,
                                              uint64_t id); /* NULL: there is none */
+/* The server that has both addresses and is not leaving, or NULL. */
+const Brood__ServerRecord *state_server_at(const struct state *state, const char *raft,
+                                           const char *http);
 /* The HTTP addresses of the servers that have joined and are not leaving. For g_strfreev. */
 char **state_server_addresses(const struct state *state);
 /* The newest format that all servers understand, as far as they have reported. */

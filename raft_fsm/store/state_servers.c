@@ -45,6 +45,17 @@ const Brood__ServerRecord *state_find_server(const struct state *state, uint64_t
     return found != NULL && found->id == id ? found : NULL;
 }
 
+const Brood__ServerRecord *state_server_at(const struct state *state, const char *raft,
+                                           const char *http)
+{
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
+        if (!server->leaving && g_strcmp0(server->raft, raft) == 0 &&
+            g_strcmp0(server->http, http) == 0)
+            return server;
+    }
+    return NULL;
+}
+
 bool state_server_was_removed(const struct state *state, uint64_t id)
 {
     for (guint i = 0; i < state->removed_servers->len; i++)

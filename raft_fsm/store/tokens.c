@@ -43,10 +43,21 @@ const struct token_record *state_token_by_hash(const struct state *state, const 
     return g_hash_table_lookup(state->tokens->by_hash, hash);
 }
 
-const struct token_record *state_node_token(const struct state *state, const char *node)
+const struct token_record *state_node_credentials(const struct state *state, const char *node)
 {
     g_autofree char *id = g_strconcat(TOKEN_NODE_PREFIX, node, NULL);
     return state_token(state, id);
+}
+
+const char *state_node_key(const struct state *state, const char *node)
+{
+    const struct token_record *record = state_node_credentials(state, node);
+    return record != NULL && !record->token->has_revoked_index ? record->token->key_sha256 : NULL;
+}
+
+size_t state_node_credentials_count(const struct state *state)
+{
+    return (size_t)g_tree_nnodes(state->tokens->by_id) - g_hash_table_size(state->tokens->by_hash);
 }
 
 const struct token_record *state_token_after(const struct state *state, const char *id)
@@ -74,16 +85,21 @@ uint64_t state_tokens_index(const struct state *state)
     return state->tokens->index;
 }
 
-bool state_check_certificate(const struct state *state, const char *node, uint64_t issued_ms,
-                             struct fault *fault)
+bool state_check_certificate(const struct state *state, const char *node, const char *key,
+                             uint64_t issued_ms, struct fault *fault)
 {
-    const struct token_record *record = state_node_token(state, node);
-    if (record == NULL || !record->token->has_revoked_at || issued_ms > record->token->revoked_at)
-        return true;
+    const struct token_record *record = state_node_credentials(state, node);
+    if (record == NULL) return true;
+    const Brood__Token *known = record->token;
+    /* A later certificate for another key is from the operator's own PKI, or from a join that was
+     * lost when the cluster was restored. */
+    bool same_key = key != NULL && g_strcmp0(known->key_sha256, key) == 0;
+    if (same_key ? !known->has_revoked_index : issued_ms > known->revoked_at) return true;
+    const char *fate = known->key_sha256 != NULL ? "replaced by another machine" : "removed";
     return fault_set(fault, FAULT_UNAUTHORIZED, "",
-                     "node '%s' was revoked, and its certificate predates the revocation: use a "
-                     "join token or a new certificate",
-                     node);
+                     "node '%s' was %s after this certificate was issued: run 'brood join' again, "
+                     "or install a new certificate from your own CA",
+                     node, known->has_revoked_index ? "revoked" : fate);
 }
 
 void state_remove_token(struct state *state, const char *id)
@@ -127,14 +143,15 @@ const char *tokens_check_invariants(const struct state *state)
     EACH_TOKEN (record, state) {
         const Brood__Token *token = record->token;
         if (token->name == NULL || !name_is_valid(token->name)) return "a token has no valid name";
-        if ((unsigned)token->kind > BROOD__TOKEN__KIND__NODE ||
+        if ((unsigned)token->kind > BROOD__TOKEN__KIND__SERVER_JOIN ||
             (token->kind == BROOD__TOKEN__KIND__USER) != (token->n_rules > 0) ||
             !token_check_rules(token->rules, token->n_rules, NULL))
             return "a token's rules do not match its kind";
         if ((token->kind == BROOD__TOKEN__KIND__NODE) !=
-            (state_node_token(state, token->name) == record))
+            (state_node_credentials(state, token->name) == record))
             return "a token's id does not match its kind";
-        if (record->hash[0] == '\0' && !token->has_revoked_at) return "a token has no hash";
+        if ((record->hash[0] == '\0') != (token->kind == BROOD__TOKEN__KIND__NODE))
+            return "a token's hash does not match its kind";
         hashed += record->hash[0] != '\0';
     }
     return hashed == g_hash_table_size(state->tokens->by_hash)

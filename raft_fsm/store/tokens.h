@@ -6,14 +6,16 @@
 #include "lib/model/auth/token_rules.h"
 #include "raft_fsm/store/state.h"
 
-/* A node token's id is this prefix plus the node's name. Other ids are "t-" plus a revision. */
+/* A record of the kind NODE has no secret. It holds a node's credentials: the key that is bound to
+ * its name, and the date up to which other certificates are refused. Its id is this prefix plus the
+ * node's name. Other ids are "t-" plus a revision. */
 #define TOKEN_NODE_PREFIX "node-"
 
 struct token_record {
     gatomicrefcount references;
     Brood__Token *token;
     uint64_t stored_ms;         /* steady time */
-    char hash[TOKEN_HASH_SIZE]; /* "": it only records that a node was revoked */
+    char hash[TOKEN_HASH_SIZE]; /* "": a node's credentials */
 };
 DEFINE_RECORD_REF(token_ref, struct token_record)
 void token_unref(struct token_record *record); /* accepts NULL */
@@ -23,7 +25,10 @@ uint64_t token_revision(const Brood__Token *token);
 /* Borrowed until the state changes; NULL: there is none. */
 const struct token_record *state_token(const struct state *state, const char *id);
 const struct token_record *state_token_by_hash(const struct state *state, const char *hash);
-const struct token_record *state_node_token(const struct state *state, const char *node);
+const struct token_record *state_node_credentials(const struct state *state, const char *node);
+/* The SHA-256 of the public key that is bound to the name, unless it has been revoked. */
+const char *state_node_key(const struct state *state, const char *node);
+size_t state_node_credentials_count(const struct state *state);
 /* The first one whose id comes after `id`; NULL for the very first. */
 const struct token_record *state_token_after(const struct state *state, const char *id);
 /* A loop over all tokens, by id. Its body must not remove the current one. */
@@ -36,9 +41,10 @@ bool state_tokens_bootstrapped(const struct state *state);
 bool state_check_bootstrap(const struct state *state, struct fault *fault);
 /* Changes whenever a token does. Local to this server's copy of the state. */
 uint64_t state_tokens_index(const struct state *state);
-/* Fails with `unauthorized` if the node was revoked after its certificate was issued. */
-bool state_check_certificate(const struct state *state, const char *node, uint64_t issued_ms,
-                             struct fault *fault);
+/* Fails with `unauthorized` if the node was revoked, removed or replaced after its certificate was
+ * issued. `key` is the SHA-256 of the certificate's public key, or NULL if that is unknown. */
+bool state_check_certificate(const struct state *state, const char *node, const char *key,
+                             uint64_t issued_ms, struct fault *fault);
 
 /* ---- private to raft_fsm/ */
 

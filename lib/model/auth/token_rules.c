@@ -141,6 +141,11 @@ bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fa
     return true;
 }
 
+bool token_kind_joins(Brood__Token__Kind kind)
+{
+    return kind == BROOD__TOKEN__KIND__JOIN || kind == BROOD__TOKEN__KIND__SERVER_JOIN;
+}
+
 bool token_request_check(const Brood__TokenRequest *request, struct fault *fault)
 {
     bool of_user = request->kind == BROOD__TOKEN__KIND__USER;
@@ -148,12 +153,12 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
     if (request->name == NULL)
         return fault_set(fault, FAULT_INVALID, "/name", "'name' is required");
     if (!name_check(request->name, "/name", fault)) return false;
-    if ((unsigned)request->kind > BROOD__TOKEN__KIND__NODE)
-        return fault_set(fault, FAULT_INVALID, "/kind", "'kind' must be user or join");
+    if (!of_user && !token_kind_joins(request->kind))
+        return fault_set(fault, FAULT_INVALID, "/kind", "'kind' must be user, join or server_join");
     if (of_user != (request->n_rules > 0))
         return fault_set(fault, FAULT_INVALID, "/rules",
                          of_user ? "a token requires at least one rule"
-                                 : "a join or node token cannot have rules");
+                                 : "a join token cannot have rules");
     if (request->has_ttl_ms && (request->ttl_ms < 1 || request->ttl_ms > ttl_max_ms))
         return fault_set(fault, FAULT_INVALID, "/ttl_ms",
                          "'ttl_ms' must be between 1 and %" G_GINT64_FORMAT, ttl_max_ms);

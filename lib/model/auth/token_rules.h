@@ -8,7 +8,8 @@
 
 /* SHA-256 in lower-case hexadecimal, with its terminator. */
 #define TOKEN_HASH_SIZE 65
-#define TOKEN_JOIN_DEFAULT_MS 3600000
+#define TOKEN_JOIN_DEFAULT_MS 86400000
+#define TOKEN_SERVER_JOIN_DEFAULT_MS 3600000
 
 /* Hashes a secret. Fails with `unauthorized` if it cannot be one; the fault never quotes it. */
 bool token_hash(const char *secret, char hash[TOKEN_HASH_SIZE], struct fault *fault);
@@ -16,7 +17,9 @@ bool token_hash(const char *secret, char hash[TOKEN_HASH_SIZE], struct fault *fa
 bool token_hash_header(const char *header, char hash[TOKEN_HASH_SIZE], struct fault *fault);
 bool token_hash_is_valid(const char *hash);
 
-/* Validates all fields, of a token of kind user, join or node. */
+/* Whether it is the kind of a join token, for nodes or for servers. */
+bool token_kind_joins(Brood__Token__Kind kind);
+/* Validates all fields of a request for a user token or a join token. */
 bool token_request_check(const Brood__TokenRequest *request, struct fault *fault);
 bool token_check_rules(Brood__Rule *const *rules, size_t count, struct fault *fault);
 /* Whether the rule may have `users`. Admin with scope "all" may not, because it can create any
@@ -47,13 +50,13 @@ bool token_allows_anywhere(const Brood__Token *token, Brood__Rule__Right right);
 /* Whether a single rule allows the token to deploy the subject as this user. */
 bool token_allows_user(const Brood__Token *token, const struct subject *subject, const char *user);
 /* Whether the token may create, view and revoke a token with these rules. Each rule must be covered
- * by one of its admin rules. A token without rules is a node or join token, which requires admin
+ * by one of its admin rules. A token without rules requires admin
  * with scope "all". */
 bool token_administers(const Brood__Token *token, Brood__Rule *const *rules, size_t count);
 
 /* Whether the expiry times allow `token` to view and revoke `other`. `token` must not expire
- * earlier, unless `other` is a node's token: those never expire, and belong to the administration
- * of nodes. */
+ * earlier, unless `other` records a node's credentials: those never expire, and belong to the
+ * administration of nodes. */
 bool token_outlasts(const Brood__Token *token, const Brood__Token *other);
 
 /* Sets the fault `forbidden`: "… lacks the right 'deploy' for WHAT 'NAME'". `name` may be NULL.
