@@ -369,9 +369,8 @@ static bool open_session(struct agent *agent, GError **error)
         .warden_has_read = warden_has_read,
         .wrong_cluster = on_wrong_cluster,
     };
-    agent->session =
-        session_open(&agent->loop, servers, agent->options->tls, agent->options->token,
-                     agent->options->name, WARDEN_LEASE_FD, agent->reports, &hooks, error);
+    agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
+                                  WARDEN_LEASE_FD, agent->reports, &hooks, error);
     return agent->session != NULL;
 }
 
@@ -483,7 +482,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->usage = usage_open(&agent->loop, options->name, agent->supervisor);
     notify_path_remove_stale();
     agent->launch = launch_new(options->name, options->data_dir);
-    if (options->tls != NULL || options->token != NULL) launch_keep_users_apart(agent->launch);
+    if (options->tls != NULL) launch_keep_users_apart(agent->launch);
     if (options->warden_argv != NULL) runner_order_locate(options->warden_argv[0]);
     agent->accounts = job_pool_open(&agent->loop, ACCOUNT_LOOKUP_THREADS);
     agent->owner_changes = job_pool_open(&agent->loop, 1);

@@ -23,7 +23,6 @@ struct agent_options {
     struct logs_options logs;
     const char *version;
     struct tls_watch *tls;                 /* for the servers and for `http`; NULL: plain HTTP */
-    const char *token;                     /* sent only to the servers; NULL: none */
     const char *pid_file;                  /* NULL: <data_dir>/agent.pid */
     char *const *warden_argv;              /* replaces a warden that dies; NULL: exit instead */
     const struct secret_keys *secret_keys; /* NULL: secrets are stored plain */

@@ -112,7 +112,6 @@ static bool check_registration(uv_loop_t *loop, const struct agent_options *opti
     struct client *client = client_open(loop, error);
     if (client == NULL) return false;
     client_set_tls(client, options->tls);
-    client_set_token(client, options->token);
     g_autofree char *servers = agent_all_servers(options);
     struct dry_run run = {.slot = {.owner = &run,
                                    .client = client,

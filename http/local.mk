@@ -28,6 +28,7 @@ http_libhttp_a_SOURCES = \
 	http/api/groups.c \
 	http/api/handlers.h \
 	http/api/health.c \
+	http/api/join.c \
 	http/api/log_places.c http/api/log_places.h \
 	http/api/log_source.c http/api/log_source.h \
 	http/api/logs.c \

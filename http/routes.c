@@ -230,7 +230,7 @@ const struct route routes[] = {
     ROUTE(DELETE, "/v1/tokens/{id}", ADMIN, EACH, tokens_delete),
     ROUTE_AT(HERE, GET, "/v1/routes", KNOWN, NONE, routes_list),
 
-    ROUTE(POST, "/v1/agents/{name}/join", JOIN, NONE, agents_join),
+    ROUTE(POST, "/v1/join", JOIN, NONE, join_post),
     ROUTE(PUT, "/v1/agents/{name}", AGENT, NONE, agents_register, .body_max = REGISTRATION_BYTES),
     ROUTE(POST, "/v1/agents/{name}/lease", AGENT, NONE, agents_lease),
     ROUTE_AT(HERE, GET, "/v1/agents/{name}/assignments", AGENT, NONE, agents_assignments,

@@ -36,7 +36,7 @@ enum route_right {
     RIGHT_PUBLIC,    /* nothing: it shows nothing of the cluster's state */
     RIGHT_KNOWN,     /* any valid credentials */
     RIGHT_AGENT,     /* the node in the path itself; an admin does not qualify */
-    RIGHT_JOIN,      /* a join token of the node in the path */
+    RIGHT_JOIN,      /* a join token */
     RIGHT_SERVER,    /* to be a server of this cluster, or one that joins it */
     RIGHT_BOOTSTRAP, /* to be on a server's machine, or to have a client certificate */
 };

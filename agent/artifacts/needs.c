@@ -75,7 +75,6 @@ static struct artifact_wait *fetch(struct artifact_needs *needs, Brood__Artifact
         g_ptr_array_add(order->artifacts, message_copy(&artifacts[i]->base));
     order->blob_urls = needs->hooks.blob_urls(needs->hooks.data);
     order->credentials.tls = needs->options->tls;
-    order->credentials.token = needs->options->token;
     return artifact_cache_fetch(needs->cache, order, done, data);
 }
 

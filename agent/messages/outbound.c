@@ -169,7 +169,6 @@ struct outbound *outbound_open(uv_loop_t *loop, const struct agent_options *opti
     struct client *client = client_open(loop, error);
     if (client == NULL) return NULL;
     client_set_tls(client, options->tls);
-    client_set_token(client, options->token);
     struct outbound *outbound = g_new(struct outbound, 1);
     *outbound = (struct outbound){.loop = loop,
                                   .node = options->name,

@@ -525,8 +525,8 @@ static void renewer_free(uv_handle_t *handle)
 }
 
 struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_watch *tls,
-                             const char *token, const char *node, int socket,
-                             const struct renewer_hooks *hooks, GError **error)
+                             const char *node, int socket, const struct renewer_hooks *hooks,
+                             GError **error)
 {
     struct loop_thread *thread = loop_thread_new();
     struct client *client = client_open(loop_thread_loop(thread), error);
@@ -540,7 +540,6 @@ struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_w
     renewer->client = client;
     renewer->tls = tls;
     client_set_tls(client, tls);
-    client_set_token(client, token);
     renewer->node = g_strdup(node);
     renewer->servers = endpoints_new(servers);
     endpoints_spread(renewer->servers, node);

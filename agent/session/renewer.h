@@ -36,8 +36,8 @@ struct renewer_hooks {
 struct renewer;
 /* `servers`: as for endpoints_new. `socket`: WARDEN_LEASE_FD, which stays the caller's, or -1. */
 struct renewer *renewer_open(uv_loop_t *owner, const char *servers, struct tls_watch *tls,
-                             const char *token, const char *node, int socket,
-                             const struct renewer_hooks *hooks, GError **error);
+                             const char *node, int socket, const struct renewer_hooks *hooks,
+                             GError **error);
 /* Ends the thread; freed by the owner's loop. No hook is called any more. Accepts NULL. */
 void renewer_close(struct renewer *renewer);
 

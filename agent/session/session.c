@@ -652,9 +652,8 @@ static void session_free(void *data)
 }
 
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
-                             const char *token, const char *node, int lease_socket,
-                             struct reports *reports, const struct session_hooks *hooks,
-                             GError **error)
+                             const char *node, int lease_socket, struct reports *reports,
+                             const struct session_hooks *hooks, GError **error)
 {
     struct session *session = g_new0(struct session, 1);
     const struct renewer_hooks renewer_hooks = {session,    on_lease,          on_granted,
@@ -674,9 +673,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
     endpoints_spread(session->poll_servers, node);
     if ((session->client = client_open(loop, error)) == NULL) goto fail;
     client_set_tls(session->client, tls);
-    client_set_token(session->client, token);
-    session->renewer =
-        renewer_open(loop, servers, tls, token, node, lease_socket, &renewer_hooks, error);
+    session->renewer = renewer_open(loop, servers, tls, node, lease_socket, &renewer_hooks, error);
     if (session->renewer == NULL) goto close_client;
     open_slots(session);
     deadline_open(&session->poll_begins, loop, session_poll_is_late, session);

@@ -36,9 +36,8 @@ struct session_hooks {
 struct session;
 /* `servers`: as for endpoints_new; `lease_socket`: WARDEN_LEASE_FD, or -1. Borrows `reports`. */
 struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_watch *tls,
-                             const char *token, const char *node, int lease_socket,
-                             struct reports *reports, const struct session_hooks *hooks,
-                             GError **error);
+                             const char *node, int lease_socket, struct reports *reports,
+                             const struct session_hooks *hooks, GError **error);
 /* 0: not registered. */
 uint64_t session_id(const struct session *session);
 /* Of the node's cluster. NULL: it has none yet. Borrowed, and constant once it is set. */

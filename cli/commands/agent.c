@@ -6,7 +6,6 @@
 #include "agent/warden/protocol.h"
 #include "cli/command.h"
 #include "cli/secret_input.h"
-#include "cli/token_lookup.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
@@ -29,8 +28,7 @@
 
 static struct {
     char *name, *servers, *data_dir, *http, *advertise, *tls_ca, *tls_cert, *tls_key,
-        *join_token_file, *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file,
-        *log_group;
+        *secrets_key_file, *watchdog, *agent_pid_file, *warden_pid_file, *log_group;
     char *tls_dir;
     bool insecure, log_journal;
     int weight;
@@ -61,9 +59,6 @@ static const struct cli_option agent_options[] = {
     {"tls-cert", 0, OPTION_TEXT(&options.tls_cert, "FILE"),
      "This node's certificate (brood tls cert --agent NAME)"},
     {"tls-key", 0, OPTION_TEXT(&options.tls_key, "FILE"), "Private key for --tls-cert"},
-    {"join-token-file", 0, OPTION_TEXT(&options.join_token_file, "FILE"),
-     "File with a token from 'brood token join', used once to obtain this node's certificate "
-     "(default: the token in $BROOD_JOIN_TOKEN)"},
     {"insecure", 0, OPTION_SWITCH(&options.insecure),
      "Allow a non-loopback --http address without TLS"},
     {"weight", 0, OPTION_NUMBER(&options.weight, "N"),
@@ -116,6 +111,7 @@ static const char *find_connection_fault(void)
     if ((options.tls_cert == NULL) != (options.tls_key == NULL))
         return "--tls-cert and --tls-key must be used together";
     if (options.tls_cert != NULL && !tls) return "--tls-cert requires --tls-ca";
+    if (options.tls_cert == NULL && tls) return "--tls-ca requires --tls-cert and --tls-key";
     if (tls || options.insecure || listens_on_loopback()) return NULL;
     return "a non-loopback --http address requires --tls-ca or --insecure: without TLS, anyone on "
            "the network can read the children's output and send them messages";
@@ -249,101 +245,6 @@ static bool prepare_options(void)
     return true;
 }
 
-/* ---------------------------------------------------------------- joining by a token */
-
-#define TOKEN_FILE "node-token"
-/* The cluster may have accepted this token although its response was lost. */
-#define OFFERED_FILE "node-token.offered"
-#define VERIFY_TIMEOUT_MS 3000
-#define PAUSE_US 1000000
-
-/* `*secret`, for g_free, stays NULL if the node has not joined by a token. */
-static bool node_token_read(const char *data_dir, char **secret)
-{
-    g_autofree char *path = g_build_filename(data_dir, TOKEN_FILE, NULL);
-    return token_read_file(path, false, secret);
-}
-
-/* Returns EXIT_DONE if `secret` is this node's token, EXIT_DENIED if it is not, and another exit
- * code if the check failed. */
-static int verify_token(const char *node, const char *secret)
-{
-    int exit_code = EXIT_DONE;
-    api_autoclose struct api *api = api_open_as(secret, &exit_code);
-    g_auto(api_response) response = {0};
-    if (api == NULL) return exit_code;
-    api_limit(api, VERIFY_TIMEOUT_MS);
-    if (!api_get(api, "/v1/tokens/self", &response)) return response.exit_code;
-    return json_is(response.json, "kind", "node") && json_is(response.json, "name", node)
-               ? EXIT_DONE
-               : EXIT_DENIED;
-}
-
-static int offer(const char *node, const char *join_token, const char *secret)
-{
-    int exit_code = EXIT_DONE;
-    api_autoclose struct api *api = api_open_as(join_token, &exit_code);
-    g_auto(api_response) response = {0};
-    g_autofree char *path = api_path("/v1/agents/", node, "/join");
-    if (api == NULL) return exit_code;
-    while (!token_submit(api, path, (Brood__TokenRequest)BROOD__TOKEN_REQUEST__INIT, secret,
-                         &response)) {
-        /* An earlier attempt may have used the join token up. */
-        int known = response.status >= 400 && response.status < 500 ? verify_token(node, secret)
-                                                                    : EXIT_FAILED;
-        if (known == EXIT_DONE) break;
-        if (known == EXIT_DENIED)
-            return command_fail(
-                response.exit_code,
-                "cannot join: %s; run 'brood token join %s' to create a new join token",
-                response.error, node);
-        g_warning("waiting to join: %s", response.error);
-        g_usleep(PAUSE_US);
-    }
-    return EXIT_DONE;
-}
-
-/* Never reuses the node's former secret, which may have been revoked because it was stolen. */
-static int join(const char *node, const char *data_dir, const char *join_token)
-{
-    g_autofree char *offered = g_build_filename(data_dir, OFFERED_FILE, NULL);
-    g_autofree char *kept = g_build_filename(data_dir, TOKEN_FILE, NULL);
-    g_autofree char *secret = NULL;
-    if (!token_read_file(offered, false, &secret)) return EXIT_FAILED;
-    if (secret == NULL && (secret = token_generate(offered)) == NULL) return EXIT_FAILED;
-    int exit_code = offer(node, join_token, secret);
-    if (exit_code != EXIT_DONE) {
-        remove(offered);
-        return exit_code;
-    }
-    g_autoptr(GError) error = NULL;
-    if (rename(offered, kept) != 0)
-        return command_fail(EXIT_FAILED, "cannot rename %s: %s", offered, g_strerror(errno));
-    return new_file_sync_folder(data_dir, &error) ? EXIT_DONE
-                                                  : command_fail(EXIT_FAILED, "%s", error->message);
-}
-
-/* Trades the token in `join_file`, or else in BROOD_JOIN_TOKEN, for a token of the node's own,
- * which is kept in the data directory. Does nothing without a join token, or if the node has a
- * token that the servers do not refuse. Blocks for as long as there is no leader. Returns an exit
- * code. */
-static int node_join(const char *node, const char *data_dir, const char *join_file)
-{
-    g_autofree char *own = NULL, *join_token = NULL,
-                    *variable = g_strdup(g_getenv("BROOD_JOIN_TOKEN"));
-    g_unsetenv("BROOD_JOIN_TOKEN");
-    if (!node_token_read(data_dir, &own)) return EXIT_FAILED;
-    if (join_file != NULL) {
-        if (!token_read_file(join_file, own == NULL, &join_token)) return EXIT_DENIED;
-    } else if (variable != NULL && *variable != '\0' &&
-               !token_parse(variable, "BROOD_JOIN_TOKEN", &join_token)) {
-        return EXIT_DENIED;
-    }
-    if (join_token == NULL || (own != NULL && verify_token(node, own) != EXIT_DENIED))
-        return EXIT_DONE;
-    return join(node, data_dir, join_token);
-}
-
 /* ---------------------------------------------------------------- the warden */
 
 /* Tries this program's directory, a relocated installation, and the configured one, in this order.
@@ -454,12 +355,8 @@ static int run_agent(const struct invocation *call)
     if (g_mkdir_with_parents(options.data_dir, 0711) != 0)
         return command_fail(EXIT_FAILED, "cannot create directory %s: %s", options.data_dir,
                             g_strerror(errno));
-    global_options.server = options.servers;
-    global_options.cacert = options.tls_ca;
     log_start("agent");
     if (options.log_group != NULL) warn_of_closed_directories(options.data_dir);
-    int exit_code = node_join(options.name, options.data_dir, options.join_token_file);
-    if (exit_code != EXIT_DONE) return exit_code;
     g_autoptr(GError) error = NULL;
     g_autofree char *program = started_path(&error);
     g_auto(GStrv) arguments = program != NULL ? warden_arguments(program, &error) : NULL;
@@ -608,8 +505,6 @@ static int run_agent_worker(const struct invocation *call)
     (void)call;
     g_autoptr(GError) error = NULL;
     if (!prepare_options()) return EXIT_USAGE;
-    g_autofree char *token = NULL;
-    if (!node_token_read(options.data_dir, &token)) return EXIT_FAILED;
     /* The warden passes the installed path as argv[0], also when it runs the previous binary. */
     g_auto(GStrv) warden = warden_arguments(program_invocation_name, &error);
     if (warden == NULL || (only_checks && !check_offered_settings(warden, &error)))
@@ -635,7 +530,7 @@ static int run_agent_worker(const struct invocation *call)
                                      .logs = logs,
                                      .secret_keys = secret_keys,
                                      .version = PACKAGE_VERSION,
-                                     .token = token,
+
                                      .pid_file = options.agent_pid_file,
                                      .warden_argv = warden};
     int exit_code = EXIT_FAILED;

@@ -4,13 +4,14 @@
 #include "cli/pages.h"
 #include "cli/token_lookup.h"
 #include "controlplane/server/token_files.h"
+#include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include <stdio.h>
 
 static struct {
     char *file, *data_dir;
     char **users;
-    bool force, metrics, backup, no_programs;
+    bool force, metrics, backup, no_programs, server;
     int64_t ttl_ms;                              /* -1: not given */
     char **scopes[BROOD__RULE__RIGHT__CALL + 1]; /* by right */
 } options = {.ttl_ms = -1};
@@ -33,7 +34,7 @@ static void cell_rights(struct table *table, const cJSON *token)
                                json_string(rule, "right"), json_string(rule, "scope"),
                                *users != '\0' ? " as " : "", users);
     }
-    if (json_string(token, "revoked_at") != NULL && json_string(token, "created_at") == NULL)
+    if (json_string(token, "revoked_at") != NULL)
         g_string_append_printf(text, "revoked at %s", json_string(token, "revoked_at"));
     table_add(table, text->str);
 }
@@ -106,8 +107,9 @@ static char *make_secret(void)
 static void print_made(cJSON *token, const char *secret)
 {
     if (global_options.output == OUTPUT_JSON) {
-        if (options.file == NULL)
-            cJSON_ReplaceItemInObjectCaseSensitive(token, "secret", cJSON_CreateString(secret));
+        const char *field = json_is(token, "kind", "user") ? "secret" : "join_token";
+        cJSON_ReplaceItemInObjectCaseSensitive(
+            token, field, options.file == NULL ? cJSON_CreateString(secret) : cJSON_CreateNull());
         show_json(token);
         return;
     }
@@ -130,7 +132,15 @@ static int make(struct api *api, const char *path, Brood__TokenRequest request)
     }
     if (response.json == NULL)
         return command_fail(EXIT_FAILED, "the server's response is not valid JSON");
-    print_made(response.json, secret);
+    /* The server composes a join token up to the secret, which only this client knows. */
+    g_autofree char *text =
+        g_strconcat(json_string_or_empty(response.json, "join_token"), secret, NULL);
+    g_autofree char *line = g_strconcat(text, "\n", NULL);
+    g_autoptr(GError) error = NULL;
+    if (options.file != NULL && request.kind != BROOD__TOKEN__KIND__USER &&
+        !new_file_replace(options.file, line, strlen(line), &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
+    print_made(response.json, text);
     if (ferror(stdout) || fflush(stdout) != 0)
         return command_fail(EXIT_FAILED, "cannot write the secret to standard output");
     int ignored = EXIT_DONE;
@@ -229,27 +239,29 @@ const struct command token_create_command = {
 };
 
 static const struct cli_option join_options[] = {
+    {"server", 0, OPTION_FLAG(&options.server),
+     "Create a token for 'brood join --server'; it gives full control of the cluster"},
     {"ttl", 0, OPTION_DURATION(&options.ttl_ms),
-     "Time within which the token must be used (default: 1h, at most 24h)"},
+     "Time until the token expires (default: 24h, or 1h with --server)"},
     {0},
 };
 
 static int run_token_join(const struct invocation *call)
 {
     Brood__TokenRequest request = BROOD__TOKEN_REQUEST__INIT;
-    request.name = call->arguments[0];
-    MESSAGE_SET(&request, kind, BROOD__TOKEN__KIND__JOIN);
+    request.name = (char *)(options.server ? "servers" : "nodes");
+    MESSAGE_SET(&request, kind,
+                options.server ? BROOD__TOKEN__KIND__SERVER_JOIN : BROOD__TOKEN__KIND__JOIN);
     return make(call->api, "/v1/tokens", request);
 }
 
 const struct command token_join_command = {
     .name = "token join",
-    .summary = "Create a join token for one node",
-    .usage = "NODE [OPTION...]",
-    .description = "Creates a token with which an agent can join once, under this node name\n"
-                   "only. Pass it to 'brood agent' with --join-token-file or in\n"
-                   "BROOD_JOIN_TOKEN.",
-    .arguments = {1, 1},
+    .summary = "Create a token with which machines join the cluster",
+    .usage = "[OPTION...]",
+    .description = "Creates a token for 'brood join' and prints it, once. Any number of machines\n"
+                   "can use the token until it expires or is revoked.\n\n"
+                   "  brood token join | ssh root@m4 brood join",
     .options = {join_options, file_options},
     .run = run_token_join,
 };
@@ -421,11 +433,12 @@ static int run_nodes_revoke(const struct invocation *call)
 const struct command nodes_revoke_command = {
     .name = "nodes revoke",
     .alias = "node revoke",
-    .summary = "Revoke a node's token and certificates",
+    .summary = "Revoke a node's certificates",
     .usage = "NODE [OPTION...]",
-    .description = "Revokes a node's token, its unused join tokens, and all certificates issued\n"
-                   "to the node so far. The node's lease then expires, and its children start\n"
-                   "elsewhere. The node can join again with a new join token.",
+    .description =
+        "Revokes all certificates issued to a node so far. The node's lease then\n"
+        "expires, and its children start elsewhere. The machine can join again with any\n"
+        "valid join token, so also revoke the join tokens that it may know.",
     .arguments = {1, 1},
     .options = {node_revoke_options},
     .run = run_nodes_revoke,

@@ -99,8 +99,7 @@ GPtrArray *tokens_unconfirmed(const struct state *state, uint64_t now_ms)
     if (era.number == 1 || era.tokens_confirmed) return found;
     g_autoptr(GPtrArray) valid = tokens_valid(state, now_ms);
     EACH_POINTER (Brood__Token, token, valid) {
-        if (token->kind != BROOD__TOKEN__KIND__NODE && token_revision(token) < era.index)
-            g_ptr_array_add(found, token);
+        if (token_revision(token) < era.index) g_ptr_array_add(found, token);
     }
     return found;
 }

@@ -63,8 +63,10 @@ route_handler targets_children, targets_agents;
 route_handler snapshot_get;
 /* tokens.c */
 route_handler tokens_list, tokens_get, tokens_self, tokens_create, tokens_delete, tokens_bootstrap,
-    tokens_recover, agents_join, nodes_revoke, routes_list;
+    tokens_recover, nodes_revoke, routes_list;
 route_interest tokens_interest;
+/* join.c */
+route_handler join_post;
 /* events.c */
 route_handler events_get, children_events;
 /* agents.c */

@@ -1,12 +1,15 @@
-/* tokens.c — creates, lists and revokes tokens, including the first admin token and node tokens;
+/* tokens.c — creates, lists and revokes tokens, including the first admin token and join tokens;
  * lists the routes. */
+#include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/base/random.h"
+#include "lib/model/auth/join_token.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
 
@@ -41,7 +44,9 @@ void tokens_list(struct request *request)
     for (const struct token_record *record = state_token_after(state, list.after);
          record != NULL && found->len <= list.limit;
          record = state_token_after(state, record->token->id)) {
-        if (may_see(request, record)) g_ptr_array_add(found, token_ref(record));
+        /* A node is listed only while it is revoked. */
+        bool listed = record->hash[0] != '\0' || record->token->has_revoked_index;
+        if (listed && may_see(request, record)) g_ptr_array_add(found, token_ref(record));
     }
     request_read_unlock(request);
     for (guint i = 0; i < found->len && list_has_room(&list); i++) {
@@ -104,6 +109,19 @@ void routes_list(struct request *request)
 
 /* ------------------------------------------------------------------ creating */
 
+/* tokens_create has checked that the cluster has a CA. */
+static char *compose_join_token(struct request *request, Brood__Token__Kind kind,
+                                const char *secret)
+{
+    const struct state *state = request_read_lock(request);
+    g_auto(join_token) token = {.for_server = kind == BROOD__TOKEN__KIND__SERVER_JOIN,
+                                .fingerprint = g_strdup(state_authority(state)->fingerprint),
+                                .servers = state_server_addresses(state),
+                                .secret = g_strdup(secret != NULL ? secret : "")};
+    request_read_unlock(request);
+    return join_token_format(&token);
+}
+
 static void created(struct request *request, struct apply_result *result)
 {
     if (request->dry_run) {
@@ -115,7 +133,10 @@ static void created(struct request *request, struct apply_result *result)
         Brood__CreatedToken response = BROOD__CREATED_TOKEN__INIT;
         message_borrow_fields(&response.base, &result->token->token->base);
         response.secret = request->data;
+        if (token_kind_joins(response.kind))
+            response.join_token = compose_join_token(request, response.kind, response.secret);
         response_message(request, MHD_HTTP_CREATED, &response.base);
+        g_free(response.join_token);
     }
 }
 
@@ -164,13 +185,15 @@ void tokens_create(struct request *request)
     message_autofree Brood__TokenRequest *wanted =
         request_decode(request, &brood__token_request__descriptor);
     if (wanted == NULL) return;
-    if (wanted->kind != BROOD__TOKEN__KIND__NODE) create(request, *wanted, false);
-    else response_problem(request, FAULT_INVALID, "/kind", "'kind' must be user or join");
+    if (token_kind_joins(wanted->kind)) {
+        message_autofree Brood__Authority *authority = authority_for_request(request);
+        if (authority == NULL) return;
+    }
+    create(request, *wanted, false);
 }
 
-/* Creates a token for which the body may set only the secret. A user token gets the admin right. */
-static void create_fixed(struct request *request, Brood__Token__Kind kind, const char *name,
-                         bool bootstrap)
+/* Creates an admin token, for which the body may set only the secret. */
+static void create_admin(struct request *request, const char *name, bool bootstrap)
 {
     message_autofree Brood__TokenRequest *body =
         request_decode(request, &brood__token_request__descriptor);
@@ -183,25 +206,19 @@ static void create_fixed(struct request *request, Brood__Token__Kind kind, const
     }
     Brood__TokenRequest wanted = *body;
     wanted.name = (char *)name;
-    MESSAGE_SET(&wanted, kind, kind);
     wanted.rules = admin_rules;
-    wanted.n_rules = kind == BROOD__TOKEN__KIND__USER;
+    wanted.n_rules = G_N_ELEMENTS(admin_rules);
     create(request, wanted, bootstrap);
 }
 
 void tokens_bootstrap(struct request *request)
 {
-    create_fixed(request, BROOD__TOKEN__KIND__USER, "bootstrap", true);
+    create_admin(request, "bootstrap", true);
 }
 
 void tokens_recover(struct request *request)
 {
-    create_fixed(request, BROOD__TOKEN__KIND__USER, "recovered", false);
-}
-
-void agents_join(struct request *request)
-{
-    create_fixed(request, BROOD__TOKEN__KIND__NODE, request->arguments[0], false);
+    create_admin(request, "recovered", false);
 }
 
 /* ------------------------------------------------------------------ revoking */

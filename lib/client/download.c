@@ -93,8 +93,6 @@ static CURLcode perform(struct transfer *transfer, const char *url, long *status
         if (address != NULL) easy_set_resolved(easy, address, &resolved);
         curl_tls_set(easy, tls, NULL);
         curl_easy_setopt(easy, CURLOPT_HTTPHEADER, &own);
-        curl_easy_setopt(easy, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
-        curl_easy_setopt(easy, CURLOPT_XOAUTH2_BEARER, cluster->token);
         curl_easy_setopt(easy, CURLOPT_PROXY, "");
     } else {
         curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 1L);

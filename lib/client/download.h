@@ -12,7 +12,6 @@
 /* The credentials for the cluster's own servers. */
 struct download_credentials {
     struct tls_watch *tls; /* NULL: plain HTTP */
-    const char *token;     /* or NULL */
 };
 
 struct download {

@@ -55,13 +55,23 @@ char **tls_certificate_names(gnutls_x509_crt_t certificate)
     return (char **)g_ptr_array_free(names, FALSE);
 }
 
-void tls_key_id(gnutls_pubkey_t key, char id[TLS_KEY_ID_SIZE])
+static void digest_key(gnutls_pubkey_t key, char id[TLS_KEY_ID_SIZE])
 {
     unsigned char digest[TLS_KEY_ID_SIZE / 2];
     size_t size = sizeof digest, id_size = TLS_KEY_ID_SIZE;
     if (gnutls_pubkey_get_key_id(key, GNUTLS_KEYID_USE_SHA256, digest, &size) < 0 ||
         gnutls_hex_encode(&(gnutls_datum_t){digest, sizeof digest}, id, &id_size) < 0)
         id[0] = '\0';
+}
+
+void tls_key_id(const char *pem, char id[TLS_KEY_ID_SIZE])
+{
+    const gnutls_datum_t text = {(unsigned char *)pem, (unsigned)strlen(pem)};
+    gnutls_pubkey_t key = NULL;
+    id[0] = '\0';
+    if (gnutls_pubkey_init(&key) == 0 && gnutls_pubkey_import(key, &text, GNUTLS_X509_FMT_PEM) == 0)
+        digest_key(key, id);
+    gnutls_pubkey_deinit(key);
 }
 
 static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
@@ -73,7 +83,7 @@ static struct tls_identity identity_of(gnutls_x509_crt_t certificate)
     identity.expires_s = gnutls_x509_crt_get_expiration_time(certificate);
     gnutls_pubkey_t key = NULL;
     if (gnutls_pubkey_init(&key) == 0 && gnutls_pubkey_import_x509(key, certificate, 0) == 0)
-        tls_key_id(key, identity.key);
+        digest_key(key, identity.key);
     gnutls_pubkey_deinit(key);
     return identity;
 }

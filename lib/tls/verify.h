@@ -33,8 +33,8 @@ bool tls_verify_chain(gnutls_certificate_credentials_t trust, gnutls_x509_crt_t 
 char *tls_describe_period(gnutls_certificate_credentials_t trust, const gnutls_datum_t *encoded,
                           unsigned count, gnutls_x509_crt_fmt_t format);
 
-/* Stores the SHA-256 of a public key as in tls_identity, or "" if it cannot be computed. */
-void tls_key_id(gnutls_pubkey_t key, char id[TLS_KEY_ID_SIZE]);
+/* Stores the SHA-256 of a public key in PEM, as in tls_identity, or "" if the key is invalid. */
+void tls_key_id(const char *pem, char id[TLS_KEY_ID_SIZE]);
 
 /* Whether `key` is the private key of `certificate`. */
 bool tls_certificate_has_key(gnutls_x509_crt_t certificate, gnutls_x509_privkey_t key);

@@ -51,8 +51,9 @@ void era_record_kills(struct state *state, const char *node,
 void era_apply_requests(struct state *state, const Brood__PutCluster *command);
 
 /* ---- join.c */
-/* Binds the name to the key with this SHA-256. Earlier certificates for other keys are refused. */
-void node_bind_key(struct state *state, const char *name, const char *key);
+/* For a node that registers with a certificate from the cluster's CA: binds its name to the
+ * caller's key. The first node has never joined, and a restored state lacks the later joins. */
+void node_adopt_key(struct state *state, const char *name);
 /* For a node that is being removed: refuses its certificates, if a key is bound to its name. */
 void node_release_key(struct state *state, const char *name);
 /* Refuses the node's certificates and its key. The node can no longer renew its lease, so it
@@ -60,7 +61,10 @@ void node_release_key(struct state *state, const char *name);
 void node_revoke_credentials(struct state *state, const char *name);
 
 /* ---- tokens.c */
-/* Removes the tokens that expired at least retention_ms ago. */
+/* The longest lifetime with which the cluster's CA, which must exist, has issued certificates. */
+uint64_t certificates_longest_ms(const struct state *state);
+/* Removes the tokens, and the credentials of former nodes, that expired at least retention_ms ago.
+ */
 void tokens_remove_expired(struct state *state);
 
 /* ---- retention.c */

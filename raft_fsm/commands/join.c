@@ -30,10 +30,16 @@ static void store_credentials(struct state *state, const char *name, const char 
     state_store_token(state, &token, "");
 }
 
-void node_bind_key(struct state *state, const char *name, const char *key)
+static void bind_key(struct state *state, const char *name, const char *key)
 {
     if (g_strcmp0(state_node_key(state, name), key) != 0)
         store_credentials(state, name, key, false);
+}
+
+void node_adopt_key(struct state *state, const char *name)
+{
+    if (state->authority != NULL && state->caller != NULL && state->caller->key != NULL)
+        bind_key(state, name, state->caller->key);
 }
 
 void node_release_key(struct state *state, const char *name)
@@ -115,7 +121,7 @@ void apply_join(struct state *state, const Brood__Join *command, struct apply_re
         Brood__AddServer server = with_new_id(state, *command->server);
         apply_add_server(state, &server, result);
     }
-    node_bind_key(state, command->name, command->key);
+    bind_key(state, command->name, command->key);
     state_add_event(state, BROOD__EVENT__TOPIC__TOKEN, "used", command->name, -1, -1,
                     state->caller != NULL ? state->caller->token : NULL);
     result->changed = true;

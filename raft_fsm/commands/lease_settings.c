@@ -89,6 +89,7 @@ void lease_settings_apply(struct state *state, const Brood__PutCluster *command)
         set_duration(state, &state->node_retention_ms, command->node_retention_ms,
                      "node_retention_ms");
     if (command->has_certificate_lifetime_ms) {
+        state->tokens->longest_certificate_ms = certificates_longest_ms(state);
         set_duration(state, &state->authority->lifetime_ms, command->certificate_lifetime_ms,
                      "certificate_lifetime_ms");
         state->authority->version++;

@@ -235,6 +235,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
                          struct apply_result *result)
 {
     if (!check_register_node(state, command, result)) return;
+    node_adopt_key(state, command->name);
     const struct node_record *old = state_node(state, command->name);
     /* Another agent id means another machine, which inherits nothing. */
     bool is_new = old == NULL || relation_of(state, old, command) == RELATION_NONE;

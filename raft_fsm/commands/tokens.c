@@ -19,6 +19,21 @@ static void remove_token(struct state *state, const struct token_record *record,
     state_remove_token(state, record->token->id);
 }
 
+uint64_t certificates_longest_ms(const struct state *state)
+{
+    return MAX(state->tokens->longest_certificate_ms, (uint64_t)state->authority->lifetime_ms);
+}
+
+/* Whether every certificate that a former node's record refuses has expired. With the operator's
+ * own PKI, that is never known. */
+static bool has_outlived_certificates(const struct state *state, const struct token_record *record)
+{
+    return record->token->kind == BROOD__TOKEN__KIND__NODE && state->authority != NULL &&
+           state_node(state, record->token->name) == NULL &&
+           record->stored_ms + certificates_longest_ms(state) + (uint64_t)state->retention_ms <=
+               state->steady_ms;
+}
+
 /* An expired token is kept for a while, so that its holder learns why it is rejected. */
 void tokens_remove_expired(struct state *state)
 {
@@ -30,6 +45,7 @@ void tokens_remove_expired(struct state *state)
         if (token->has_expires_at && token->expires_at <= state->stamp_ms &&
             record->stored_ms + lifetime_ms + (uint64_t)state->retention_ms <= state->steady_ms)
             remove_token(state, record, "expired");
+        else if (has_outlived_certificates(state, record)) state_remove_token(state, token->id);
     }
 }
 

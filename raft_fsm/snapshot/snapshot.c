@@ -160,6 +160,8 @@ static Brood__SnapshotHeader *header_new(const struct state *state)
     MESSAGE_SET(header, latest_date_ms, state->latest_date_ms);
     MESSAGE_SET(header, latest_steady_ms, state->latest_steady_ms);
     if (state_tokens_bootstrapped(state)) MESSAGE_SET(header, tokens_bootstrapped, true);
+    if (state->tokens->longest_certificate_ms != 0)
+        MESSAGE_SET(header, longest_certificate_ms, state->tokens->longest_certificate_ms);
     MESSAGE_SET(header, forgotten_revision, state->forgotten_revision);
     header->cluster_id = g_strdup(state->cluster_id);
     header->cluster_name = g_strdup(state->cluster_name);

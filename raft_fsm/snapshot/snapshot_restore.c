@@ -46,6 +46,7 @@ static const char *restore_header(struct state *state, const Brood__SnapshotHead
     state->latest_date_ms = header->latest_date_ms;
     state->latest_steady_ms = header->latest_steady_ms;
     state->tokens->bootstrapped = header->tokens_bootstrapped;
+    state->tokens->longest_certificate_ms = header->longest_certificate_ms;
     state->tokens->index = header->revision;
     state->forgotten_revision = header->forgotten_revision;
     string_set(&state->cluster_name, header->cluster_name);

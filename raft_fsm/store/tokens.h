@@ -52,6 +52,7 @@ struct tokens {
     GTree *by_id;
     GHashTable *by_hash; /* its iteration order is never used */
     bool bootstrapped;
+    uint64_t longest_certificate_ms; /* among the earlier settings of the certificate lifetime */
     uint64_t index;
 };
 struct tokens *tokens_new(void);

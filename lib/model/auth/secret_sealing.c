@@ -16,6 +16,7 @@ struct key {
 struct secret_keys {
     size_t count;
     struct key keys[LIMIT_SECRET_KEYS];
+    char text[];
 };
 
 /* SIV derives its IV from the message. With a fixed nonce it reveals equality, and nothing else. */
@@ -53,7 +54,8 @@ static bool add_key(struct secret_keys *keys, const char *line, size_t number, s
 
 struct secret_keys *secret_keys_new(const char *text, struct fault *fault)
 {
-    g_autofree struct secret_keys *keys = g_new0(struct secret_keys, 1);
+    g_autofree struct secret_keys *keys = g_malloc0(sizeof *keys + strlen(text) + 1);
+    g_stpcpy(keys->text, text);
     g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
     for (size_t i = 0; lines[i] != NULL; i++) {
         const char *line = g_strstrip(lines[i]);
@@ -67,6 +69,11 @@ struct secret_keys *secret_keys_new(const char *text, struct fault *fault)
 void secret_keys_free(struct secret_keys *keys)
 {
     g_free(keys);
+}
+
+const char *secret_keys_text(const struct secret_keys *keys)
+{
+    return keys->text;
 }
 
 char **secret_keys_ids(const struct secret_keys *keys)

@@ -14,6 +14,8 @@ struct secret_keys;
 struct secret_keys *secret_keys_new(const char *text, struct fault *fault);
 /* Accepts NULL. */
 void secret_keys_free(struct secret_keys *keys);
+/* The text from which the keys were read, for a server that joins. Borrowed. */
+const char *secret_keys_text(const struct secret_keys *keys);
 /* The ids of the keys in the order of the file, for g_strfreev. Empty if `keys` is NULL. */
 char **secret_keys_ids(const struct secret_keys *keys);
 

@@ -213,8 +213,7 @@ static void open_session(const char *servers)
     struct session_hooks hooks = {
         NULL,    describe,   on_registered,   on_lease,     on_assignments,   on_ended_known,
         on_left, on_servers, warden_has_read, on_announced, on_wrong_cluster, NULL};
-    session =
-        session_open(&loop, servers, NULL, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
+    session = session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());
     session_start(session, NULL, &(struct warden_lease){.end_ms = 0}, listen, NULL);
@@ -695,8 +694,7 @@ START_TEST(an_invalid_server_list_is_rejected)
 {
     g_autoptr(GError) error = NULL;
     struct session_hooks hooks = {.describe = describe};
-    ck_assert_ptr_null(
-        session_open(&loop, "nonsense", NULL, NULL, "n1", -1, reports, &hooks, &error));
+    ck_assert_ptr_null(session_open(&loop, "nonsense", NULL, "n1", -1, reports, &hooks, &error));
     ck_assert_ptr_nonnull(error);
     session = NULL;
 }
