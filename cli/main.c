@@ -82,7 +82,12 @@ static int print_overview(enum exit_code exit_code)
 static struct cli_option *all_options(const struct command *command)
 {
     g_autofree struct cli_option *own = command_options(command);
-    return options_join(command_global_options(command), own);
+    struct cli_option *all = options_join(command_global_options(command), own);
+    /* A command's own --server, as in `token join`, takes that name from -s. */
+    for (struct cli_option *option = all; option->name != NULL; option++)
+        if (option->value.target == &global_options.server && options_find(own, "--server") != NULL)
+            option->name = "servers";
+    return all;
 }
 
 static int print_help(const struct invocation *call)

@@ -121,6 +121,7 @@ static void joined(struct request *request, struct apply_result *result)
             : NULL;
     uint64_t id = record != NULL ? record->id : 0;
     response->cluster_id = g_strdup(state_settings(state).cluster_id);
+    response->cluster_name = g_strdup(state_settings(state).name);
     response->servers = state_server_addresses(state);
     response->n_servers = g_strv_length(response->servers);
     request_read_unlock(request);
