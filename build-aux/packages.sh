@@ -18,8 +18,9 @@ packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"
 # For the test of a fresh machine.
 packages_fresh="debootstrap git iproute2"
-# For tests/vm.
-packages_vm="debootstrap debhelper e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"
+# For `make deb`, and for tests/vm.
+packages_deb="build-essential debhelper"
+packages_vm="debootstrap e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"
 
 # packages_missing NAME...: prints those that are not installed.
 packages_missing() {

@@ -2,6 +2,7 @@
 the markers."""
 
 import argparse
+import glob
 import json
 import os
 import random
@@ -29,7 +30,7 @@ def pytest_addoption(parser):
     add("--seed", type=int, help="the seed of randomized tests (default: a random one)")
     add("--keep", action="store_true", help="keep the logs and data of tests that pass")
     add("--screenshots", type=path, help="a directory for pictures of the dashboard")
-    add("--package", type=path, help="the package for tests/vm (default: run `make deb`)")
+    add("--package", type=path, help="the Debian package to test (default: run `make deb`)")
     add(
         "--set",
         action="append",
@@ -138,6 +139,16 @@ def directory(request):
     if request.config.option.keep:
         harness.remark(f"logs and data are in {path}")
     return path
+
+
+@pytest.fixture(scope="session")
+def package(pytestconfig):
+    """The path of the Debian package under test."""
+    if pytestconfig.option.package:
+        return pytestconfig.option.package
+    harness.run("sh", "-c", ". build-aux/packages.sh && packages_install $packages_deb")
+    harness.call("make", "-C", pytestconfig.option.build, "deb")
+    return glob.glob(f"{pytestconfig.option.build}/deb/brood_*.deb")[0]
 
 
 @pytest.fixture

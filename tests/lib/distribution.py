@@ -28,11 +28,15 @@ def debootstrap(release, tree, packages):
 
 
 def newer_package(package, directory):
-    """Builds a copy of the package with a higher version in `directory`, and returns its path."""
+    """Builds a copy of the package with a higher version and changed default settings in
+    `directory`, and returns its path."""
     unpacked, newer = os.path.join(directory, "newer"), os.path.join(directory, "newer.deb")
     call("dpkg-deb", "-R", package, unpacked)
     control = pathlib.Path(unpacked, "DEBIAN", "control")
     text = re.sub(r"^(Version: .*)", r"\1+newer", control.read_text("utf-8"), flags=re.MULTILINE)
     control.write_text(text, "utf-8")
+    for name in ("server.conf", "agent.conf"):
+        (settings,) = pathlib.Path(unpacked).glob(f"**/brood/{name}")
+        settings.write_text(settings.read_text("utf-8") + "#new-option = 1\n", "utf-8")
     call("dpkg-deb", "--root-owner-group", "-Zgzip", "-b", unpacked, newer)
     return newer

@@ -3,7 +3,6 @@ The package's programs must also run on this machine, which is the second node o
 
 import contextlib
 import fcntl
-import glob
 import os
 import tempfile
 
@@ -18,18 +17,9 @@ IMAGE = "/var/tmp/brood-vm"
 
 
 @pytest.fixture(scope="session")
-def package(pytestconfig):
-    """The path of the package under test."""
-    run("sh", "-c", ". build-aux/packages.sh && packages_install $packages_vm")
-    if pytestconfig.option.package:
-        return pytestconfig.option.package
-    call("make", "-C", pytestconfig.option.build, "deb")
-    return glob.glob(f"{pytestconfig.option.build}/deb/brood_*.deb")[0]
-
-
-@pytest.fixture(scope="session")
 def prepared(pytestconfig, package):
     """A stopped guest whose disk has a snapshot of the running system with the package."""
+    run("sh", "-c", ". build-aux/packages.sh && packages_install $packages_vm")
     expect(isolate_mounts(), "cannot create a mount namespace")
     del os.environ["TMPDIR"]  # it does not exist in a chroot
     os.makedirs(IMAGE, exist_ok=True)

@@ -15,7 +15,7 @@ SLEEP = ["--", "sleep", "infinity"]
 
 
 class GuestCluster(Cluster):
-    """The base of the two kinds below. `package` is the file that was installed in `guest`."""
+    """The base of the kinds below. `package` is the file that was installed in `guest`."""
 
     def __init__(self, tools, directory, guest, agents):
         super().__init__(tools, directory, PORT, servers=1, agents=agents)
@@ -75,6 +75,16 @@ class GuestCluster(Cluster):
             f"{now['pid']}; last exit: {now['last_exit']}",
         )
         self.guest.run(f"kill -0 {before['pid']}")
+
+
+class NewMachine(GuestCluster):
+    """The package is installed, and nothing is configured or started."""
+
+    def __init__(self, tools, directory, guest):
+        super().__init__(tools, directory, guest, agents=1)
+
+    def start(self):
+        pass
 
 
 class SingleMachine(GuestCluster):

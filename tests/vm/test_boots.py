@@ -5,7 +5,7 @@ import pytest
 from tests.lib.distribution import newer_package
 from tests.lib.harness import assert_stays, expect, expect_equal, remark
 from tests.lib.writer import Writer
-from tests.vm.guest_cluster import HOST_NAME, SLEEP, TwoMachines
+from tests.vm.guest_cluster import HOST_NAME, SLEEP, NewMachine, TwoMachines
 
 pytestmark = [pytest.mark.manual, pytest.mark.root, pytest.mark.shared_process("vm")]
 
@@ -73,6 +73,25 @@ def expect_database_back(cluster, before):
     cluster.wait("it has written again", lambda: cluster.guest.run("ls /run/database-synced"))
     rows = cluster.guest.run("cat /var/lib/database/rows").split()
     expect_equal(rows, ["start", "start"], "the rows in its state directory")
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.cluster(kind=NewMachine)
+def test_a_service_deployed_after_init_returns_after_a_power_cut_and_a_reboot(cluster):
+    guest = cluster.guest
+    guest.run("brood init")
+    guest.run(r"printf 'name: web\ncount: 2\ncommand: [sleep, infinity]\n' | brood apply -f -")
+
+    def expect_service():
+        cluster.wait("both replicas run", lambda: guest.run("pgrep -cxf 'sleep infinity'") == "2")
+        cluster.wait("there is no problem", lambda: guest.run("brood status"))
+
+    # The power cut comes first, because a shutdown would flush what init has not.
+    guest.cut_power()
+    guest.power_on()
+    expect_service()
+    guest.reboot()
+    expect_service()
 
 
 @pytest.mark.timeout(900)

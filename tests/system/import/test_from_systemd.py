@@ -57,13 +57,6 @@ ENVIRONMENT_UNIT = (
 )
 
 
-class Machine(packages.Machine):
-    """Its server listens on loopback, without TLS or tokens."""
-
-    def do(self, script, check=True):
-        return super().do("unset BROOD_CACERT BROOD_TOKEN_FILE\n" + script, check)
-
-
 def tree_with_services(trees):
     base = packages.tree_of(platform.freedesktop_os_release()["VERSION_CODENAME"], trees)
     tree = pathlib.Path(base + "-services")
@@ -289,12 +282,12 @@ def move_services(machine):
 def test_services_move_from_systemd_while_they_are_used(options):
     expect(isolate_mounts(), "cannot create a mount namespace")
     del os.environ["TMPDIR"]  # it does not exist in a chroot
-    os.makedirs(f"{options.build}/trees", exist_ok=True)
-    tree = tree_with_services(f"{options.build}/trees")
+    os.makedirs(packages.TREES, exist_ok=True)
+    tree = tree_with_services(packages.TREES)
     with tempfile.TemporaryDirectory(prefix="brood-import.") as folder:
         layer = layer_with_brood(options.build, tree, folder)
         packages.own_network()
-        with contextlib.closing(Machine(1, f"{layer}:{tree}", folder)) as machine:
+        with contextlib.closing(packages.Machine(1, f"{layer}:{tree}", folder)) as machine:
             try:
                 start_brood(machine)
                 compare_units(machine)

@@ -1,16 +1,14 @@
 """The Debian packages on machines of their own: systemd boots in namespaces, from a minimal Debian
 that debootstrap has made.
 
-    make -C build deb
-    pytest-3 -m manual tests/system/packages
+    pytest-3 -m manual tests/system/packages [--package=FILE]
 
-Three machines form a cluster with the commands of docs/guides/packages.md. Where a child must
+Three machines form a cluster with the commands of README.md. Where a child must
 survive, it must keep its pid. Packages are for the release that they were built on, but those of
 Debian 12 also work on Debian 13. Needs root, debootstrap, overlayfs and a mirror. The trees are
 kept for the next run."""
 
 import ctypes
-import glob
 import os
 import re
 import shutil
@@ -25,6 +23,7 @@ from tests.lib.distribution import debootstrap, newer_package
 from tests.lib.harness import ROOT, expect, isolate_mounts
 
 RELEASES = ("bookworm", "trixie", "forky")
+TREES = "/var/tmp/brood-trees"
 TOOLS = ["systemd", "ca-certificates", "openssl", "iproute2"]
 LIMIT = 120  # seconds for anything that must happen, on a busy machine
 LIBC, CLONE_NEWNET = ctypes.CDLL(None), 0x40000000
@@ -151,7 +150,7 @@ class Machine:
             self.init = file.read().strip()
         return self.init and os.readlink(f"/proc/{self.init}/exe").endswith("/systemd")
 
-    def do(self, script, check=True):
+    def do(self, script, check=True, stdin=""):
         return run(
             "nsenter",
             "-t",
@@ -161,13 +160,12 @@ class Machine:
             "-i",
             "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
             "HOME=/root",
-            "BROOD_CACERT=/etc/brood/ca.pem",
-            "BROOD_TOKEN_FILE=/etc/brood/admin.token",
             "DEBIAN_FRONTEND=noninteractive",
             "sh",
             "-c",
             script,
             check=check,
+            input=stdin,
         )
 
     def pid_of(self, service):
@@ -207,16 +205,6 @@ exec chroot . sh -c 'umount -l /mnt
 """
 
 
-def documented(title):
-    """The commands below a heading of docs/guides/packages.md, in order."""
-    with open(os.path.join(ROOT, "docs", "guides", "packages.md"), encoding="utf-8") as file:
-        part = file.read().split(f"\n## {title}\n")[1].split("\n## ")[0]
-    return [
-        re.sub("^    ", "", block, flags=re.M)
-        for block in re.findall(r"(?:^    .*\n)+", part, flags=re.M)
-    ]
-
-
 def files_of(root):
     return {
         os.path.join(directory, name)[len(root) :]
@@ -240,7 +228,7 @@ def installed(tree, deb, folder):
         f"{root}/root",
     )
     shutil.copy("/etc/resolv.conf", f"{root}/root/etc/resolv.conf")
-    shutil.copy(deb, f"{root}/root/root")
+    shutil.copy(deb, f"{root}/root/root/brood.deb")
     try:
         run(
             "unshare",
@@ -252,7 +240,7 @@ def installed(tree, deb, folder):
             "mount -t proc proc /proc; export DEBIAN_FRONTEND=noninteractive "
             "PATH=/usr/sbin:/usr/bin:/sbin:/bin; apt-get update -o "
             "Acquire::Check-Valid-Until=false; "
-            "apt-get install -y --no-install-recommends /root/brood_*.deb; apt-get clean; "
+            "apt-get install -y --no-install-recommends /root/brood.deb; apt-get clean; "
             "brood --version",
         )
     finally:
@@ -261,13 +249,9 @@ def installed(tree, deb, folder):
 
 
 def children(machine):
-    lines = machine.do(f"BROOD_ADDR={server_of(machine)} brood ps -o wide").splitlines()
+    lines = machine.do("brood ps -o wide").splitlines()
     rows = [dict(zip(lines[0].split(), line.split())) for line in lines[1:]]
     return {row["NAME"]: (row["NODE"], row["PID"]) for row in rows if row["STATE"] == "running"}
-
-
-def server_of(machine):
-    return f"https://{machine.address}:4700"
 
 
 def remark(text):
@@ -294,37 +278,40 @@ def look_at_units(machine):
         ), f"{service} runs after the installation"
 
 
-def credentials_of(machine):
-    return [
-        "ca.pem",
-        "admin.token",
-        *(
-            f"{stem}-{machine.number}.{kind}"
-            for stem in ("server", "agent-machine")
-            for kind in ("pem", "key")
-        ),
-    ]
-
-
 def make_cluster(machines):
-    credentials, settings, look = documented("A cluster of three")
-    machines[0].do("set -e; cd\n" + credentials)
-    for machine in machines:
-        for name in credentials_of(machine):
-            shutil.copy(f"{machines[0].root}/root/{name}", f"{machine.root}/etc/brood")
-        machine.do("set -e\n" + re.sub(r"\bN\b", str(machine.number), settings))
-    wait_until(
-        "three servers and three nodes",
-        lambda: machines[0].do("cd\n" + look, check=False).count("ready") >= 3,
+    """Runs the README's commands without any pause: each must have done its work when it ends."""
+    readme = (ROOT / "README.md").read_text("utf-8")
+    section = readme.split("\n## A cluster of three machines\n")[1].split("\n## ")[0]
+    setup, use = (
+        re.findall(r"^m(\d)# (.*)", block, re.M)
+        for block in re.findall(r"```console\n(.*?)```", section, re.S)
     )
-    remark("a cluster of three by the documented commands")
+    assert len(setup) <= 5, setup
+    token = ""
+    for number, command in setup + use:
+        machine = machines[int(number) - 1]
+        if command.startswith("brood token join"):
+            token = machine.do(f"exec 2>/dev/null; {command}")
+        else:
+            print(f"m{number}# {command}\n{machine.do(command, stdin=token)}")
+    first = machines[0]
+    wait_until("three servers vote", lambda: first.do("brood cluster").count("voter") == 3)
+    for machine in machines:
+        assert machine.do(f"systemctl is-enabled {' '.join(SERVICES)}").split() == ["enabled"] * 2
+    remark(f"a cluster of three with the README's {len(setup)} commands")
+
+    def processes():
+        return [machine.pid_of(service) for machine in machines for service in SERVICES]
+
+    before = processes()
+    first.do("brood init")
+    machines[1].do("brood join --server", stdin=token)
+    assert processes() == before, "repeating init or join has restarted a service"
 
 
 def shake(machines, deb):
     """What may happen to the services while children run, one on each machine."""
     first = machines[0]
-    for name in ("a", "b", "c"):
-        first.do(f"BROOD_ADDR={server_of(first)} brood run {name} -- /bin/sleep 100000")
     before = children(first)
     assert sorted(node for node, _ in before.values()) == [
         machine.name for machine in machines
@@ -334,10 +321,7 @@ def shake(machines, deb):
     def same(what):
         wait_until(
             f"the nodes are ready after {what}",
-            lambda: first.do(f"BROOD_ADDR={server_of(first)} brood nodes", check=False).count(
-                "ready"
-            )
-            == 3,
+            lambda: first.do("brood nodes", check=False).count("ready") == 3,
         )
         now = children(first)
         assert now == before, f"{what} has restarted a child: {before} before, {now} now"
@@ -347,7 +331,9 @@ def shake(machines, deb):
     worker = first.do("cat /var/lib/brood-agent/agent.pid")
     with open(deb, "rb") as source, open(f"{first.root}/root/newer.deb", "wb") as target:
         shutil.copyfileobj(source, target)
-    said = first.do("dpkg -i /root/newer.deb")
+    settings = first.do("cat /etc/brood/*.conf")
+    said = first.do("dpkg -i /root/newer.deb")  # it would fail if it had to ask a question
+    assert first.do("cat /etc/brood/*.conf") == settings
     assert "restart one server at a time" in said and "brood-agent still runs" not in said, said
     wait_until(
         "the agent is a new one", lambda: first.do("cat /var/lib/brood-agent/agent.pid") != worker
@@ -399,36 +385,45 @@ def leave(machine, before):
         path for path in files_of(machine.root) - before if "brood" in path and not LEFT.match(path)
     ]
     remark(f"left after a purge: {', '.join(sorted(left)) or 'nothing'}")
-    assert sorted(left) == [
-        "/etc/brood",
-        *sorted(f"/etc/brood/{name}" for name in credentials_of(machine)),
-    ], left
+    assert sorted(left) == ["/etc/brood", "/etc/brood/secrets.key"], left
+
+
+def begin_again(machine):
+    """After a purge: the open single machine of packages.md, which `brood init` then secures."""
+    machine.do("rm -r /root/.config/brood && dpkg -i /root/brood.deb")
+    machine.do(f"systemctl enable --now {' '.join(SERVICES)}")
+    machine.do("brood run hello -- sleep infinity")
+    before = children(machine)
+    # The other machines still call this one at its former ports.
+    machine.do("brood init --port 4710")
+    assert list(before) == ["hello"] and children(machine) == before
+    remark("brood init secures an open server, and restarts no child")
 
 
 @pytest.mark.manual
 @pytest.mark.root
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("release", RELEASES)
-def test_the_package_is_installed_upgraded_and_purged(release, options):
+def test_the_package_is_installed_upgraded_and_purged(release, package):
     expect(isolate_mounts(), "cannot create a mount namespace")
     del os.environ["TMPDIR"]  # it does not exist in a chroot
-    os.makedirs(f"{options.build}/trees", exist_ok=True)
+    os.makedirs(TREES, exist_ok=True)
     folder = tempfile.mkdtemp(prefix="brood-packages.")
     machines, former_network = [], None
     try:
-        tree = tree_of(release, f"{options.build}/trees")
+        tree = tree_of(release, TREES)
         before = files_of(tree)
-        deb = glob.glob(os.path.join(options.build, "deb/brood_*.deb"))[0]
-        layers = installed(tree, deb, folder)
+        layers = installed(tree, package, folder)
         remark("apt-get install ./brood_*.deb")
         former_network = own_network()
         for number in (1, 2, 3):
             machines.append(Machine(number, layers, folder))
         look_at_units(machines[0])
         make_cluster(machines)
-        shake(machines, newer_package(deb, folder))
+        shake(machines, newer_package(package, folder))
         leave(machines[0], before)
-    except AssertionError:
+        begin_again(machines[0])
+    except (AssertionError, SystemExit):
         for machine in machines:
             print(machine.do("journalctl --no-pager -n 40 -u 'brood-*'", check=False))
         raise
