@@ -73,12 +73,17 @@ brood_SOURCES = cli/main.c \
 	cli/commands/complete.c \
 	cli/commands/dev.c \
 	cli/commands/discovery.c \
+	cli/commands/init.c \
+	cli/commands/join.c \
 	cli/commands/manual.c \
 	cli/commands/server.c \
 	cli/commands/server_main.c cli/commands/server_main.h \
 	cli/commands/server_recover.c \
 	cli/commands/snapshot.c \
-	cli/commands/token.c
+	cli/commands/token.c \
+	cli/setup/host.c cli/setup/host.h \
+	cli/setup/local_address.c cli/setup/local_address.h \
+	cli/setup/services.c cli/setup/services.h
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a
 

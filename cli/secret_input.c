@@ -7,6 +7,7 @@
 #include "lib/model/limits.h"
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* An empty secret is rejected: it nearly always comes from an unset pipeline variable. */
 static char *checked_copy(const char *text, size_t size, const char *source, GError **error)
@@ -35,11 +36,30 @@ char *secret_read_file(const char *path, GError **error)
     return checked_copy(text, size, is_input ? "standard input" : path, error);
 }
 
+char *secret_ask(const char *prompt, const char *path, GError **error)
+{
+    if (path != NULL || !isatty(STDIN_FILENO))
+        return secret_read_file(path != NULL ? path : "-", error);
+    const char *text = getpass(prompt);
+    return checked_copy(text, text != NULL ? strlen(text) : 0, "the input", error);
+}
+
 char *secret_read_variable(const char *name, GError **error)
 {
     const char *text = g_getenv(name);
     g_autofree char *source = g_strconcat("the environment variable ", name, NULL);
     return checked_copy(text, text != NULL ? strlen(text) : 0, source, error);
+}
+
+char *secret_generate_key(GError **error)
+{
+    uint8_t random[32];
+    if (getentropy(random, sizeof random) != 0) {
+        fail_errno(error, "get random bytes from", "getentropy");
+        return NULL;
+    }
+    g_autofree char *key = g_base64_encode(random, sizeof random);
+    return g_strconcat(key, "\n", NULL);
 }
 
 bool secret_read_keys(const char *path, struct secret_keys **keys)

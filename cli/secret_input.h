@@ -11,9 +11,15 @@
  * error message. */
 bool secret_read_keys(const char *path, struct secret_keys **keys);
 
+/* Returns the text of a new --secrets-key-file, for g_free; NULL with an error. */
+char *secret_generate_key(GError **error);
+
 /* A file's text for g_free; "-" is standard input. A single line loses its line end. NULL if it
  * cannot be read, is empty or too large, or is not UTF-8. */
 char *secret_read_file(const char *path, GError **error);
+
+/* The same, but a NULL `path` means standard input, or a prompt without echo at a terminal. */
+char *secret_ask(const char *prompt, const char *path, GError **error);
 
 /* The value of an environment variable, under the same conditions. */
 char *secret_read_variable(const char *name, GError **error);

@@ -112,12 +112,9 @@ static bool read_token(char **secret)
     const char *file = global_options.token_file;
     g_autoptr(GError) error = NULL;
     if (global_options.token != NULL) return token_parse(global_options.token, "--token", secret);
-    g_autofree char *text = file == NULL && isatty(STDIN_FILENO)
-                                ? g_strdup(getpass("Token: "))
-                                : secret_read_file(file != NULL ? file : "-", &error);
+    g_autofree char *text = secret_ask("Token: ", file, &error);
     if (text != NULL) return token_parse(text, "cannot log in", secret);
-    return command_reject(EXIT_DENIED, "cannot read the token: %s",
-                          error != NULL ? error->message : "no input");
+    return command_reject(EXIT_DENIED, "cannot read the token: %s", error->message);
 }
 
 /* Requests /v1/cluster, and adds a CA and a token to the context as the server requires them. So

@@ -121,11 +121,9 @@ static int run_secret_key(const struct invocation *call)
 {
     int exit_code = EXIT_DONE;
     const char *path = call->arguments[0];
-    uint8_t random[32];
-    if (getentropy(random, sizeof random) != 0)
-        return command_fail(EXIT_FAILED, "cannot get random bytes: %s", g_strerror(errno));
-    g_autofree char *key = g_base64_encode(random, sizeof random);
-    g_autofree char *text = g_strconcat(key, "\n", NULL);
+    g_autoptr(GError) error = NULL;
+    g_autofree char *text = secret_generate_key(&error);
+    if (text == NULL) return command_fail(EXIT_FAILED, "%s", error->message);
     /* Never overwrite a key: all secrets sealed with it would be lost. */
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0 || !new_file_write_all(fd, text, strlen(text)) || fsync(fd) != 0)

@@ -64,3 +64,35 @@ char **config_file_expand(char *const *argv, GError **error)
     if (merged == NULL) g_prefix_error(error, "cannot read '%s': ", path);
     return merged;
 }
+
+/* Returns the index of the last line of the form PREFIXname = value, or -1. */
+static int find_line(char *const *lines, const char *prefix, const char *name)
+{
+    g_autofree char *pattern = g_strdup_printf("^\\s*%s\\Q%s\\E\\s*=", prefix, name);
+    int at = (int)g_strv_length((char **)lines) - 1;
+    while (at >= 0 && !g_regex_match_simple(pattern, lines[at], G_REGEX_RAW, 0))
+        at--;
+    return at;
+}
+
+char *config_file_get(const char *file_text, const char *name)
+{
+    g_auto(GStrv) lines = g_strsplit(file_text, "\n", -1);
+    int at = find_line(lines, "", name);
+    return at >= 0 ? g_strstrip(g_strdup(strchr(lines[at], '=') + 1)) : NULL;
+}
+
+char *config_file_set(const char *file_text, const char *name, const char *value)
+{
+    g_autofree char *former = config_file_get(file_text, name);
+    if (g_strcmp0(former, value) == 0) return g_strdup(file_text);
+    g_auto(GStrv) lines = g_strsplit(file_text, "\n", -1);
+    int at = find_line(lines, former != NULL ? "" : "#", name);
+    if (at < 0) {
+        bool ends_line = *file_text == '\0' || g_str_has_suffix(file_text, "\n");
+        return g_strdup_printf("%s%s%s = %s\n", file_text, ends_line ? "" : "\n", name, value);
+    }
+    g_free(lines[at]);
+    lines[at] = g_strdup_printf("%s = %s", name, value);
+    return g_strjoinv("\n", lines);
+}

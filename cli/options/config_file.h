@@ -16,4 +16,11 @@ char **config_file_merge(const char *file_text, int argc, char *const *argv, GEr
  * argv[1…]. NULL: the file cannot be read. */
 char **config_file_expand(char *const *argv, GError **error);
 
+/* Returns the value that counts for `name`, which is the last, for g_free; NULL if it is not set.
+ */
+char *config_file_get(const char *file_text, const char *name);
+/* Returns the text with `name` set to `value`, a single line, for g_free. It replaces the line that
+ * counts, or else an example "#name = …", or else is appended. All other lines are kept. */
+char *config_file_set(const char *file_text, const char *name, const char *value);
+
 #endif

@@ -53,6 +53,8 @@ bool foreign_agents_check(struct foreign_agents *agents, const struct agent_clai
         return fault_set(fault, FAULT_NO_LEADER, "",
                          "this server does not know its cluster id yet");
     if (strcmp(claim->cluster_id, own_id) == 0) return true;
+    if (claim->node == NULL)
+        return fault_set(fault, FAULT_WRONG_CLUSTER, "", "the machine belongs to another cluster");
     if (!name_check(claim->node, "", fault)) return false;
     /* An id is also a valid name, which makes it safe to log. */
     if (!name_is_valid(claim->cluster_id))

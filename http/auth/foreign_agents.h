@@ -14,7 +14,8 @@
 
 /* What a request says of its sender. Strings are borrowed, and may hold anything. */
 struct agent_claim {
-    const char *node, *cluster_id, *address;
+    const char *node; /* NULL: a machine that asks to join; its refusal is not reported */
+    const char *cluster_id, *address;
     bool authenticated; /* as that node, or the server requires no credentials */
 };
 

@@ -451,13 +451,14 @@ static void resolve_token(struct request *request, enum wake_reason reason)
  * responding with a problem. */
 static bool check_cluster(struct request *request)
 {
-    if (request->route->right != RIGHT_AGENT) return true;
+    bool joins = request->route->right == RIGHT_JOIN;
+    if (request->route->right != RIGHT_AGENT && !joins) return true;
     const struct agent_claim claim = {
-        .node = request->arguments[0],
+        .node = joins ? NULL : request->arguments[0],
         .cluster_id = request_header(request, FOREIGN_AGENTS_HEADER),
         .address = request->caller.from,
-        .authenticated =
-            options_of(request)->tls == NULL || is_for_path(request, BROOD__TOKEN__KIND__NODE),
+        .authenticated = options_of(request)->tls == NULL ||
+                         (!joins && is_for_path(request, BROOD__TOKEN__KIND__NODE)),
     };
     if (claim.cluster_id == NULL) return true; /* it has never registered */
     struct fault fault;

@@ -54,6 +54,13 @@ bool new_file_write(struct new_file *file, const void *bytes, size_t size, GErro
            fail_errno(error, "write", file->path);
 }
 
+bool new_file_set_access(struct new_file *file, const struct stat *access, GError **error)
+{
+    return (fchown(file->descriptor, access->st_uid, access->st_gid) == 0 &&
+            fchmod(file->descriptor, access->st_mode & 0777) == 0) ||
+           fail_errno(error, "set the owner and mode of", file->path);
+}
+
 GMappedFile *new_file_map(struct new_file *file, GError **error)
 {
     return g_mapped_file_new_from_fd(file->descriptor, FALSE, error);

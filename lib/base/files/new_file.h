@@ -11,6 +11,9 @@ struct new_file;
 /* Creates the temporary file with mode 0600. NULL if the directory is missing or not writable. */
 struct new_file *new_file_open(const char *path, GError **error);
 bool new_file_write(struct new_file *file, const void *bytes, size_t size, GError **error);
+/* Gives the file the owner, group and permissions in `access`; an id of -1 stays unchanged. */
+struct stat;
+bool new_file_set_access(struct new_file *file, const struct stat *access, GError **error);
 /* Maps the content written so far, for inspection before new_file_keep; the caller unmaps it. */
 GMappedFile *new_file_map(struct new_file *file, GError **error);
 /* The temporary file's path; borrowed. */

@@ -48,6 +48,24 @@ START_TEST(a_line_that_cannot_be_read_is_named)
 }
 END_TEST
 
+START_TEST(setting_a_value_changes_only_the_line_that_counts)
+{
+    static const char *const cases[][2] = {
+        {"", "http = new\n"},
+        {"http-threads = 2", "http-threads = 2\nhttp = new\n"},
+        {"# \xe9\n#http = x\nid = 1\n", "# \xe9\nhttp = new\nid = 1\n"},
+        {"http = a\n http=b\n#http = x\n", "http = a\nhttp = new\n#http = x\n"},
+        {"  http=new \r\n", "  http=new \r\n"},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
+        g_autofree char *text = config_file_set(cases[i][0], "http", "new");
+        g_autofree char *value = config_file_get(text, "http");
+        ck_assert_str_eq(text, cases[i][1]);
+        ck_assert_str_eq(value, "new");
+    }
+}
+END_TEST
+
 Suite *config_file_suite(void)
 {
     Suite *suite = suite_create("config file");
@@ -56,6 +74,7 @@ Suite *config_file_suite(void)
     tcase_add_test(file, blanks_comments_and_foreign_line_ends_are_skipped);
     tcase_add_test(file, a_value_may_hold_an_equals_sign_and_spaces_or_be_empty);
     tcase_add_test(file, a_line_that_cannot_be_read_is_named);
+    tcase_add_test(file, setting_a_value_changes_only_the_line_that_counts);
     suite_add_tcase(suite, file);
     return suite;
 }

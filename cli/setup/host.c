@@ -1,0 +1,381 @@
+#include "cli/setup/host.h"
+#include "cli/command.h"
+#include "cli/options/config_file.h"
+#include "cli/setup/local_address.h"
+#include "controlplane/server/identity_file.h"
+#include "lib/base/address.h"
+#include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
+#include "lib/tls/directory.h"
+#include "lib/tls/issue.h"
+#include <errno.h>
+#include <grp.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#define PORT_DEFAULT 4700
+enum { PORT_API, PORT_RAFT, PORT_AGENT }; /* added to --port */
+
+static struct {
+    char *address, *name, *directory;
+    unsigned port; /* 0: not given */
+} options;
+
+static bool parse_address(const struct cli_option *option, const char *text, GError **error)
+{
+    bool needs_brackets = strchr(text, ':') != NULL && g_hostname_is_ip_address(text);
+    g_autofree char *host = g_strdup_printf(needs_brackets ? "[%s]" : "%s", text);
+    g_autofree char *address = g_strconcat(host, ":1", NULL);
+    return address_is_reachable(address)
+               ? option_parse_text(option, host, error)
+               : option_invalid(option, text, "a host name or a single IP address", error);
+}
+
+static bool parse_port(const struct cli_option *option, const char *text, GError **error)
+{
+    options.port = address_read_port(text);
+    return (options.port != 0 && options.port <= UINT16_MAX - PORT_AGENT) ||
+           option_invalid(option, text, "a port between 1 and 65533", error);
+}
+
+static bool parse_directory(const struct cli_option *option, const char *text, GError **error)
+{
+    g_autofree char *path = g_canonicalize_filename(text, NULL);
+    return *text != '\0' && strchr(path, '\n') == NULL
+               ? option_parse_text(option, path, error)
+               : option_invalid(option, text, "a directory name", error);
+}
+
+const struct cli_option host_options[] = {
+    {"address", 0, OPTION(parse_address, &options.address, "HOST"),
+     "Name or IP address at which the other machines reach this one (default: detected)"},
+    {"port", 0, OPTION(parse_port, NULL, "PORT"),
+     "Port of the API; Raft and the agent use the next two (default: 4700)"},
+    {"name", 0, OPTION_TEXT(&options.name, "NODE"), "Node name (default: the host name)"},
+    {"dir", 0, OPTION(parse_directory, &options.directory, "DIR"),
+     "Keep all settings and data in DIR, and start no service; does not need root"},
+    {0},
+};
+
+int host_fail(const GError *error)
+{
+    return command_fail(error_is(error, ERROR_INVALID) ? EXIT_USAGE
+                        : error_is(error, ERROR_STALE) ? EXIT_CONFLICT
+                                                       : EXIT_FAILED,
+                        "%s", error->message);
+}
+
+/* ---------------------------------------------------------------- one daemon */
+
+bool daemon_enter(const struct daemon *daemon)
+{
+    if (geteuid() != 0 || daemon->uid == 0) return false;
+    if (setgroups(0, NULL) == 0 && setegid(daemon->gid) == 0 && seteuid(daemon->uid) == 0)
+        return true;
+    exit(command_fail(EXIT_FAILED, "cannot act as the owner of '%s': %s", daemon->data_dir,
+                      g_strerror(errno)));
+}
+
+void daemon_leave(const bool *entered)
+{
+    if (*entered && (seteuid(0) != 0 || setegid(getgid()) != 0)) g_assert_not_reached();
+}
+
+bool daemon_has(const struct daemon *daemon, const char *setting)
+{
+    g_autofree char *value = config_file_get(daemon->wanted, setting);
+    return value != NULL;
+}
+
+void daemon_set(struct daemon *daemon, const char *setting, const char *value)
+{
+    g_autofree char *before = daemon->wanted;
+    daemon->wanted = config_file_set(before, setting, value);
+}
+
+bool daemon_is_changed(const struct daemon *daemon)
+{
+    return strcmp(daemon->found, daemon->wanted) != 0;
+}
+
+static bool make_directory(const char *path, int mode, GError **error)
+{
+    if (g_file_test(path, G_FILE_TEST_IS_DIR)) return true;
+    g_autofree char *parent = g_path_get_dirname(path);
+    return g_mkdir_with_parents(path, mode) == 0 ? new_file_sync_folder(parent, error)
+                                                 : fail_errno(error, "create directory", path);
+}
+
+bool daemon_store(const struct daemon *daemon, const char *name, const char *text, GError **error)
+{
+    AS_OWNER(daemon);
+    g_autofree char *path = g_build_filename(daemon->tls_dir, name, NULL), *former = NULL;
+    if (g_file_get_contents(path, &former, NULL, NULL) && strcmp(former, text) == 0) return true;
+    /* Children of other users must reach their directories below the agent's. */
+    int mode = strcmp(daemon->kind, "agent") == 0 ? 0711 : 0700;
+    return make_directory(daemon->data_dir, mode, error) &&
+           make_directory(daemon->tls_dir, 0700, error) &&
+           new_file_replace(path, text, strlen(text), error);
+}
+
+/* Leaves `*text` NULL if the file does not exist. A file that cannot be read is an error, so that
+ * it is never replaced by mistake. */
+static bool read_optional(const char *path, char **text, GError **error)
+{
+    g_autoptr(GError) problem = NULL;
+    return g_file_get_contents(path, text, NULL, &problem) || error_is(problem, ERROR_NOT_FOUND) ||
+           error_set(error, ERROR_FAILED, "%s", problem->message);
+}
+
+/* The value of `setting`, or else `directory`/`name`; for g_free. */
+static char *find_path(const struct daemon *daemon, const char *setting, const char *directory,
+                       const char *name)
+{
+    char *path = config_file_get(daemon->found, setting);
+    return path != NULL ? path : g_build_filename(directory, name, NULL);
+}
+
+static bool read_settings(const struct host *host, struct daemon *daemon, const char *kind,
+                          GError **error)
+{
+    daemon->kind = kind;
+    daemon->config = g_strdup_printf("%s/%s.conf", host->directory, kind);
+    if (!read_optional(daemon->config, &daemon->found, error)) return false;
+    if (daemon->found == NULL) daemon->found = g_strdup("");
+    daemon->wanted = g_strdup(daemon->found);
+    if (daemon_has(daemon, "tls-ca"))
+        return error_set(error, ERROR_STALE,
+                         "this machine uses your own certificates: '%s' sets tls-ca",
+                         daemon->config);
+    daemon->data_dir = find_path(daemon, "data-dir", host->directory, kind);
+    daemon->tls_dir = find_path(daemon, "tls-dir", daemon->data_dir, "tls");
+    struct stat status = {.st_uid = geteuid(), .st_gid = getegid()};
+    if (stat(daemon->data_dir, &status) != 0 && host->is_system)
+        return error_set(error, ERROR_FAILED,
+                         "cannot use '%s', the data-dir of '%s': %s; create it for the %s's user, "
+                         "as 'systemd-sysusers && systemd-tmpfiles --create' does",
+                         daemon->data_dir, daemon->config, g_strerror(errno), kind);
+    daemon->uid = status.st_uid;
+    daemon->gid = status.st_gid;
+    return true;
+}
+
+/* `node` is NULL for the server. */
+static bool read_credentials(struct daemon *daemon, const char *node, GError **error)
+{
+    AS_OWNER(daemon);
+    g_autofree char *bundle = g_build_filename(daemon->tls_dir, TLS_DIRECTORY_BUNDLE, NULL);
+    g_autofree char *chain = g_build_filename(daemon->tls_dir, TLS_DIRECTORY_CERTIFICATE, NULL);
+    g_autofree char *key = g_build_filename(daemon->tls_dir, TLS_DIRECTORY_KEY, NULL);
+    const struct tls_files files = {.authority = bundle,
+                                    .certificate = chain,
+                                    .key = key,
+                                    .role = node != NULL ? TLS_AGENT : TLS_NOBODY,
+                                    .name = node};
+    g_autoptr(GError) invalid = NULL;
+    g_autoptr(tls_credentials) credentials = tls_credentials_read(&files, NULL, &invalid);
+    daemon->is_certified = credentials != NULL;
+    daemon->has_certificate = g_file_test(chain, G_FILE_TEST_EXISTS);
+    return read_optional(key, &daemon->key, error) &&
+           (daemon->key != NULL || (daemon->key = tls_key_generate(error)) != NULL);
+}
+
+static void daemon_clear(struct daemon *daemon)
+{
+    g_free(daemon->config);
+    g_free(daemon->found);
+    g_free(daemon->wanted);
+    g_free(daemon->data_dir);
+    g_free(daemon->tls_dir);
+    g_free(daemon->key);
+}
+
+/* ---------------------------------------------------------------- opening */
+
+static bool lock_directory(struct host *host, GError **error)
+{
+    /* The relocatable archive uses /etc, whatever its programs were configured with. */
+    const char *installed =
+        g_file_test(BROOD_CONFDIR, G_FILE_TEST_IS_DIR) ? BROOD_CONFDIR : "/etc/brood";
+    host->is_system = options.directory == NULL;
+    host->directory = g_strdup(host->is_system ? installed : options.directory);
+    if (host->is_system && access(installed, W_OK) != 0)
+        return error_set(error, ERROR_FAILED, "cannot write to '%s': %s; %s, or use --dir DIR",
+                         installed, g_strerror(errno),
+                         errno == ENOENT ? "install brood" : "run this command as root");
+    if (!make_directory(host->directory, 0755, error)) return false;
+    host->lock = opendir(host->directory);
+    if (host->lock == NULL) return fail_errno(error, "open", host->directory);
+    if (flock(dirfd(host->lock), LOCK_EX | LOCK_NB) == 0) return true;
+    fprintf(stderr, "waiting for another process to unlock %s\n", host->directory);
+    return flock(dirfd(host->lock), LOCK_EX) == 0 || fail_errno(error, "lock", host->directory);
+}
+
+static bool read_node(struct host *host, GError **error)
+{
+    AS_OWNER(&host->agent);
+    g_autofree char *path = g_build_filename(host->agent.data_dir, "cluster-id", NULL);
+    g_autofree char *former = config_file_get(host->agent.found, "name");
+    if (former == NULL) former = g_ascii_strdown(g_get_host_name(), -1);
+    host->name = g_strdup(options.name != NULL ? options.name : former);
+    if (!name_is_valid(host->name))
+        return error_set(error, ERROR_INVALID,
+                         "--name: invalid node name '%s': only a-z, 0-9, '.', '_' and '-' are "
+                         "allowed",
+                         host->name);
+    if (!read_optional(path, &host->cluster_id, error)) return false;
+    if (host->cluster_id == NULL) return true;
+    g_strstrip(host->cluster_id);
+    /* After an interrupted join, the name may not be in the settings yet. */
+    g_autofree char *has_run = g_build_filename(host->agent.data_dir, "agent-id", NULL);
+    return strcmp(host->name, former) == 0 ||
+           (!daemon_has(&host->agent, "tls-dir") && !g_file_test(has_run, G_FILE_TEST_EXISTS)) ||
+           error_set(error, ERROR_STALE, "--name: this machine is already the node '%s'", former);
+}
+
+static bool read_server(struct host *host, GError **error)
+{
+    AS_OWNER(&host->server);
+    void *self;
+    if (!json_file_read(host->server.data_dir, IDENTITY_FILE, &brood__server_self__descriptor,
+                        &self, error))
+        return false;
+    host->self = self;
+    host->secrets_key_file =
+        find_path(&host->server, "secrets-key-file", host->directory, "secrets.key");
+    if (host->self == NULL || host->self->cluster_id == NULL) return true;
+    if (host->cluster_id == NULL) host->cluster_id = g_strdup(host->self->cluster_id);
+    return strcmp(host->cluster_id, host->self->cluster_id) == 0 ||
+           error_set(error, ERROR_STALE, "'%s' and '%s' belong to different clusters",
+                     host->server.data_dir, host->agent.data_dir);
+}
+
+bool host_open(struct host *host, GError **error)
+{
+    umask(022); /* every private file is created with a mode of its own */
+    return lock_directory(host, error) && read_settings(host, &host->server, "server", error) &&
+           read_settings(host, &host->agent, "agent", error) && read_node(host, error) &&
+           read_server(host, error) && read_credentials(&host->server, NULL, error) &&
+           read_credentials(&host->agent, host->name, error);
+}
+
+void host_close(struct host *host)
+{
+    if (host->lock != NULL) closedir(host->lock);
+    daemon_clear(&host->server);
+    daemon_clear(&host->agent);
+    message_free(host->self);
+    g_free(host->directory);
+    g_free(host->name);
+    g_free(host->cluster_id);
+    g_free(host->secrets_key_file);
+}
+
+/* ---------------------------------------------------------------- changing the settings */
+
+char *server_api_address(const char *settings)
+{
+    char *address = config_file_get(settings, "advertise-http");
+    return address != NULL ? address : config_file_get(settings, "http");
+}
+
+/* `*usual` is the host for a setting that needs one. It is taken from the first setting that has
+ * one, or else detected. */
+static bool set_address(struct daemon *daemon, const char *setting, unsigned offset,
+                        const char *peer, char **usual, GError **error)
+{
+    g_autofree char *former = config_file_get(daemon->found, setting), *host = NULL;
+    const char *colon = former != NULL ? strrchr(former, ':') : NULL;
+    unsigned port = colon != NULL && options.port == 0 ? address_read_port(colon + 1) : 0;
+    if (port == 0) port = (options.port != 0 ? options.port : PORT_DEFAULT) + offset;
+    if (colon != NULL && options.address == NULL &&
+        (daemon_has(daemon, "tls-dir") || !address_is_loopback(former))) {
+        host = g_strndup(former, (size_t)(colon - former));
+        if (*usual == NULL && !address_is_wildcard(former)) *usual = g_strdup(host);
+    } else if (colon != NULL && address_is_wildcard(former)) {
+        host = g_strndup(former, (size_t)(colon - former)); /* it includes --address */
+    } else if (*usual == NULL && (*usual = local_address_detect(peer, error)) == NULL) {
+        return false;
+    }
+    g_autofree char *address = g_strdup_printf("%s:%u", host != NULL ? host : *usual, port);
+    daemon_set(daemon, setting, address);
+    return g_strcmp0(address, former) == 0 || local_address_check(address, error);
+}
+
+static void set_credentials(struct daemon *daemon)
+{
+    daemon_set(daemon, "data-dir", daemon->data_dir);
+    daemon_set(daemon, "tls-dir", daemon->tls_dir);
+    if (daemon_has(daemon, "insecure")) daemon_set(daemon, "insecure", "false");
+}
+
+bool host_configure(struct host *host, bool with_server, const char *peer, GError **error)
+{
+    g_autofree char *usual = g_strdup(options.address);
+    if (!set_address(&host->agent, "http", PORT_AGENT, peer, &usual, error)) return false;
+    daemon_set(&host->agent, "name", host->name);
+    set_credentials(&host->agent);
+    if (!with_server) return true;
+    if (daemon_has(&host->server, "bootstrap-expect") && host->self == NULL)
+        return error_set(error, ERROR_STALE, "'%s' sets bootstrap-expect; remove that line first",
+                         host->server.config);
+    if (!set_address(&host->server, "http", PORT_API, peer, &usual, error) ||
+        !set_address(&host->server, "raft", PORT_RAFT, peer, &usual, error))
+        return false;
+    daemon_set(&host->server, "secrets-key-file", host->secrets_key_file);
+    set_credentials(&host->server);
+    return true;
+}
+
+/* Writes the successor of `path`, for new_file_keep. NULL with an error. */
+static struct new_file *stage(const char *path, const char *text, const struct stat *access,
+                              GError **error)
+{
+    struct new_file *file = new_file_open(path, error);
+    if (file != NULL && new_file_write(file, text, strlen(text), error) &&
+        new_file_set_access(file, access, error))
+        return file;
+    new_file_drop(file);
+    return NULL;
+}
+
+/* Leaves `*file` NULL if nothing has changed. */
+static bool stage_settings(const struct daemon *daemon, struct new_file **file, GError **error)
+{
+    struct stat access;
+    if (stat(daemon->config, &access) != 0)
+        access = (struct stat){.st_uid = geteuid(), .st_gid = getegid(), .st_mode = 0644};
+    return !daemon_is_changed(daemon) ||
+           (*file = stage(daemon->config, daemon->wanted, &access, error)) != NULL;
+}
+
+bool host_commit(const struct host *host, GError **error)
+{
+    struct new_file *server = NULL, *agent = NULL;
+    bool done = stage_settings(&host->server, &server, error) &&
+                stage_settings(&host->agent, &agent, error) &&
+                (server == NULL || new_file_keep(g_steal_pointer(&server), error)) &&
+                (agent == NULL || new_file_keep(g_steal_pointer(&agent), error));
+    new_file_drop(server);
+    new_file_drop(agent);
+    return done;
+}
+
+bool host_store_secrets_key(const struct host *host, const char *text, GError **error)
+{
+    const char *path = host->secrets_key_file;
+    g_autofree char *former = NULL;
+    if (!read_optional(path, &former, error)) return false;
+    if (former != NULL && strcmp(former, text) != 0) {
+        g_autofree char *kept = g_strdup_printf("%s.%" G_GINT64_FORMAT, path, g_get_real_time());
+        if (link(path, kept) != 0) return fail_errno(error, "create", kept);
+        printf("The previous secrets key is kept as %s.\n", kept);
+    }
+    const struct stat access = {.st_uid = host->server.uid, .st_gid = (gid_t)-1, .st_mode = 0600};
+    struct new_file *file = stage(path, text, &access, error);
+    return file != NULL && new_file_keep(file, error);
+}

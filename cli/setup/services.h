@@ -1,0 +1,13 @@
+/* services.h — starts the daemons of a host that has been set up. Blocks; main thread only. */
+#ifndef BROOD_CLI_SETUP_SERVICES_H
+#define BROOD_CLI_SETUP_SERVICES_H
+
+#include "cli/setup/host.h"
+
+/* Enables and starts the agent's unit, and `with_server` also the server's. Waits until the server
+ * is ready and the node has a lease. A running agent is reconfigured, so that its children keep
+ * running. Where there are no such units, prints the commands to run instead. `bundle` holds the
+ * cluster's CAs in PEM. Returns an exit code, after printing any error. */
+int services_start(const struct host *host, bool with_server, const char *bundle);
+
+#endif

@@ -1,0 +1,122 @@
+"""A cluster that `brood init` and `brood join` have set up, and that renews its own certificates. A
+scenario gets one with `@pytest.mark.cluster(kind=ManagedCluster)`."""
+
+import os
+import pathlib
+import ssl
+import subprocess
+
+from tests.lib import programs
+from tests.lib.cluster import ELECTION_MS, LEASE_MS, Cluster
+from tests.lib.harness import DEADLINE_S, expect, wait_until
+
+
+class ManagedCluster(Cluster):
+    """Machine N has the node nN, and also server N if N <= `servers`. The agents of the first
+    `agents` machines run. As in ClosedCluster, requests and `run` send the admin token, and a
+    program that exits is not restarted. Clients trust `ca`, a file with the cluster's first CA."""
+
+    def __init__(self, tools, directory, port, servers=3, agents=3, lease_ms=LEASE_MS):
+        super().__init__(tools, directory, port, servers, agents)
+        self.lease_ms = max(lease_ms, int(3000 * self.slow))
+        self.ca = os.path.join(directory, "ca.pem")
+        self.token = self.context = None
+
+    def url(self, server=1):
+        return f"https://{self.address(server)}"
+
+    def home(self, number):
+        """The --dir of a machine. Its data directories are `server` and `agent`."""
+        return pathlib.Path(self.data, f"machine-{number}")
+
+    def on(self, number, *arguments, stdin=""):
+        """Runs brood as the user of a machine, who has only that machine's contexts."""
+        return subprocess.run(
+            [self.brood, *arguments],
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=DEADLINE_S * self.slow,
+            env=dict(os.environ, XDG_CONFIG_HOME=str(self.home(number) / "user")),
+            check=False,
+        )
+
+    def set_up(self, number, command, *flags, token="", status=0):
+        """Runs `init` or `join` on a machine, checks the exit code, and returns all output."""
+        host, port = self.address(number).split(":")
+        usual = ["--dir", self.home(number), "--name", f"n{number}", "--port", port]
+        done = self.on(number, command, *usual, "--address", host, *flags, stdin=token)
+        expect(done.returncode == status, f"{command} exited with {done.returncode}: {done.stderr}")
+        return done.stdout + done.stderr
+
+    def join_token(self, *flags):
+        done = self.run("token", "join", *flags, server=self.wait_leader())
+        expect(done.returncode == 0, done.stderr)
+        return done.stdout
+
+    def init(self):
+        self.set_up(1, "init", "--cluster", "test")
+        self.token = (self.home(1) / "server/tls/admin-token").read_text()
+        pathlib.Path(self.ca).write_text((self.home(1) / "agent/tls/ca.pem").read_text())
+        self.context = ssl.create_default_context(cafile=self.ca)
+        self.context.verify_flags |= ssl.VERIFY_X509_STRICT
+        self.environment = {"BROOD_CACERT": self.ca, "BROOD_TOKEN": self.token}
+
+    def join(self, number, *role):
+        """`role` is "--server" or nothing. Starts no program."""
+        return self.set_up(number, "join", *role, token=self.join_token(*role))
+
+    def start_server(self, number):
+        """Starts the server of a machine that is set up, and waits until it is ready."""
+        server = super().new_server(number)
+        server.directory = str(self.home(number) / "server")
+        server.arguments[2:] = [
+            f"--config={server.directory}.conf",
+            f"--lease-ms={self.lease_ms}",
+            f"--election-ms={ELECTION_MS}",
+            f"--pid-file={self.data}/{server.name}.pid",
+        ]
+        programs.CLOSED[server.http] = self
+        # Programs are stopped in reverse order, and the agents need the servers for that.
+        self.programs.pop(server.name, None)
+        self.programs = {server.name: server.start(), **self.programs}
+        self.server_count = max(self.server_count, number)
+        wait_until(
+            f"{server.name} is ready",
+            lambda: not server.alive()
+            or server.get("/readyz").status == server.get("/v1/nodes").status == 200,
+            DEADLINE_S * self.slow,
+        )
+        server.expect_alive()
+
+    def start_agent(self, number):
+        agent = super().new_agent(f"n{number}")
+        agent.arguments[2:] = [
+            f"--config={self.home(number)}/agent.conf",
+            f"--agent-pid-file={self.data}/agent-n{number}.pid",
+            f"--warden-pid-file={self.data}/warden-n{number}.pid",
+        ]
+        self.programs[agent.name] = agent.start()
+        self.agent_count = max(self.agent_count, number)
+
+    def ready(self):
+        """Also waits until the servers that have joined can vote."""
+        roles = [server["role"] for server in self.api("GET", "/v1/cluster", timeout=2)["servers"]]
+        return super().ready() and (self.server_count < 3 or roles.count("voter") >= 3)
+
+    def start(self, seconds=DEADLINE_S):
+        first = not self.programs
+        if first:
+            servers, self.server_count = self.server_count, 0
+            self.init()
+            self.start_server(1)
+            for number in range(2, servers + 1):
+                self.join(number, "--server")
+                self.start_server(number)
+            for number in range(1, self.agent_count + 1):
+                if number > servers:
+                    self.join(number)
+                self.start_agent(number)
+        super().start(seconds)
+        if first and self.agent_count > 1:
+            self.wait_settled(seconds)

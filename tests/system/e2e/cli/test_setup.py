@@ -1,0 +1,253 @@
+"""brood init and brood join, with --dir. tests/system/packages runs them with systemd."""
+
+import concurrent.futures
+import os
+import pathlib
+
+import pytest
+
+from tests.lib import harness
+from tests.lib.harness import call, wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.programs import Program
+
+FAILED, USAGE, CONFLICT, DENIED = 1, 2, 4, 9
+NOBODY = 65534
+
+one_machine = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+
+
+@pytest.fixture
+def blank(options, directory, network):
+    """Machines on which nothing is set up."""
+    cluster = ManagedCluster(options, directory, harness.free_port(), servers=1, agents=1)
+    cluster.home(1).mkdir()
+    yield cluster
+    cluster.stop()
+    cluster.check_sanitizers()
+
+
+def files(home):
+    """The settings and credentials of a machine."""
+    patterns = ("*.conf*", "secrets.key*", "*/tls/*")
+    return {path: path.read_bytes() for pattern in patterns for path in home.glob(pattern)}
+
+
+def refused(cluster, number, *arguments, **options):
+    before = files(cluster.home(number))
+    output = cluster.set_up(number, *arguments, **options)
+    assert files(cluster.home(number)) == before
+    return output
+
+
+def revoke_join_tokens(cluster):
+    for token in cluster.api("GET", "/v1/tokens")["items"]:
+        if token["kind"].endswith("join"):
+            cluster.api("DELETE", f"/v1/tokens/{token['id']}", status=(200, 204))
+
+
+def test_concurrent_and_repeated_inits_make_one_cluster_and_keep_the_users_settings(blank):
+    home = blank.home(1)
+    (home / "agent.conf").write_text("# mine\n#name = example\nlabel = zone=a")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        outputs = list(pool.map(lambda _: blank.set_up(1, "init", "--cluster", "test"), range(3)))
+    assert sum("is now set up" in output for output in outputs) == 1
+    assert (home / "agent.conf").read_text().startswith("# mine\nname = n1\nlabel = zone=a\n")
+    before = files(home)
+    assert "already" in blank.on(1, "init", "--dir", home).stdout
+    assert files(home) == before
+    for path in before:
+        assert path.suffix == ".conf" or path.stem in ("ca", "cert") or not path.stat().st_mode & 63
+
+    blank.start()
+    assert blank.token not in "".join(outputs)
+    assert blank.on(1, "nodes", "-o", "name").stdout == "n1\n"
+    assert "already the node 'n1'" in refused(blank, 1, "init", "--name", "x", status=CONFLICT)
+    assert "created as 'test'" in refused(blank, 1, "init", "--cluster", "x", status=CONFLICT)
+    other = ["--dir", blank.home(2), "--cluster", "test"]
+    assert "context 'test'" in blank.set_up(1, "init", *other, status=CONFLICT)
+    assert not files(blank.home(2))
+    (home / "secrets.key").unlink()
+    assert "secrets.key" in refused(blank, 1, "init", status=FAILED)
+
+
+def test_init_refuses_bad_input_and_resumes_after_a_failure(blank):
+    for option, value, status in (
+        ("--address", "0.0.0.0", USAGE),
+        ("--address", "a:1", USAGE),
+        ("--address", "203.0.113.7", FAILED),
+        ("--port", "65535", USAGE),
+        ("--name", "A b", USAGE),
+        ("--cluster", "a\nb", USAGE),
+    ):
+        assert option in refused(blank, 1, "init", option, value, status=status)
+    home = blank.home(1)
+    for setting in ("tls-ca", "join", "bootstrap-expect"):
+        (home / "server.conf").write_text(f"{setting} = 3\n")
+        assert f"sets {setting}" in refused(blank, 1, "init", status=CONFLICT)
+    (home / "server.conf").unlink()
+
+    (home / "agent/tls/ca.pem").mkdir(parents=True)
+    assert "ca.pem" in blank.set_up(1, "init", status=FAILED)
+    assert not list(home.glob("*.conf"))
+    (home / "agent/tls/ca.pem").rmdir()
+    blank.start()
+
+
+@pytest.mark.root
+def test_root_writes_in_the_servers_directory_only_what_its_user_could(blank):
+    os.chmod(blank.directory, 0o755)
+    server, elsewhere = blank.home(1) / "server", blank.home(1) / "elsewhere"
+    elsewhere.mkdir(0o755)
+    server.mkdir()
+    os.chown(server, NOBODY, NOBODY)
+    (server / "tls").symlink_to(elsewhere)
+    assert "Permission denied" in blank.set_up(1, "init", status=FAILED)
+    assert not list(elsewhere.iterdir())
+    (server / "tls").unlink()
+    blank.set_up(1, "init")
+    owned = [*server.rglob("*"), blank.home(1) / "secrets.key"]
+    assert {path.stat().st_uid for path in owned} == {NOBODY}
+    assert (blank.home(1) / "agent/tls/key.pem").stat().st_uid == 0
+
+
+@one_machine
+def test_a_refused_join_changes_nothing(cluster):
+    def refusal(token, status, *flags, machine=2):
+        index = cluster.get("/v1/nodes").index
+        output = refused(cluster, machine, "join", *flags, token=token, status=status)
+        assert token.strip()[-20:] not in output
+        assert not cluster.events(index, "topic=token")
+        return output
+
+    brief, token = cluster.join_token("--ttl", "1s"), cluster.join_token()
+    assert "join token" in refusal("something else entirely", USAGE)
+    assert "no arguments" in refusal(token, USAGE, token)
+    assert "for nodes" in refusal(token, DENIED, "--server")
+    assert "server" in refusal(token.replace(".node.", ".server."), DENIED, "--server")
+    assert "for servers" in refusal(cluster.join_token("--server"), DENIED)
+    assert "node name 'n1'" in refusal(token, CONFLICT, "--name", "n1")
+    assert "fingerprint" in refusal(token.replace(token.split(".")[2], "0" * 64), DENIED)
+    assert "cannot listen" in refusal(token, FAILED, "--port", str(cluster.port))
+
+    cluster.set_up(3, "init")
+    assert "another cluster" in refusal(token, CONFLICT, machine=3)
+    (cluster.home(3) / "agent/cluster-id").write_text("0123\n")
+    assert "another cluster" in refusal(token, CONFLICT, machine=3)
+
+    bearer = {"Authorization": "Bearer " + brief.strip().split(".")[-1]}
+    wait_until("it expires", lambda: cluster.get("/v1/tokens/self", headers=bearer).status == 401)
+    assert "expired" in refusal(brief, DENIED)
+    revoke_join_tokens(cluster)
+    assert "revoked" in refusal(token, DENIED)
+    assert not list(cluster.home(2).iterdir())
+    assert len(cluster.api("GET", "/v1/cluster")["servers"]) == 1
+
+
+@one_machine
+def test_a_join_can_be_resumed_and_repeated_and_readmits_a_revoked_node(cluster):
+    home, token = cluster.home(2), cluster.join_token()
+    (home / "agent/tls/ca.pem").mkdir(parents=True)
+    assert "again" in cluster.set_up(2, "join", token=token, status=FAILED)
+    assert not list(home.glob("*.conf"))
+    (home / "agent/tls/ca.pem").rmdir()
+    (home / "token").write_text(token)
+    cluster.set_up(2, "join", "--token-file", home / "token")
+    assert not (home / "secrets.key").exists()
+    cluster.start_agent(2)
+    cluster.wait_ready()
+
+    before = files(home)
+    assert "already joined" in cluster.set_up(2, "join", token=token)
+    revoke_join_tokens(cluster)
+    assert "already joined" in cluster.on(2, "join", "--dir", home, stdin=token).stdout
+    assert files(home) == before
+    assert "already belongs" in refused(cluster, 2, "init", status=CONFLICT)
+
+    cluster.programs["agent-n2"].stop()
+    assert cluster.run("nodes", "revoke", "n2", "--yes").returncode == 0
+    refused(cluster, 2, "join", token=token, status=DENIED)
+    cluster.join(2)
+    assert files(home)[home / "agent/tls/key.pem"] != before[home / "agent/tls/key.pem"]
+    cluster.start()
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
+def test_one_server_becomes_three_while_the_children_run(cluster):
+    for node in ("n1", "n2"):
+        cluster.put(cluster.witness_spec(node, placement={"require": [f"node == {node}"]}))
+    token = cluster.join_token("--server")
+    (cluster.home(2) / "secrets.key").write_text("of an earlier cluster")
+    for number in (2, 3):  # a node is promoted, and a new machine is added
+        assert f"as server {number}" in cluster.set_up(number, "join", "--server", token=token)
+        assert "already joined" in cluster.set_up(number, "join", "--server", token=token)
+    assert b"of an earlier cluster" in files(cluster.home(2)).values()
+    for number in (2, 3):
+        cluster.start_server(number)
+    cluster.start_agent(3)
+    cluster.wait_ready()
+    assert "already joined" in cluster.set_up(2, "join", "--server", token=token)
+    known = cluster.home(1) / "server/server.json"
+    wait_until("server 1 has noted the others", lambda: cluster.address(3) in known.read_text())
+    assert "sole server" in refused(cluster, 1, "init", "--address", "127.0.0.2", status=CONFLICT)
+
+    cluster.server(1).end()
+    cluster.join(4)  # another server can sign
+    cluster.start_agent(4)
+    cluster.start()
+    assert [len(cluster.starts(node)) for node in ("n1", "n2")] == [1, 1]
+
+
+def test_init_secures_and_moves_an_open_server_while_its_child_runs(blank):
+    home, blank.lease_ms = blank.home(1), 60000
+    (home / "server.conf").write_text(
+        f"id = 1\ndata-dir = {home}/server\nlease-ms = {blank.lease_ms}\n"
+        f"http = {blank.address()}\nraft = 127.0.0.1:{blank.port + 1}\n"
+    )
+    (home / "agent.conf").write_text(
+        f"name = n1\ndata-dir = {home}/agent\nservers = http://{blank.address()}\n"
+    )
+    command = [blank.brood, "server", f"--config={home}/server.conf"]
+    blank.programs["server-1"] = Program(blank, "server-1", command).start()
+    blank.start_agent(1)
+    blank.wait_ready()
+    blank.put(blank.witness_spec("kept"))
+    for step in ("secured", "moved"):
+        blank.init()
+        blank.server(1).stop()
+        blank.start_server(1)
+        call(blank.brood, "agent", "reload", "--reconfigure", f"--config={home}/agent.conf")
+        blank.put(blank.witness_spec(step))
+        assert "kept" in blank.on(1, "ps").stdout
+        blank.address = lambda server=1: f"127.0.0.2:{blank.port}"
+    assert len(blank.starts("kept")) == 1
+
+
+@pytest.mark.extended
+@pytest.mark.needs("openssl")
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
+def test_machines_that_were_off_beyond_their_expiry_return_with_their_data(cluster):
+    def all_expire_within(seconds):
+        return all(
+            os.system(f"openssl x509 -checkend {seconds} -in {path} >/dev/null") != 0
+            for path in pathlib.Path(cluster.data).glob("*/*/tls/cert.pem")
+        )
+
+    def identities():
+        return [path.read_text() for path in pathlib.Path(cluster.data).glob("*/*/tls/key.pem")]
+
+    script = 'echo started >>"$BROOD_DATA_DIR/starts"; exec sleep 1000'
+    spec = {"command": ["sh", "-c", script], "placement": {"require": ["node == n2"]}}
+    cluster.put({"name": "db", **spec})
+    assert cluster.run("cluster", "set", "--certificate-lifetime", "30s").returncode == 0
+    wait_until("all have renewed", lambda: all_expire_within(60), every=0.5)
+    before = identities()
+    cluster.stop()
+    wait_until("all have expired", lambda: all_expire_within(-2), every=0.5)
+    cluster.start_server(1)
+    assert "is now set up" in cluster.set_up(1, "init")
+    assert "has joined" in cluster.join(2)
+    cluster.start()
+    (starts,) = cluster.home(2).rglob("starts")
+    wait_until("the child finds its data", lambda: starts.read_text() == "started\n" * 2)
+    assert identities() == before
