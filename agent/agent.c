@@ -177,6 +177,14 @@ static char *describe_wrong_cluster(const struct agent *agent)
         refusal, agent->options->data_dir);
 }
 
+static void on_certificate_due(void *data)
+{
+    struct agent *agent = data;
+    if (agent->certificate != NULL) certificate_renewal_begin(agent->certificate);
+    else
+        renewer_set_certificate_error(session_renewer(agent->session), "it runs without --tls-dir");
+}
+
 static void on_wrong_cluster(void *data)
 {
     struct agent *agent = data;
@@ -368,9 +376,13 @@ static bool open_session(struct agent *agent, GError **error)
         .servers = on_servers,
         .warden_has_read = warden_has_read,
         .wrong_cluster = on_wrong_cluster,
+        .certificate_due = on_certificate_due,
     };
     agent->session = session_open(&agent->loop, servers, agent->options->tls, agent->options->name,
                                   WARDEN_LEASE_FD, agent->reports, &hooks, error);
+    if (agent->session != NULL && agent->options->tls_dir != NULL)
+        agent->certificate = certificate_renewal_open(&agent->loop, agent->session,
+                                                      agent->options->tls, agent->options->tls_dir);
     return agent->session != NULL;
 }
 
@@ -531,6 +543,7 @@ void agent_close(struct agent *agent)
     status_socket_close(agent->status);
     outbound_close(agent->outbound);
     session_close(agent->session);
+    certificate_renewal_close(agent->certificate);
     agent_http_close(agent->http);
     usage_close(agent->usage);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */

@@ -21,7 +21,6 @@
 #define PATH_DATA "/v1/data"
 #define PATH_USAGE "/v1/usage"
 #define PATH_METRICS "/metrics"
-#define METRICS_CLIENT "metrics" /* the client whose certificate may read PATH_METRICS */
 
 struct agent_http {
     uv_loop_t *loop;
@@ -225,9 +224,9 @@ static bool check_sender(const struct agent_http *http, struct MHD_Connection *c
     if (strcmp(path, PATH_METRICS) != 0)
         return fault_set(fault, code, "",
                          "requests to an agent require the certificate of a brood server");
-    return (sender.role == TLS_CLIENT && strcmp(sender.name, METRICS_CLIENT) == 0) ||
+    return (sender.role == TLS_CLIENT && strcmp(sender.name, TLS_METRICS_CLIENT) == 0) ||
            fault_set(fault, code, "", "agent metrics require the client certificate named '%s'",
-                     METRICS_CLIENT);
+                     TLS_METRICS_CLIENT);
 }
 
 static enum MHD_Result on_request(void *data, struct MHD_Connection *connection, const char *path,

@@ -14,6 +14,7 @@
 #include "agent/logs/logs.h"
 #include "agent/messages/handoff.h"
 #include "agent/messages/outbound.h"
+#include "agent/session/certificate.h"
 #include "agent/session/session.h"
 #include "agent/start/account.h"
 #include "agent/start/cleanups.h"
@@ -54,6 +55,7 @@ struct agent {
     struct logs *logs;
     struct child_files *files;
     struct data_watch *data_watch;
+    struct certificate_renewal *certificate; /* NULL without --tls-dir */
     struct usage *usage;
     struct channels *channels;
     struct handoffs *handoffs;

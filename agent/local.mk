@@ -73,6 +73,7 @@ agent_libagent_a_SOURCES = \
 	agent/decide/vouches.c agent/decide/vouches.h \
 	agent/decide/formats/runner_program.h \
 	agent/decide/formats/witness_packet.c agent/decide/formats/witness_packet.h \
+	agent/session/certificate.c agent/session/certificate.h \
 	agent/session/renewer.c agent/session/renewer.h \
 	agent/session/session.c agent/session/session.h \
 	agent/session/waits.c agent/session/waits.h \

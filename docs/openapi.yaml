@@ -218,6 +218,31 @@ paths:
           description: "The session has ended; register again, then resend every status"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/agents/{name}/certificate:
+    post:
+      operationId: renewCertificate
+      tags: ["agents"]
+      summary: "Renew a node's certificate"
+      description: "The request must be for the key of the certificate that the node presents. The status is 409 if the cluster has no CA of its own."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/CertificateRequest"}, "example": {"csr": "-----BEGIN CERTIFICATE REQUEST-----\nMIHNMHQCAQAwEjEQMA4GA1UEAwwHZXhhbXBsZTBZMBMGByqGSM49AgEGCCqGSM49\nAwEHA0IABDv53+crlU7+siG7esfupBDwp+DzuHYcP6EIn7okycT1O7CwvPWP+HbS\nVWpD1ruBg9SP2MWW27S3AJmJXwRU/t6gADAKBggqhkjOPQQDAgNJADBGAiEAjWUW\nYKJCM1b5Kw8dIdarApftHRzMkenppzBpe1pyh64CIQCMGgzSm7h1kg3JnWEaJcoq\n+J2EA8ZPr04L5xZH9gwIWQ==\n-----END CERTIFICATE REQUEST-----\n"}}}
+      responses:
+        "200":
+          description: "The new certificate"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/IssuedCertificate"}}}
+        "204": {"description": "The dry run has succeeded"}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/agents/{name}/sweep:
     post:
       operationId: permitSweep
@@ -2814,6 +2839,30 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/certificates/metrics:
+    post:
+      operationId: issueMetricsCertificate
+      tags: ["tokens"]
+      summary: "Issue the client certificate for the agents' metrics"
+      description: "The key must be ECDSA P-256. The certificate has the cluster's lifetime, but expires no later than the caller's token. The status is 409 if the cluster has no CA of its own."
+      parameters:
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      requestBody:
+        required: true
+        content: {"application/json": {"schema": {"$ref": "#/components/schemas/CertificateRequest"}, "example": {"csr": "-----BEGIN CERTIFICATE REQUEST-----\nMIHNMHQCAQAwEjEQMA4GA1UEAwwHZXhhbXBsZTBZMBMGByqGSM49AgEGCCqGSM49\nAwEHA0IABDv53+crlU7+siG7esfupBDwp+DzuHYcP6EIn7okycT1O7CwvPWP+HbS\nVWpD1ruBg9SP2MWW27S3AJmJXwRU/t6gADAKBggqhkjOPQQDAgNJADBGAiEAjWUW\nYKJCM1b5Kw8dIdarApftHRzMkenppzBpe1pyh64CIQCMGgzSm7h1kg3JnWEaJcoq\n+J2EA8ZPr04L5xZH9gwIWQ==\n-----END CERTIFICATE REQUEST-----\n"}}}
+      responses:
+        "200":
+          description: "The new certificate"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/IssuedCertificate"}}}
+        "204": {"description": "The dry run has succeeded"}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/tokens:
     get:
       operationId: listTokens
@@ -3897,6 +3946,12 @@ components:
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
         used: {"type": "boolean", "description": "The blob is used by a revision that is running, or that a rollback may return to."}
+    CertificateRequest:
+      type: "object"
+      required: ["csr"]
+      additionalProperties: true
+      properties:
+        csr: {"type": "string", "description": "A PKCS #10 request in PEM format. Only its public key is used."}
     Child:
       type: "object"
       required: ["spec", "revision", "desired", "running_revision", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "deployed", "move_waits", "move_waits_for", "binding", "run", "failed_run", "succeeded_at", "key"]
@@ -4161,9 +4216,10 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "name", "era", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
+        name: {"type": "string", "nullable": true, "description": "The name that its operator has given the cluster, or null."}
         era: {"type": "integer", "format": "int64", "description": "Starts at 1 and increases with each recovery from an older backup. An `index`, `min_index` or `after` issued between the backup and the recovery is rejected with 409 `conflict`. Read without it, and continue from the index in the response."}
         settling: {"type": "boolean", "description": "The cluster has just been recovered, and starts nothing until all earlier leases have expired."}
         leader:
@@ -4203,6 +4259,8 @@ components:
               awaited: {"type": "boolean", "description": "Announced, but not yet joined."}
               leaving: {"type": "boolean", "description": "The server is being removed."}
               reachable: {"type": "boolean", "nullable": true, "description": "null if unknown."}
+        ca: {"$ref": "#/components/schemas/ClusterAuthority"}
+        certificate_version: {"type": "integer", "format": "int64", "description": "Rises when the responding server has renewed its certificate after a change of `ca`. 0 if `ca` is null."}
         problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Only the problems of the responding server itself. GET /v1/status has those of the whole cluster."}
         flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
@@ -4220,10 +4278,22 @@ components:
         lease_pending: {"type": "array", "maxItems": 20, "items": {"type": "string"}, "description": "The first nodes that may hold a lease and have not applied the current settings. Empty unless the responding server is the leader."}
         lease_settled: {"type": "boolean", "nullable": true, "description": "Every such node has applied the settings, and no change of the witnesses is in progress or pending. null unless the responding server is the leader. A blocking query does not wait for this field, `lease_pending` or `tolerance`; poll for them instead."}
         tolerance: {"$ref": "#/components/schemas/Tolerance"}
+    ClusterAuthority:
+      type: "object"
+      nullable: true
+      description: "The certificate authority of a cluster that issues its own certificates."
+      required: ["fingerprint", "expires_at", "certificate_lifetime_ms", "rotating", "pending"]
+      properties:
+        fingerprint: {"type": "string", "description": "The SHA-256 of the certificate of the CA that signs, in hexadecimal."}
+        expires_at: {"type": "string", "format": "date-time"}
+        certificate_lifetime_ms: {"type": "integer", "format": "int64", "description": "The lifetime of the certificates that it issues."}
+        rotating: {"type": "boolean", "description": "A rotation is in progress, so the previous CA is still trusted."}
+        pending: {"type": "array", "maxItems": 20, "items": {"type": "string"}, "description": "The first machines that have yet to renew their certificates after a change, such as \"server 2\" or \"node n1\". A rotation is complete when it has ended and this is empty. Known only to the leader."}
     ClusterPatch:
       type: "object"
       additionalProperties: false
       properties:
+        name: {"type": "string", "description": "Renames the cluster. Manifests that require the former name are refused from then on.", "example": "production"}
         rebalance: {"type": "string", "enum": ["on_request", "on_join"], "description": "When to rebalance the nodes."}
         format: {"type": "integer", "format": "int64", "description": "The log format to use from now on, at most `known_format` from `GET /v1/cluster`. This cannot be undone."}
         lease_ms: {"type": "integer", "format": "int64", "minimum": 2000, "maximum": 300000, "description": "The nodes' lease. lease_ms, max_outage_ms and maintenance_ms take effect on a node with its next renewal; see `lease_settled`."}
@@ -4232,6 +4302,7 @@ components:
         node_retention_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 315360000000, "description": "How long a node without children or data is kept after it was lost or has left."}
         maintenance_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "Starts a maintenance window of this length now, replacing any current window; 0 ends the window."}
         confirm_tokens: {"type": "boolean", "description": "true ends the warning `tokens_unconfirmed` until the next recovery. It changes no token."}
+        certificate_lifetime_ms: {"type": "integer", "format": "int64", "minimum": 10000, "maximum": 31536000000, "description": "The lifetime of the certificates that the cluster issues. A change renews all of them."}
         confirm_nodes: {"type": "boolean", "description": "After a recovery, true confirms that every machine that may run children is among the cluster's nodes."}
         stop_stray: {"type": "string", "description": "Stops the process of this name that an `unexpected_process` problem reports."}
     ClusterProblem:
@@ -4260,11 +4331,12 @@ components:
     ClusterStatus:
       type: "object"
       description: "The response to GET /v1/status."
-      required: ["ok", "summary", "cluster_id", "tolerance", "problems", "counts"]
+      required: ["ok", "summary", "cluster_id", "cluster_name", "tolerance", "problems", "counts"]
       properties:
         ok: {"type": "boolean", "description": "No problem has the severity `error`."}
         summary: {"type": "string", "description": "The size of the cluster, for people."}
         cluster_id: {"type": "string", "nullable": true}
+        cluster_name: {"type": "string", "nullable": true, "description": "null if the cluster has no name."}
         tolerance: {"$ref": "#/components/schemas/Tolerance"}
         problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Of all severities, the worst first; at most 1000 for each code."}
         counts: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "The number of problems by code, including omitted ones."}
@@ -4460,9 +4532,15 @@ components:
       required: ["index"]
       properties:
         index: {"type": "integer", "format": "int64"}
+    IssuedCertificate:
+      type: "object"
+      required: ["certificate", "bundle"]
+      properties:
+        certificate: {"type": "string", "description": "In PEM format."}
+        bundle: {"type": "string", "description": "The CA certificates to trust, in PEM format."}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "terms", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms"]
+      required: ["duration_ms", "terms", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
         terms: {"$ref": "#/components/schemas/LeaseTerms"}
@@ -4473,6 +4551,7 @@ components:
         leader: {"type": "string", "description": "The server that granted the lease."}
         term: {"type": "integer", "format": "int64", "description": "The leader's Raft term."}
         stamp_ms: {"type": "integer", "format": "int64", "description": "The leader's clock at the grant."}
+        renew_certificate: {"type": "boolean", "nullable": true, "description": "The agent should now request a new certificate."}
     LeaseRequest:
       type: "object"
       required: ["session"]
@@ -4499,6 +4578,7 @@ components:
         records_stale: {"type": "boolean", "description": "The agent cannot record the exit or the removal of a child on its disk."}
         resources: {"$ref": "#/components/schemas/MachineResources"}
         credentials_error: {"type": "string", "description": "Why the agent does not use the certificate files on its disk. The leader reports the problem `agent_credentials_refused`."}
+        renewal_error: {"type": "string", "description": "Why the agent's last attempt to renew its certificate failed."}
         assignments_index: {"type": "integer", "format": "int64", "description": "The index of the last assignments that the agent has received in this session, or 0. If it is present, the leader checks that the node receives its assignments and its grants."}
         clock_ms: {"type": "integer", "format": "int64", "description": "The node's time of day, in milliseconds since 1970. It is used only to report clock skew."}
         since_fence_ms: {"type": "integer", "format": "int64", "description": "Time since the node last stopped a child because its lease was expiring."}
@@ -4599,6 +4679,7 @@ components:
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
         owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
+        cluster: {"type": "string", "description": "The name of the cluster that the manifest is for. Any other cluster refuses the whole release.", "example": "production"}
         allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
         message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
         git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
@@ -4624,6 +4705,7 @@ components:
         manifests: {"type": "array", "items": {"$ref": "#/components/schemas/Manifest"}}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
         owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
+        cluster: {"type": "string", "description": "The name of the cluster that the manifest is for. Any other cluster refuses the whole release.", "example": "production"}
         allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
         message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
         git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
@@ -4817,11 +4899,12 @@ components:
         warnings: {"type": "array", "items": {"type": "string"}, "description": "As in PlanStep."}
     Plan:
       type: "object"
-      required: ["deployment", "changed", "plan_id", "plan", "left_over", "supervisors", "index"]
+      required: ["deployment", "changed", "plan_id", "cluster_name", "plan", "left_over", "supervisors", "index"]
       properties:
         deployment: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "d-17"}
         changed: {"type": "boolean", "description": "Whether there is something to do."}
         plan_id: {"type": "string", "description": "Pass this as `if_plan`."}
+        cluster_name: {"type": "string", "nullable": true, "description": "The cluster that the plan is for; null if it has no name."}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
         supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "The supervisors that the manifests name."}
@@ -5402,18 +5485,20 @@ components:
     Token:
       type: "object"
       description: "An access token. Its secret is never stored."
-      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at", "revoked_index"]
+      required: ["id", "name", "kind", "rules", "expires_at", "created_at", "created_by", "revoked_at", "revoked_index", "key_sha256"]
       properties:
         id: {"type": "string", "nullable": true}
         name: {"type": "string"}
-        kind: {"type": "string", "enum": ["user", "join", "node", "server", "anonymous"]}
+        kind: {"type": "string", "enum": ["user", "join", "node", "server_join", "server", "anonymous"]}
         rules: {"type": "array", "items": {"$ref": "#/components/schemas/StoredRule"}}
         expires_at: {"type": "string", "format": "date-time", "nullable": true}
-        created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a revoked node that has not joined again."}
+        created_at: {"type": "string", "format": "date-time", "nullable": true, "description": "Null for a node."}
         created_by: {"type": "string", "nullable": true}
         revoked_at: {"type": "string", "format": "date-time", "nullable": true, "description": "For a node: certificates that were valid before this time are refused."}
         revoked_index: {"type": "integer", "format": "int64", "nullable": true}
+        key_sha256: {"type": "string", "nullable": true}
         secret: {"type": "string", "nullable": true, "description": "Only when it is created, and only if the request had no `sha256`."}
+        join_token: {"type": "string", "nullable": true, "description": "Only when a join token is created: the text for `brood join`. It ends with the secret; a client that has sent `sha256` appends the secret itself."}
         enforced: {"type": "boolean", "description": "Only from /v1/tokens/self: whether this server requires tokens."}
     TokenList:
       type: "object"
@@ -5427,10 +5512,10 @@ components:
       required: ["name"]
       additionalProperties: false
       properties:
-        name: {"type": "string", "description": "Shown in events. For a join token, the node's name."}
-        kind: {"type": "string", "enum": ["user", "join"], "x-default": "user"}
+        name: {"type": "string", "description": "Shown in events."}
+        kind: {"type": "string", "enum": ["user", "join", "server_join"], "x-default": "user"}
         rules: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Rule"}, "description": "At least one; none for a join token."}
-        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is one hour and the maximum 24 hours. It is shortened to the caller's own expiry."}
+        ttl_ms: {"type": "integer", "format": "int64", "minimum": 1, "description": "Default: the token never expires. For a join token, the default is 24 hours, or one hour for servers. It is shortened to the caller's own expiry."}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The SHA-256 of a random secret of 32 to 256 characters that the client has generated. Default: the server generates the secret."}
     Tolerance:
       type: "object"

@@ -11,6 +11,7 @@ struct agent_facts {
     GMutex mutex;
     GHashTable *by_node;       /* struct agent_fact */
     struct agent_fact *probed; /* NULL: no probe is in progress */
+    uint64_t next_turn_ms;     /* see renewal_take_turn */
 };
 
 struct agent_facts *agent_facts_new(void)
@@ -28,8 +29,16 @@ void agent_facts_free(struct agent_facts *facts)
     g_free(facts);
 }
 
+static void copy_error(char copy[TLS_ERROR_SIZE], const char *error)
+{
+    const char *end;
+    g_strlcpy(copy, error != NULL ? error : "", TLS_ERROR_SIZE);
+    g_utf8_validate(copy, -1, &end); /* the last character may have been cut */
+    copy[end - copy] = '\0';
+}
+
 void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
-                      const char *error)
+                      const Brood__LeaseRequest *request)
 {
     LOCK_SCOPE(&facts->mutex);
     struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
@@ -38,9 +47,22 @@ void agent_facts_note(struct agent_facts *facts, const char *node, const struct 
         fact->probe_due_ms = clock_boot_ms() + RETRY_MS;
         g_hash_table_insert(facts->by_node, g_strdup(node), fact);
     }
-    fact->expires_s = shown->role == TLS_AGENT ? shown->expires_s : 0;
-    g_strlcpy(fact->error, error != NULL ? error : "", sizeof fact->error);
+    if (shown->issued_s > fact->validity.from_s) fact->attempts = (struct renewal_attempts){0};
+    fact->validity = (struct validity){shown->issued_s, shown->expires_s};
+    copy_error(fact->error, request->credentials_error);
+    copy_error(fact->renewal_error, request->renewal_error);
     fact->authority_version = shown->authority_version;
+}
+
+bool agent_facts_ask_renewal(struct agent_facts *facts, const char *node,
+                             uint64_t authority_version)
+{
+    LOCK_SCOPE(&facts->mutex);
+    struct agent_fact *fact = g_hash_table_lookup(facts->by_node, node);
+    if (fact == NULL || fact->authority_version == 0) return false;
+    bool is_due = fact->authority_version != authority_version ||
+                  renewal_is_due(fact->validity, node, (int64_t)(clock_wall_ms() / 1000));
+    return is_due && renewal_take_turn(&fact->attempts, &facts->next_turn_ms, clock_boot_ms());
 }
 
 struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node)
@@ -72,9 +94,10 @@ void agent_facts_tick(struct agent_facts *facts, struct http_thread *thread)
     for (void *key, *value; facts->probed == NULL && g_hash_table_iter_next(&each, &key, &value);) {
         const struct node_record *node = state_node(state, key);
         struct agent_fact *fact = value;
-        if (node == NULL) {
+        /* By the time that this server leads again, the nodes may have other certificates. */
+        if (node == NULL || !leads) {
             g_hash_table_iter_remove(&each);
-        } else if (!leads || node->state != BROOD__NODE_STATE__NODE_READY) {
+        } else if (node->state != BROOD__NODE_STATE__NODE_READY) {
             fact->probe_due_ms = fact->failed_probes = 0;
         } else if (fact->probe_due_ms < first_ms && node_has_agent(node)) {
             first = node;

@@ -5,23 +5,30 @@
 #define BROOD_HTTP_AGENT_FACTS_H
 
 #include "http/request.h"
+#include "lib/model/auth/renewal.h"
 #include "lib/tls/watch.h"
 
 #define AGENT_UNREACHABLE_PROBES 2 /* one may fail while the agent restarts */
 
 struct agent_fact {
-    int64_t expires_s;          /* of its certificate, since 1970; 0: unknown */
+    struct validity validity;   /* of its certificate; all zero: unknown */
     char error[TLS_ERROR_SIZE]; /* why it does not use the files on its disk, or "" */
     uint64_t authority_version; /* of its certificate */
-    unsigned failed_probes;     /* in a row */
+    struct renewal_attempts attempts;
+    char renewal_error[TLS_ERROR_SIZE]; /* why the last of them failed, or "" */
+    unsigned failed_probes;             /* in a row */
     uint64_t probe_due_ms;
 };
 struct agent_facts *agent_facts_new(void);
 void agent_facts_free(struct agent_facts *facts);
 
-/* The agent of `node` has shown this certificate, or none. Copies `error`, which may be NULL. */
+/* The agent of `node` has shown this certificate, or none, with this request. */
 void agent_facts_note(struct agent_facts *facts, const char *node, const struct tls_identity *shown,
-                      const char *error);
+                      const Brood__LeaseRequest *request);
+/* Whether the grant for that request should ask the node to renew its certificate; if so, counts
+ * the attempt. `authority_version` is that of the cluster's CA. */
+bool agent_facts_ask_renewal(struct agent_facts *facts, const char *node,
+                             uint64_t authority_version);
 /* A copy; all zero if the node has not renewed its lease here. */
 struct agent_fact agent_facts_get(struct agent_facts *facts, const char *node);
 /* Forgets removed nodes, and begins at most one probe. Takes the state's read lock. */

@@ -17,6 +17,7 @@ http_libhttp_a_SOURCES = \
 	http/api/agents.c \
 	http/api/authority.c http/api/authority.h \
 	http/api/blobs.c \
+	http/api/certificates.c \
 	http/api/children.c http/api/children.h \
 	http/api/cluster.c http/api/cluster.h \
 	http/api/cluster_leases.c http/api/cluster_leases.h \

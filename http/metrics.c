@@ -137,7 +137,8 @@ static void append_counts(GString *out, struct request *request)
     state_child_counts(locked, children, G_N_ELEMENTS(children));
     int64_t first_s = INT64_MAX;
     EACH_NODE (node, locked, NULL) {
-        int64_t end_s = agent_facts_get(request->thread->server->agent_facts, node->name).expires_s;
+        int64_t end_s =
+            agent_facts_get(request->thread->server->agent_facts, node->name).validity.until_s;
         if (end_s != 0) first_s = MIN(first_s, end_s);
         const char *name = state_node_state_name(locked, node);
         for (size_t i = 0; i < G_N_ELEMENTS(node_states); i++)

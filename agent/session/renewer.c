@@ -76,6 +76,7 @@ struct renewer {
     struct result result;
     struct lease_view view;
     bool view_changed, given_up;
+    char *certificate_error;           /* NULL: none */
     Brood__MachineResources resources; /* all zero once they have been sent */
     atomic_bool leaving, reports_pending, records_stale;
     _Atomic uint64_t assignments_index, fenced_ms; /* 0: none */
@@ -307,6 +308,7 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     g_mutex_lock(&renewer->mutex);
     Brood__MachineResources resources = renewer->resources;
     renewer->resources = (Brood__MachineResources){0};
+    g_autofree char *certificate_error = g_strdup(renewer->certificate_error);
     g_mutex_unlock(&renewer->mutex);
     if (resources.base.descriptor != NULL) request.resources = &resources;
     MESSAGE_SET(&request, assignments_index, renewer->assignments_index);
@@ -318,6 +320,7 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     if (request.has_waited_ms) request.waits_for = waits_for;
     g_autofree char *credentials_error = get_credentials_error(renewer);
     request.credentials_error = credentials_error;
+    request.renewal_error = certificate_error;
     lease_holder_fill_request(renewer->holder, &request, &report);
     attempt->is_overdue = is_overdue(renewer);
     attempt->is_superseded = false;
@@ -474,6 +477,13 @@ void renewer_set_reports_pending(struct renewer *renewer, bool pending)
     renewer->reports_pending = pending;
 }
 
+void renewer_set_certificate_error(struct renewer *renewer, const char *error)
+{
+    LOCK_SCOPE(&renewer->mutex);
+    g_free(renewer->certificate_error);
+    renewer->certificate_error = error != NULL ? g_utf8_make_valid(error, -1) : NULL;
+}
+
 void renewer_set_resources(struct renewer *renewer, const Brood__MachineResources *resources)
 {
     LOCK_SCOPE(&renewer->mutex);
@@ -520,6 +530,7 @@ static void renewer_free(uv_handle_t *handle)
     g_mutex_clear(&renewer->mutex);
     g_free(renewer->cluster_id);
     g_free(renewer->balancer);
+    g_free(renewer->certificate_error);
     g_free(renewer->node);
     g_free(renewer);
 }

@@ -473,6 +473,8 @@ static void on_granted(const Brood__LeaseGrant *grant, const char *server, void 
     session->failure_logged_ms = 0;
     session_update_servers(session, grant->servers, grant->n_servers);
     session_note_newest(session, grant->assignments_index);
+    if (grant->renew_certificate && session->id != 0)
+        session->hooks.certificate_due(session->hooks.data);
     if (session->handover_until_ms == 0) return;
     if (grant->may_leave) finish_handover(session);
     else await_handover(session);

@@ -31,6 +31,7 @@ struct session_hooks {
     void (*announced)(void *data);       /* after session_announce_leave */
     void (*wrong_cluster)(void *data);   /* see session_wrong_cluster. It keeps trying */
     void (*handed_over)(void *data);     /* after session_hand_over */
+    void (*certificate_due)(void *data); /* the leader asks for a renewal of the certificate */
 };
 
 struct session;

@@ -127,7 +127,10 @@ static bool open_tls(struct tls_watch **watch)
                                     .name = options.name};
     g_autoptr(GError) error = NULL;
     if (options.tls_ca == NULL || (*watch = tls_watch_open(&files, &error)) != NULL) return true;
-    return command_reject(EXIT_FAILED, "%s", error->message);
+    return command_reject(EXIT_FAILED, "%s%s", error->message,
+                          options.tls_dir != NULL
+                              ? "; 'brood join' obtains a new certificate and keeps the node's data"
+                              : "");
 }
 
 static bool may_give_files_to(gid_t group)

@@ -1,7 +1,13 @@
-/* tls: makes a cluster's certificate authority and its certificates. Needs no server. */
+/* tls: makes a cluster's certificate authority and its certificates. Only `tls metrics` needs a
+ * server. */
+#include "cli/api.h"
 #include "cli/command.h"
 #include "lib/base/address.h"
 #include "lib/base/error.h"
+#include "lib/base/files/new_file.h"
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include "lib/model/spec/spec.h"
 #include "lib/tls/issue.h"
 #include <errno.h>
@@ -45,13 +51,14 @@ static bool write_pair(const struct tls_pair *pair, const char *stem, GError **e
 static int run_tls(const struct invocation *call)
 {
     (void)call;
-    return command_fail(EXIT_USAGE, "a subcommand is required: ca or cert; run 'brood tls --help'");
+    return command_fail(EXIT_USAGE,
+                        "a subcommand is required: ca, cert or metrics; run 'brood tls --help'");
 }
 
 const struct command tls_command = {
     .name = "tls",
     .summary = "Create the certificates of a cluster",
-    .usage = "ca|cert [OPTION...]",
+    .usage = "ca|cert|metrics [OPTION...]",
     .description = "Creates the certificates of a cluster. Certificates are readable by everyone\n"
                    "(mode 0644); keys are readable only by their owner (0600).\n\n"
                    "  brood tls ca\n"
@@ -211,4 +218,54 @@ const struct command tls_cert_command = {
     .options = {cert_options},
     .api = API_NONE,
     .run = run_tls_cert,
+};
+
+/* ---------------------------------------------------------------- metrics */
+
+static const struct cli_option metrics_options[] = {
+    {"dir", 0, OPTION_TEXT(&options.dir, "DIR"),
+     "Directory for the files (default: the current one)"},
+    {0},
+};
+
+/* An existing key is kept, so that a scraper never reads two files that do not match. */
+static int run_tls_metrics(const struct invocation *call)
+{
+    g_autoptr(GError) error = NULL;
+    g_autofree char *path = path_of("client-" TLS_METRICS_CLIENT, ".pem");
+    g_autofree char *key_path = path_of("client-" TLS_METRICS_CLIENT, ".key"), *key = NULL;
+    bool has_key = g_file_test(key_path, G_FILE_TEST_EXISTS);
+    if (has_key) g_file_get_contents(key_path, &key, NULL, &error);
+    else key = tls_key_generate(&error);
+    g_autofree char *csr = key != NULL ? tls_request_new(key, &error) : NULL;
+    if (csr == NULL) return command_fail(EXIT_FAILED, "%s: %s", key_path, error->message);
+
+    Brood__CertificateRequest request = BROOD__CERTIFICATE_REQUEST__INIT;
+    request.csr = csr;
+    g_autofree char *body = json_encode_text(&request.base, NULL);
+    g_auto(api_response) response = {0};
+    api_send(
+        call->api,
+        &(struct api_request){.method = "POST", .path = "/v1/certificates/metrics", .body = body},
+        &response);
+    message_autofree Brood__IssuedCertificate *issued =
+        api_decode(&response, &brood__issued_certificate__descriptor);
+    if (issued == NULL) return api_fail(&response);
+    if (!(has_key || new_file_replace(key_path, key, strlen(key), &error)) ||
+        !tls_write_certificate(path, issued->certificate, &error))
+        return command_fail(EXIT_FAILED, "%s", error->message);
+    printf("wrote %s for the key in %s\n", path, key_path);
+    return EXIT_DONE;
+}
+
+const struct command tls_metrics_command = {
+    .name = "tls metrics",
+    .summary = "Obtain the certificate for scraping the agents' metrics",
+    .usage = "[OPTION...]",
+    .description = "Creates or renews client-metrics.pem and client-metrics.key, in a cluster\n"
+                   "that 'brood init' has created. It needs a token that may read the metrics.\n"
+                   "The certificate lasts as long as a node's, so run this command regularly.\n\n"
+                   "  brood tls metrics --dir /etc/prometheus",
+    .options = {metrics_options},
+    .run = run_tls_metrics,
 };

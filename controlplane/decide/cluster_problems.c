@@ -17,7 +17,8 @@
 #define DISTANT_SERVER_MS 600  /* an election then takes several terms */
 #define CLOCK_SKEW_MAX_S 30    /* more than a message is delayed */
 #define DAY_S INT64_C(86400)
-#define CERTIFICATE_RENEWAL_S (30 * DAY_S) /* before its expiry */
+#define CERTIFICATE_RENEWAL_S (30 * DAY_S) /* before its expiry, if an operator renews it */
+#define RENEWAL_ATTEMPTS 3                 /* the first ones may fail because of an election */
 
 /* For g_free; NULL if the clocks agree. */
 static char *describe_skew(int64_t skew_ms)
@@ -28,22 +29,28 @@ static char *describe_skew(int64_t skew_ms)
                            skew_ms > 0 ? "ahead of" : "behind");
 }
 
-/* For g_free; NULL unless the certificate needs renewal. */
-static char *describe_expiry(int64_t expires_s, uint64_t wall_ms)
+/* For g_free; NULL unless the certificate needs an operator's attention. */
+static char *describe_expiry(const struct certificate_facts *facts, uint64_t wall_ms)
 {
-    int64_t left_s = expires_s - (int64_t)(wall_ms / 1000);
-    if (expires_s == 0 || left_s > CERTIFICATE_RENEWAL_S) return NULL;
+    int64_t now_s = (int64_t)(wall_ms / 1000), left_s = facts->validity.until_s - now_s;
+    bool fails = facts->attempts >= RENEWAL_ATTEMPTS && g_strcmp0(facts->renewal_error, "") > 0;
+    bool is_late = facts->is_managed ? renewal_is_overdue(facts->validity, now_s)
+                                     : left_s <= CERTIFICATE_RENEWAL_S;
+    if (facts->validity.until_s == 0 || !(fails || is_late)) return NULL;
     char date[UTC_SIZE];
-    utc_format((uint64_t)expires_s * 1000, date);
-    if (left_s < 0) return g_strdup_printf("expired on %.19sZ", date);
-    return g_strdup_printf("expires in %" PRId64 " days, on %.19sZ", left_s / DAY_S, date);
+    utc_format((uint64_t)facts->validity.until_s * 1000, date);
+    GString *text = g_string_new(left_s < 0 ? "expired" : "expires");
+    if (left_s >= 2 * DAY_S) g_string_append_printf(text, " in %" PRId64 " days,", left_s / DAY_S);
+    g_string_append_printf(text, " on %.19sZ", date);
+    if (fails) g_string_append_printf(text, ", and cannot be renewed: %s", facts->renewal_error);
+    return g_string_free(text, FALSE);
 }
 
 /* ------------------------------------------------------------------ servers */
 
 void server_problems_find(struct problem_list *list, const struct server_facts *facts)
 {
-    g_autofree char *expiry = describe_expiry(facts->certificate_expires_s, facts->wall_ms);
+    g_autofree char *expiry = describe_expiry(&facts->certificate, facts->wall_ms);
     const struct {
         enum problem_code code;
         const char *prefix, *text;
@@ -56,7 +63,9 @@ void server_problems_find(struct problem_list *list, const struct server_facts *
         {PROBLEM_SERVER_FAILED, "", facts->failure},
         {PROBLEM_DISK_LOW, "", facts->disk},
         {PROBLEM_SERVER_CONDITION, "", facts->condition},
-        {PROBLEM_CERTIFICATE_EXPIRES, "its certificate, or its CA, ", expiry},
+        {facts->certificate.is_managed ? PROBLEM_CERTIFICATE_NOT_RENEWED
+                                       : PROBLEM_CERTIFICATE_EXPIRES,
+         "its certificate, or its CA, ", expiry},
         {PROBLEM_CREDENTIALS_REFUSED,
          "still uses its previous certificate and secrets, because the new files are invalid: ",
          facts->credentials},
@@ -137,13 +146,16 @@ static void judge_secrets_keys(struct problem_list *list, const struct state *st
 /* ------------------------------------------------------------------ nodes */
 
 void node_credential_problems_find(struct problem_list *list, const struct node_record *node,
-                                   int64_t expires_s, const char *error, uint64_t wall_ms)
+                                   const struct certificate_facts *certificate, const char *error,
+                                   uint64_t wall_ms)
 {
-    g_autofree char *expiry = describe_expiry(expires_s, wall_ms);
+    g_autofree char *expiry = describe_expiry(certificate, wall_ms);
     if (expiry != NULL)
-        problem_raise(list, PROBLEM_AGENT_CERTIFICATE_EXPIRES, node->name, "its certificate %s",
-                      expiry);
-    if (error != NULL && !node_is_gone(node))
+        problem_raise(list,
+                      certificate->is_managed ? PROBLEM_AGENT_CERTIFICATE_NOT_RENEWED
+                                              : PROBLEM_AGENT_CERTIFICATE_EXPIRES,
+                      node->name, "its certificate %s", expiry);
+    if (*error != '\0' && !node_is_gone(node))
         problem_raise(list, PROBLEM_AGENT_CREDENTIALS_REFUSED, node->name,
                       "the agent still uses its previous certificates, and would fail to restart, "
                       "because the new files are invalid: %s",

@@ -5,6 +5,15 @@
 
 #include "controlplane/decide/leases.h"
 #include "controlplane/decide/problem_list.h"
+#include "lib/model/auth/renewal.h"
+
+/* The certificate of a server or a node; all zero if there is none. */
+struct certificate_facts {
+    struct validity validity;
+    bool is_managed;           /* the cluster has issued it, and renews it */
+    unsigned attempts;         /* to renew it */
+    const char *renewal_error; /* of the last attempt; NULL or "": none */
+};
 
 /* What a server knows about itself. A text describes a fault; NULL or "" means there is none. */
 struct server_facts {
@@ -12,7 +21,7 @@ struct server_facts {
     uint64_t wall_ms;
     bool leaderless, leader_silent, catching_up, insecure;
     unsigned flush_ms, missing_blobs, foreign_backups;
-    int64_t certificate_expires_s; /* since 1970; 0: there is no certificate */
+    struct certificate_facts certificate;
     const char *failure, *disk, *condition, *credentials, *ignored_lease;
     const char *backup, *pruning, *newest_foreign_backup;
     const char *foreign_agent, *unverified_foreign_agent;
@@ -30,10 +39,11 @@ struct follower_facts {
 };
 void follower_problems_find(struct problem_list *list, const struct follower_facts *facts);
 
-/* Judges the certificate that a node last presented (`expires_s` is 0 if none), and the error that
- * it reported about its files (may be NULL). */
+/* Judges the certificate that a node last presented, and the error that
+ * it reported about its files ("" if none). */
 void node_credential_problems_find(struct problem_list *list, const struct node_record *node,
-                                   int64_t expires_s, const char *error, uint64_t wall_ms);
+                                   const struct certificate_facts *certificate, const char *error,
+                                   uint64_t wall_ms);
 
 /* What the leader knows about the cluster, apart from the state. */
 struct cluster_facts {

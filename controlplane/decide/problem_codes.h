@@ -105,6 +105,11 @@ ROW(CERTIFICATE_EXPIRES, ERROR, SERVER, "A server's certificate needs renewal",
     "replace the certificate file; the server reloads it automatically")
 ROW(AGENT_CERTIFICATE_EXPIRES, ERROR, NODE, "A node's certificate needs renewal",
     "run 'brood tls cert --agent {}' and install the new files on the node")
+ROW(CERTIFICATE_NOT_RENEWED, ERROR, SERVER, "A server's certificate was not renewed",
+    "see the server's log; it needs the secrets key, and must be able to write to its --tls-dir")
+ROW(AGENT_CERTIFICATE_NOT_RENEWED, ERROR, NODE, "A node's certificate was not renewed",
+    "check that the agent runs and can write to its --tls-dir; after the expiry, run 'brood join' "
+    "on the node again, which keeps its data")
 ROW(CREDENTIALS_REFUSED, ERROR, SERVER, "A server's new credentials are invalid",
     "correct the files named in the error; the server reloads them automatically")
 ROW(AGENT_CREDENTIALS_REFUSED, ERROR, NODE, "A node's new credentials are invalid",

@@ -129,6 +129,12 @@ static void lease_done(struct request *request, struct operation *operation)
     }
     Brood__LeaseGrant response = *operation->result.grant;
     response.leader = (char *)http_thread_status(request->thread)->leader_http;
+    const Brood__Authority *authority =
+        state_authority(shared_state_read(request->thread->plane->state));
+    if (authority != NULL && agent_facts_ask_renewal(request->thread->server->agent_facts,
+                                                     request->arguments[0], authority->version))
+        MESSAGE_SET(&response, renew_certificate, true);
+    shared_state_done(request->thread->plane->state);
     response_message(request, MHD_HTTP_OK, &response.base);
 }
 
@@ -139,7 +145,7 @@ void agents_lease(struct request *request)
         request_decode_tolerant(request, &brood__lease_request__descriptor);
     if (body == NULL) return;
     agent_facts_note(request->thread->server->agent_facts, request->arguments[0],
-                     &request->certificate, body->credentials_error);
+                     &request->certificate, body);
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     else request_renew(request, request->arguments[0], body, lease_done);

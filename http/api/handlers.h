@@ -69,6 +69,9 @@ route_interest tokens_interest;
 route_handler join_post;
 /* events.c */
 route_handler events_get, children_events;
+/* certificates.c */
+route_handler certificates_renew_node, certificates_issue_metrics;
+
 /* agents.c */
 route_handler agents_register, agents_lease, agents_assignments, agents_report, agents_sweep,
     agents_call;

@@ -27,6 +27,8 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
     char disk[200] = "";
     if (status->disk.level != DISK_ENOUGH)
         server_status_describe_disk(&status->disk, disk, sizeof disk);
+    g_autoptr(tls_credentials) own = tls_watch_current(thread->server->options.tls);
+    const struct tls_identity shown = own != NULL ? own->identity : (struct tls_identity){0};
     const struct server_facts facts = {
         .id = thread->server->options.server_id,
         .wall_ms = clock_wall_ms(),
@@ -37,7 +39,8 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .flush_ms = status->flush_ms,
         .missing_blobs = blob_upkeep_missing(thread->server->blob_upkeep),
         .foreign_backups = status->backups.found.foreign,
-        .certificate_expires_s = status->certificate_good_until,
+        .certificate = {.validity = {shown.issued_s, shown.expires_s},
+                        .is_managed = shown.authority_version != 0},
         .failure = status->failed ? status->failure : NULL,
         .disk = disk,
         .condition = machine_describe(status->disk.condition),
@@ -104,8 +107,11 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
     rotation_problems_find(list, state, &rotation);
     EACH_NODE (node, state, NULL) {
         struct agent_fact agent = agent_facts_get(thread->server->agent_facts, node->name);
-        g_autofree char *error = *agent.error != '\0' ? g_utf8_make_valid(agent.error, -1) : NULL;
-        node_credential_problems_find(list, node, agent.expires_s, error, facts.wall_ms);
+        const struct certificate_facts certificate = {.validity = agent.validity,
+                                                      .is_managed = agent.authority_version != 0,
+                                                      .attempts = agent.attempts.count,
+                                                      .renewal_error = agent.renewal_error};
+        node_credential_problems_find(list, node, &certificate, agent.error, facts.wall_ms);
         if (agent.failed_probes >= AGENT_UNREACHABLE_PROBES && node_has_agent(node))
             problem_raise(list, PROBLEM_AGENT_UNREACHABLE, node->name,
                           "no response from %s, so logs and calls fail", node->registration->http);

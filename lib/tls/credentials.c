@@ -3,6 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
+#include "lib/tls/directory.h"
 #include "lib/tls/verify.h"
 #include <errno.h>
 #include <stdio.h>
@@ -242,6 +243,26 @@ struct tls_credentials *tls_credentials_read(const struct tls_files *files,
         return tls_credentials_ref(former);
     }
     return load(found, files, error) ? g_steal_pointer(&found) : NULL;
+}
+
+static gnutls_datum_t copy_text(const char *text)
+{
+    return (gnutls_datum_t){(unsigned char *)g_strdup(text), (unsigned)strlen(text)};
+}
+
+bool tls_credentials_check_renewal(const struct tls_credentials *current, const char *authority,
+                                   const char *certificate, GError **error)
+{
+    const struct tls_files names = {.authority = "new " TLS_DIRECTORY_BUNDLE,
+                                    .certificate = "new " TLS_DIRECTORY_CERTIFICATE,
+                                    .key = TLS_DIRECTORY_KEY,
+                                    .role = current->identity.role,
+                                    .name = current->identity.name};
+    g_autoptr(tls_credentials) trial = g_atomic_rc_box_new0(struct tls_credentials);
+    trial->authority.pem = copy_text(authority);
+    trial->certificate.pem = copy_text(certificate);
+    trial->key.pem = copy_text((const char *)current->key.pem.data);
+    return load(trial, &names, error);
 }
 
 struct tls_credentials *tls_credentials_ref(struct tls_credentials *credentials)

@@ -42,6 +42,10 @@ struct tls_credentials {
  *            it fails */
 struct tls_credentials *tls_credentials_read(const struct tls_files *files,
                                              struct tls_credentials *former, GError **error);
+/* Checks that these CAs and this certificate, both in PEM, are usable with the key and for the
+ * identity of `current`. Errors as for tls_credentials_read. */
+bool tls_credentials_check_renewal(const struct tls_credentials *current, const char *authority,
+                                   const char *certificate, GError **error);
 struct tls_credentials *tls_credentials_ref(struct tls_credentials *credentials);
 void tls_credentials_unref(struct tls_credentials *credentials); /* Accepts NULL */
 typedef struct tls_credentials tls_credentials;

@@ -9,6 +9,7 @@
 
 #define TLS_NAME_SIZE 64
 #define TLS_KEY_ID_SIZE 65
+#define TLS_METRICS_CLIENT "metrics" /* the client that may read the agents' metrics */
 
 enum tls_role { TLS_NOBODY, TLS_SERVER, TLS_AGENT, TLS_CLIENT };
 

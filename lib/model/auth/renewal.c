@@ -20,3 +20,13 @@ bool renewal_is_overdue(struct validity validity, int64_t now_s)
 {
     return validity.until_s - now_s < (validity.until_s - issue_time_of(validity)) / 3;
 }
+
+bool renewal_take_turn(struct renewal_attempts *attempts, uint64_t *next_turn_ms, uint64_t now_ms)
+{
+    if (now_ms < attempts->next_ms || now_ms < *next_turn_ms) return false;
+    *next_turn_ms = now_ms + RENEWAL_SPACING_MS;
+    attempts->next_ms =
+        now_ms + MIN(UINT64_C(1000) << MIN(attempts->count, 16), RENEWAL_RETRY_MAX_MS);
+    attempts->count++;
+    return true;
+}

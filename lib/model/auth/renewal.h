@@ -1,5 +1,5 @@
-/* renewal.h — decides when a certificate that the cluster has issued is renewed. Pure. Times are in
- * seconds since 1970. */
+/* renewal.h — decides when a certificate that the cluster has issued is renewed. Pure. Times in
+ * seconds count from 1970; times in milliseconds are from a monotonic clock. */
 #ifndef BROOD_MODEL_AUTH_RENEWAL_H
 #define BROOD_MODEL_AUTH_RENEWAL_H
 
@@ -18,5 +18,20 @@ bool renewal_is_due(struct validity validity, const char *holder, int64_t now_s)
 
 /* Returns true after two thirds of the lifetime, when the renewal has evidently failed. */
 bool renewal_is_overdue(struct validity validity, int64_t now_s);
+
+#define RENEWAL_SPACING_MS 50
+#define RENEWAL_RETRY_MAX_MS 64000
+
+/* The leader's requests to one node to renew its current certificate. All zero at first. */
+struct renewal_attempts {
+    unsigned count;
+    uint64_t next_ms;
+};
+
+/* Returns whether a node whose renewal is due may be asked now, and if so counts the attempt. A new
+ * certificate causes several TLS handshakes, and a new CA makes all nodes due at once, so nodes
+ * take turns: `next_turn_ms`, 0 at first, is shared by all of them. A node that fails is asked at
+ * growing intervals, which leaves turns for the others. */
+bool renewal_take_turn(struct renewal_attempts *attempts, uint64_t *next_turn_ms, uint64_t now_ms);
 
 #endif

@@ -212,7 +212,8 @@ static void open_session(const char *servers)
 {
     struct session_hooks hooks = {
         NULL,    describe,   on_registered,   on_lease,     on_assignments,   on_ended_known,
-        on_left, on_servers, warden_has_read, on_announced, on_wrong_cluster, NULL};
+        on_left, on_servers, warden_has_read, on_announced, on_wrong_cluster, NULL,
+        NULL};
     session = session_open(&loop, servers, NULL, "n1", lease_sockets[0], reports, &hooks, NULL);
     ck_assert_ptr_nonnull(session);
     g_autofree char *listen = g_strdup_printf("127.0.0.1:%u", port_reserve());

@@ -2,6 +2,7 @@
 #include "controlplane/decide/cluster_problems.h"
 #include "controlplane/peer_reports.h"
 #include "lib/base/message.h"
+#include "lib/model/limits.h"
 #include "tests/unit/controlplane/decisions.h"
 #include <string.h>
 
@@ -69,13 +70,51 @@ START_TEST(a_certificate_is_a_problem_from_30_days_before_its_expiry)
         const char *detail;
     } cases[] = {{69, NULL}, {70, "expires in 30 days"}, {101, "expired on 1970-04-11"}};
     const struct server_facts facts = {.wall_ms = cases[_i].day * 86400000,
-                                       .certificate_expires_s = INT64_C(100) * 86400};
+                                       .certificate.validity.until_s = INT64_C(100) * 86400};
     struct problem_list *list = problem_list_new(NULL);
     server_problems_find(list, &facts);
     message_autofree Brood__ClusterProblems *found = problem_list_finish(list, SEVERITY(INFO));
     ck_assert_uint_eq(found->n_items, cases[_i].detail != NULL);
     if (cases[_i].detail != NULL)
         ck_assert_ptr_nonnull(strstr(found->items[0]->detail, cases[_i].detail));
+}
+END_TEST
+
+START_TEST(renewals_are_spread_and_come_well_before_the_problem)
+{
+    const int64_t issued_s = 1700000000, lifetime_s = (int64_t[]){120, 86400, 2592000}[_i];
+    const struct validity validity = {issued_s - LIMIT_BACKDATED_MS / 1000, issued_s + lifetime_s};
+    int early = 0;
+    for (int i = 0; i < 1000; i++) {
+        g_autofree char *node = g_strdup_printf("n%d", i);
+        ck_assert(!renewal_is_due(validity, node, issued_s + lifetime_s / 3 - 1));
+        ck_assert(renewal_is_due(validity, node, issued_s + lifetime_s / 2));
+        early += renewal_is_due(validity, node, issued_s + lifetime_s * 5 / 12);
+    }
+    ck_assert(early > 400 && early < 600);
+    for (int late_s = 0; late_s <= 1; late_s++) {
+        const struct server_facts facts = {
+            .id = 1,
+            .wall_ms = (uint64_t)(issued_s + lifetime_s * 2 / 3 + late_s) * 1000,
+            .certificate = {.validity = validity, .is_managed = true}};
+        struct problem_list *list = problem_list_new(NULL);
+        server_problems_find(list, &facts);
+        expect_ids(list, SEVERITY(INFO), late_s > 0 ? "server/1/certificate_not_renewed" : "");
+    }
+}
+END_TEST
+
+START_TEST(every_node_gets_a_turn_to_renew_even_if_all_others_fail)
+{
+    struct renewal_attempts nodes[1000] = {{0}};
+    uint64_t next_turn_ms = 0, last_ms = 0;
+    for (uint64_t now_ms = 2000; now_ms < 600000; now_ms += 2) {
+        if (!renewal_take_turn(&nodes[now_ms / 2 % 1000], &next_turn_ms, now_ms)) continue;
+        ck_assert_uint_ge(now_ms - last_ms, RENEWAL_SPACING_MS);
+        last_ms = now_ms;
+    }
+    for (size_t i = 0; i < G_N_ELEMENTS(nodes); i++)
+        ck_assert_uint_gt(nodes[i].count, 0);
 }
 END_TEST
 
@@ -119,6 +158,8 @@ TCase *problem_list_tests(void)
     tcase_add_test(tests, the_list_is_sorted_and_filtered_by_severity_and_scope);
     tcase_add_test(tests, replicas_with_the_same_code_are_one_problem);
     tcase_add_loop_test(tests, a_certificate_is_a_problem_from_30_days_before_its_expiry, 0, 3);
+    tcase_add_loop_test(tests, renewals_are_spread_and_come_well_before_the_problem, 0, 3);
+    tcase_add_test(tests, every_node_gets_a_turn_to_renew_even_if_all_others_fail);
     tcase_add_test(tests, the_leader_lists_what_a_follower_reports_and_its_lasting_distance);
     return tests;
 }

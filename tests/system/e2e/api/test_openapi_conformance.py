@@ -43,6 +43,8 @@ NOT_PROVOKED = {
     ): "pushBlob copyBlob getBlobContent getAgentBlob sendMessage callChild",
     (429, "many requests that wait for a stalled agent"): "getUsage",
     (503, "a server in its first moments"): "getOwnServer",
+    (200, "a CA: see security/test_renewal.py"): "renewCertificate issueMetricsCertificate",
+    (204, "a CA: see security/test_renewal.py"): "renewCertificate issueMetricsCertificate",
 }
 
 
@@ -394,6 +396,9 @@ def node_data(api):
     exercise(api, "deleteNodeData", 200, dry_run=True)
     wait_until("the agent has let go", lambda: api("deleteNodeData", (204, 409)).status == 204)
     exercise(api, "permitSweep", 200)
+    for operation_id in "renewCertificate", "issueMetricsCertificate":
+        api(operation_id, 409)
+        api(operation_id, 307, redirect=True)
 
 
 def nodes(api):

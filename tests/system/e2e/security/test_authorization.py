@@ -30,7 +30,7 @@ ALLOWED = {
         GET nodes/{name}, GET cluster, GET deployments, GET blobs/{sha256}, GET services,
         GET problems, GET status""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
-    "metrics read operate admin": "GET /metrics",
+    "metrics read operate admin": "GET /metrics, POST certificates/metrics",
     "backup admin": "GET cluster/snapshot, GET blobs/{sha256}/content",
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
@@ -73,7 +73,7 @@ ALLOWED = {
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "
         "POST agents/{name}/reports, POST agents/{name}/call, GET agents/{name}/blobs/{sha256}, "
-        "POST agents/{name}/sweep"
+        "POST agents/{name}/sweep, POST agents/{name}/certificate"
     ),
     "": (
         "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "

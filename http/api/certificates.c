@@ -1,0 +1,58 @@
+/* certificates.c — the routes that renew a node's certificate, and issue the one for scraping the
+ * agents' metrics. Neither changes the state. */
+#include "http/api/authority.h"
+#include "http/api/handlers.h"
+#include "http/http_thread.h"
+#include "http/response.h"
+#include "lib/base/clock.h"
+#include "lib/base/message.h"
+
+/* Responds with a certificate for the key in the request's body. Unless `key_id` is NULL, only that
+ * key is accepted. */
+static void issue(struct request *request, struct tls_subject subject, const char *key_id)
+{
+    message_autofree Brood__CertificateRequest *body =
+        request_decode_tolerant(request, &brood__certificate_request__descriptor);
+    if (body == NULL) return;
+    g_autoptr(GError) error = NULL;
+    g_autofree char *key = tls_request_public_key(body->csr != NULL ? body->csr : "", &error);
+    if (key == NULL) {
+        response_problem(request, FAULT_INVALID, "/csr", "%s", error->message);
+        return;
+    }
+    message_autofree Brood__Authority *authority = authority_for_request(request);
+    if (authority == NULL) return;
+    char requested_id[TLS_KEY_ID_SIZE];
+    tls_key_id(key, requested_id);
+    if (key_id != NULL && !g_str_equal(requested_id, key_id)) {
+        response_problem(request, FAULT_FORBIDDEN, "/csr",
+                         "a renewal must keep the key of the node's current certificate");
+        return;
+    }
+    subject.lifetime_s = MIN(subject.lifetime_s, authority->lifetime_ms / 1000);
+    g_autofree char *certificate = authority_sign(
+        authority, request->thread->server->options.secret_keys, &subject, key, &error);
+    Brood__IssuedCertificate response = BROOD__ISSUED_CERTIFICATE__INIT;
+    response.certificate = certificate;
+    response.bundle = authority->bundle;
+    if (certificate == NULL) response_problem(request, FAULT_CONFLICT, "", "%s", error->message);
+    else if (request->dry_run) response_empty(request, MHD_HTTP_NO_CONTENT);
+    else response_message(request, MHD_HTTP_OK, &response.base);
+}
+
+void certificates_renew_node(struct request *request)
+{
+    issue(request, (struct tls_subject){.role = TLS_AGENT, .name = request->arguments[0]},
+          request->certificate.key);
+}
+
+void certificates_issue_metrics(struct request *request)
+{
+    struct tls_subject subject = {.role = TLS_CLIENT, .name = TLS_METRICS_CLIENT};
+    /* The certificate must not give access for longer than the token does. */
+    const struct token_record *record = request->caller.record;
+    if (record != NULL && record->token->has_expires_at)
+        subject.lifetime_s =
+            MAX(((int64_t)record->token->expires_at - (int64_t)clock_wall_ms()) / 1000, 1);
+    issue(request, subject, NULL);
+}
