@@ -54,6 +54,10 @@ def pytest_configure(config):
     os.chmod(shared, 0o755)
     os.symlink(sys.executable, f"{shared}/python3")
     os.environ["PATH"] = shared + os.pathsep + os.environ["PATH"]
+    # No test may reach a cluster that the developer has logged in to.
+    os.environ["XDG_CONFIG_HOME"] = f"{shared}/config"
+    for name in ("CONTEXT", "ADDR", "CACERT", "TOKEN", "TOKEN_FILE", "CERT", "CERT_KEY"):
+        os.environ.pop(f"BROOD_{name}", None)
 
 
 def marker_settings(item, name):

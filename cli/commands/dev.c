@@ -298,6 +298,11 @@ static void dev_start(struct dev *dev, const char *program)
     if (dev->phase == PHASE_UP)
         printf("dashboard  http://127.0.0.1:%u/   (press Ctrl-C to stop the cluster)\n",
                settings->http_port);
+    g_auto(cli_context) context = {0};
+    if (context_load(command_setting(NULL, "BROOD_CONTEXT"), &context, NULL) &&
+        context.name != NULL)
+        printf("Commands go to the context '%s'; for this cluster, add --server 127.0.0.1:%u\n",
+               context.name, settings->http_port);
     fflush(stdout);
 }
 

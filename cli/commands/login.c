@@ -167,7 +167,8 @@ const struct command login_command = {
                    "cluster's addresses, its CA and your token as the current context. The token\n"
                    "is read from --token-file, from standard input or at a prompt. Without an\n"
                    "address, it replaces the token of the context in use.\n\n"
-                   "  brood login 10.0.0.1 --fingerprint 9f86d081…",
+                   "  brood login 10.0.0.1 --fingerprint 9f86d081…\n"
+                   "  brood login http://127.0.0.1:4700 --name dev",
     .arguments = {0, 1},
     .options = {login_options},
     .api = API_ON_DEMAND,
@@ -221,7 +222,7 @@ const struct command context_list_command = {
     .name = "context",
     .alias = "context ls",
     .summary = "List the clusters that you have logged in to",
-    .usage = "[ls] [OPTION...]",
+    .usage = "[OPTION...]",
     .description = "Lists the contexts that 'brood login' and 'brood init' have stored.",
     .api = API_ON_DEMAND,
     .run = run_context_list,

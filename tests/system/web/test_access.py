@@ -192,7 +192,10 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
             ([], ["Stop", "Restart", "Move"]),
             "an operator's buttons",
         )
+        cluster.api("PATCH", "/v1/cluster", {"name": "production"})
+        shows("#cluster-name", "production")
         browser.click("[data-action=stop]")
+        shows("#dialog[open]", "Cluster: production")
         browser.click("#dialog button[value=yes]")
         shows("#event-list", "by token:bob")
         browser.press("Escape")
