@@ -2868,7 +2868,7 @@ paths:
       operationId: listTokens
       tags: ["tokens"]
       summary: "List tokens"
-      description: "Returns the tokens that the caller may manage, including expired ones. If the caller’s token has an expiry time, tokens that outlive it are omitted, except node tokens."
+      description: "Returns the tokens that the caller may manage, including expired ones. If the caller’s token has an expiry time, tokens that outlive it are omitted. Revoked nodes are listed too."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/consistent"}
@@ -2978,29 +2978,29 @@ paths:
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/agents/{name}/join:
+  /v1/join:
     post:
-      operationId: joinNode
+      operationId: joinCluster
       tags: ["agents"]
-      summary: "Exchange a join token for the node’s own token"
-      description: "Consumes the join token, and replaces the node’s earlier token."
+      summary: "Obtain the certificates of a new machine"
+      description: "`brood join` sends this request. Authenticate with the secret of a join token, which follows its fourth dot. The request can be repeated with the same key. It returns 409 if another machine is using the name, or if the key was revoked."
       parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
       requestBody:
+        required: true
         content:
           application/json:
-            schema: {"$ref": "#/components/schemas/TokenHash"}
-            example: {}
+            schema: {"$ref": "#/components/schemas/JoinRequest"}
+            example: {"name": "n4", "certificate_request": "-----BEGIN CERTIFICATE REQUEST-----\nMIHGMG8CAQAwDTELMAkGA1UEAwwCbjQwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNC\nAAQ7RtArtEgjnehI5hgIN4uw938u4r8gs29Xw8alO8LGZDXW4LNftLtqpe2X+I1d\nbzHrqiFDUL+OBBiNGzjBGZMuoAAwCgYIKoZIzj0EAwIDRwAwRAIgKPrse3xRCYXN\nLJcZ26ienpKlJ4pgNd1vDoAU34qB6hMCIGqM2d0HkEle9nKXmnT10bofPL6Ue2nO\niiZyOyEyAVXY\n-----END CERTIFICATE REQUEST-----\n"}
       responses:
-        "201":
-          description: "Created. The secret is never shown again"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Token"}}}
+        "200":
+          description: "The machine’s credentials"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/JoinResponse"}}}
         "204":
-          description: "With `dry_run`: it would be created"
+          description: "With `dry_run`: the machine could join"
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
@@ -3060,7 +3060,7 @@ paths:
       operationId: revokeNode
       tags: ["nodes"]
       summary: "Revoke a node’s credentials"
-      description: "Revokes the node’s token, its unused join tokens, and all certificates issued for it so far. Its lease then expires."
+      description: "Revokes all certificates issued for the node so far. Its lease then expires."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"name": "force", "in": "query", "description": "Revoke even if no node has this name", "allowEmptyValue": true, "schema": {"type": "boolean"}}
@@ -4538,6 +4538,45 @@ components:
       properties:
         certificate: {"type": "string", "description": "In PEM format."}
         bundle: {"type": "string", "description": "The CA certificates to trust, in PEM format."}
+    JoinRequest:
+      type: "object"
+      description: "The body of POST /v1/join."
+      required: ["name", "certificate_request"]
+      additionalProperties: false
+      properties:
+        name: {"type": "string", "description": "The node's name."}
+        certificate_request: {"type": "string", "description": "A PKCS #10 request in PEM for the node's key. Only its public key is used."}
+        server: {"$ref": "#/components/schemas/JoinServer"}
+    JoinResponse:
+      type: "object"
+      description: "The response to POST /v1/join."
+      required: ["cluster_id", "cluster_name", "servers", "ca", "certificate", "server"]
+      properties:
+        cluster_id: {"type": "string"}
+        cluster_name: {"type": "string", "nullable": true}
+        servers: {"type": "array", "items": {"type": "string"}, "description": "host:port of the API of each server that has started."}
+        ca: {"type": "string", "description": "The trusted CA certificates in PEM."}
+        certificate: {"type": "string", "description": "The node's certificate chain in PEM."}
+        server: {"$ref": "#/components/schemas/JoinedServer"}
+    JoinServer:
+      type: "object"
+      description: "The part of a JoinRequest that makes the machine a server."
+      required: ["certificate_request", "raft", "http"]
+      additionalProperties: false
+      properties:
+        certificate_request: {"type": "string", "description": "A PKCS #10 request in PEM for the server's key. Only its public key is used."}
+        raft: {"type": "string", "description": "host:port, where the other servers reach it."}
+        http: {"type": "string", "description": "host:port of its API."}
+        id: {"type": "integer", "format": "int64", "description": "Only for a server that is already a member at these addresses, and needs a new certificate. Default: the cluster assigns an id."}
+    JoinedServer:
+      type: "object"
+      nullable: true
+      description: "The credentials of a server that has joined."
+      required: ["id", "certificate", "secrets_key"]
+      properties:
+        id: {"type": "integer", "format": "int64"}
+        certificate: {"type": "string", "description": "The certificate chain in PEM."}
+        secrets_key: {"type": "string", "description": "The contents of its `--secrets-key-file`."}
     LeaseGrant:
       type: "object"
       required: ["duration_ms", "terms", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate"]

@@ -2,9 +2,7 @@
  * See docs/decisions/0073-joining.md. */
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/handlers.h"
-#include <string.h>
 
 /* How long a name is reserved for a machine that has joined, but whose agent has not registered. */
 #define RESERVED_MS 600000
@@ -101,9 +99,7 @@ static Brood__AddServer with_new_id(const struct state *state, Brood__AddServer 
 
 bool check_join(const struct state *state, const Brood__Join *command, struct apply_result *result)
 {
-    if (!name_check(command->name, "/name", &result->fault) ||
-        !check_name(state, command, &result->fault))
-        return false;
+    if (!check_name(state, command, &result->fault)) return false;
     if (command->server == NULL || is_known_server(state, command->server)) return true;
     if (command->server->id != 0)
         return fault_set(&result->fault, FAULT_CONFLICT, "/server/id",

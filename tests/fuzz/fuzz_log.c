@@ -71,7 +71,7 @@ void fuzz_seed(GPtrArray *corpus)
     add(corpus,
         by_token("t-1",
                  create_token("{'name':'b','rules':[{'right':'read','scope':'prefix:we'}]}")));
-    add(corpus, by_token("t-2", create_token("{'name':'n1','kind':'node'}")));
+    add(corpus, by_token("t-2", join_node("n7", "a")));
     add(corpus, by_token("t-1", revoke_token("t-1")));
     add(corpus, revoke_token("node-n1"));
     uint64_t deployment = state_step(state, "web")->change->deployment->head->create_index;

@@ -11,7 +11,7 @@ void fuzz_seed(GPtrArray *corpus)
         "server-12.brood\n10.0.0.1",
         "n1.agent.brood",
         "server-1.brood\nann.client.brood",
-        "server-1.brood.agent.brood 1700000000 1800000000",
+        "server-1.brood.agent.brood 0123abcd 1700000000 1800000000 1",
         "a.example.org:4700\nhttps://a.example.org:4700\n*.example.org",
         "127.0.0.1.example\nnull",
         "[::1]:1\nhttp://[::1]:1"};

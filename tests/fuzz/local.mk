@@ -14,6 +14,12 @@ tests_fuzz_fuzz_token_SOURCES = tests/fuzz/fuzz_token.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_token_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_token_DEPENDENCIES = lib/model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_join
+tests_fuzz_fuzz_join_SOURCES = tests/fuzz/fuzz_join.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_join_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=10000
+tests_fuzz_fuzz_join_LDADD = $(TLS_LIBS) $(MODEL_LIBS)
+tests_fuzz_fuzz_join_DEPENDENCIES = lib/tls/libtls.a lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_peer
 tests_fuzz_fuzz_peer_SOURCES = tests/fuzz/fuzz_peer.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_peer_LDADD = controlplane/libcontrolplane.a $(MODEL_LIBS)

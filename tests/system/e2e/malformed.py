@@ -101,11 +101,7 @@ def requests(operation):
     for name in operation.arguments:
         texts = ("a\nb", "..") if name == "key" else ("Not So!", "../x", '"')
         for bad in (*texts, "x" * 300, b"\xff", b"a\0b"):
-            # Its token is for one name.
-            yield operation.request(**{name: bad}), (403, 400) if operation.id == "joinNode" else (
-                400,
-                404,
-            ), ""
+            yield operation.request(**{name: bad}), (400, 404), ""
     for name, parameter in operation.query.items():
         for bad in (
             BAD_TEXTS[parameter["schema"]["type"]]

@@ -102,6 +102,15 @@ Brood__Command *revoke_token(const char *id)
     return command;
 }
 
+Brood__Command *join_node(const char *name, const char *key)
+{
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_JOIN);
+    command->join = message_new(&brood__join__descriptor);
+    command->join->name = g_strdup(name);
+    command->join->key = g_strdup(key);
+    return command;
+}
+
 Brood__Command *by_token(const char *id, Brood__Command *command)
 {
     command->caller = message_of(&brood__caller__descriptor,

@@ -23,6 +23,7 @@ Suite *suite_supervisors(void);
 Suite *suite_nodes(void);
 Suite *suite_cluster(void);
 Suite *suite_tokens(void);
+Suite *suite_join(void);
 Suite *suite_trials(void);
 Suite *suite_handoff(void);
 Suite *suite_overlap(void);
@@ -75,6 +76,7 @@ void *message_of(const ProtobufCMessageDescriptor *type, const char *text);
 /* From such a TokenRequest, whose text is also its secret. */
 Brood__Command *create_token(const char *text);
 Brood__Command *revoke_token(const char *id);
+Brood__Command *join_node(const char *name, const char *key);
 /* Gives the command a caller, and returns it. */
 Brood__Command *by_token(const char *id, Brood__Command *command);
 /* From JSON that is written with single quotes. */

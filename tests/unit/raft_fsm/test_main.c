@@ -12,6 +12,7 @@ int main(void)
     srunner_add_suite(runner, suite_lease_settings());
     srunner_add_suite(runner, suite_cluster());
     srunner_add_suite(runner, suite_tokens());
+    srunner_add_suite(runner, suite_join());
     srunner_add_suite(runner, suite_trials());
     srunner_add_suite(runner, suite_members());
     srunner_add_suite(runner, suite_names());

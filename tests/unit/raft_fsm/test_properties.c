@@ -255,8 +255,8 @@ static Brood__Command *random_token_command(GRand *random)
 {
     int node = g_rand_int_range(random, 1, 5), kind = g_rand_int_range(random, 0, 3);
     g_autofree char *id = g_strdup_printf("node-n%d", node);
-    g_autofree char *text =
-        g_strdup_printf("{'name':'n%d','kind':'%s'}", node, kind == 1 ? "join" : "node");
+    g_autofree char *text = g_strdup_printf("{'name':'n%d','kind':'join'}", node);
+    if (kind == 2) return join_node(id + strlen("node-"), g_rand_boolean(random) ? "a" : "b");
     return kind == 0 ? revoke_token(id) : create_token(text);
 }
 

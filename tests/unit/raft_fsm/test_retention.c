@@ -129,20 +129,17 @@ START_TEST(an_expired_token_is_removed_by_elapsed_time_only)
 }
 END_TEST
 
-enum credential { OPEN, NEW_TOKEN, NEW_CERTIFICATE, OLD_TOKEN, RENEWED_CERTIFICATE, CREDENTIALS };
+enum credential { OPEN, NEW_KEY, NEW_CERTIFICATE, OLD_KEY, RENEWED_CERTIFICATE, CREDENTIALS };
 
 static void join(enum credential credential, const char *id, uint32_t weight)
 {
     Brood__Command *command = register_node("n1", id, id);
     MESSAGE_SET(command->register_node->registration, weight, weight);
-    if (credential == NEW_TOKEN || (credential == OLD_TOKEN && state_node(state, "n1") == NULL)) {
-        Brood__Command *token = create_token("{'name':'n1','kind':'node'}");
-        token->create_token->token->sha256[0] = id[0];
-        run(token);
-    }
-    if (credential != OPEN) by_token("node-n1", command);
-    if (credential == NEW_CERTIFICATE || credential == RENEWED_CERTIFICATE) {
-        g_clear_pointer(&command->caller->token, g_free);
+    const char *key = credential == NEW_KEY ? id : "a";
+    if (credential == NEW_KEY || credential == OLD_KEY) run(join_node("n1", key));
+    if (credential != OPEN) {
+        command->caller = message_new(&brood__caller__descriptor);
+        command->caller->key = g_strdup(key);
         uint64_t age_ms = credential == NEW_CERTIFICATE ? 0 : 2000;
         MESSAGE_SET(command->caller, certified_at, now_ms - age_ms - LIMIT_BACKDATED_MS);
     }
@@ -163,8 +160,8 @@ START_TEST(a_new_machine_is_ready_and_needs_new_credentials_to_choose_its_weight
     join(_i, "b", 9);
     const struct node_record *node = state_node(state, "n1");
     ck_assert_str_eq(state_node_state_name(state, node), "ready");
-    ck_assert_uint_eq(node->registration->weight, _i < OLD_TOKEN ? 9 : 2);
-    ck_assert_int_eq(node->eligible, _i < OLD_TOKEN);
+    ck_assert_uint_eq(node->registration->weight, _i < OLD_KEY ? 9 : 2);
+    ck_assert_int_eq(node->eligible, _i < OLD_KEY);
 }
 END_TEST
 

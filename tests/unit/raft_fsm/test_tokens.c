@@ -212,7 +212,7 @@ START_TEST(an_admin_with_an_expiry_reaches_no_token_that_outlives_it)
         DO(by_token(brief, revoke_token(id)));
     }
     FORBIDDEN(by_token(brief, revoke_token(ci)));
-    g_free(made(create_token("{'name':'n2','kind':'node'}")));
+    DO(join_node("n2", "a"));
     DO(by_token(brief, revoke_token("node-n2")));
 }
 END_TEST
@@ -231,24 +231,15 @@ START_TEST(an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list)
 }
 END_TEST
 
-START_TEST(a_join_token_can_be_used_only_once)
+START_TEST(a_join_token_only_adds_machines_and_only_until_it_is_revoked)
 {
     g_autofree char *join = made(create_token("{'name':'n1','kind':'join'}"));
-    ck_assert_int_eq(apply_code(state, by_token(join, register_node("n1", "a", "b"))),
-                     FAULT_FORBIDDEN);
-    ck_assert_int_eq(apply_code(state, by_token(join, create_token("{'name':'n2','kind':'node'}"))),
-                     FAULT_FORBIDDEN);
-    g_autofree char *node = made(by_token(join, create_token("{'name':'n1','kind':'node'}")));
-    ck_assert_int_eq(apply_code(state, by_token(join, create_token("{'kind':'node','name':'n1'}"))),
-                     FAULT_UNAUTHORIZED);
-    ck_assert_int_eq(apply_code(state, by_token(node, register_node("n2", "a", "b"))),
-                     FAULT_FORBIDDEN);
-    ck_assert_int_eq(apply_code(state, by_token(node, register_node("n1", "a", "b"))), FAULT_NONE);
-    ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__LOST)),
-                     FAULT_NONE);
-    ck_assert_int_eq(apply_code(state, node_change("n1", BROOD__NODE_CHANGE__KIND__REMOVE_NODE)),
-                     FAULT_NONE);
-    ck_assert_ptr_null(state_token(state, node));
+    FORBIDDEN(by_token(join, register_node("n1", "a", "b")));
+    FORBIDDEN(by_token(join, create_token("{'name':'n2','kind':'server_join'}")));
+    DO(by_token(join, join_node("n1", "a")));
+    DO(by_token(join, join_node("n2", "b")));
+    DO(revoke_token(join));
+    ck_assert_int_eq(apply_code(state, by_token(join, join_node("n3", "c"))), FAULT_UNAUTHORIZED);
 }
 END_TEST
 
@@ -258,15 +249,14 @@ START_TEST(a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin)
         made(create_token("{'name':'a','rules':[{'right':'admin','scope':'all'}]}"));
     ck_assert_int_eq(apply_code(state, revoke_token("node-n1")), FAULT_NONE);
     uint64_t revoked_ms = state_steady_ms(state);
-    g_free(made(create_token("{'name':'n1','kind':'node'}")));
     ck_assert_int_eq(apply_code(state, by_token(admin, revoke_token(admin))), FAULT_NONE);
     g_autoptr(GByteArray) bytes = bytes_of(state);
     struct state *restored = snapshot_restore(bytes->data, bytes->len, NULL);
 
     ck_assert(state_tokens_bootstrapped(restored));
     ck_assert_str_eq(state_token_by_hash(restored, state_token(state, ci)->hash)->token->id, ci);
-    ck_assert(!state_check_certificate(restored, "n1", revoked_ms, NULL));
-    ck_assert(state_check_certificate(restored, "n1", revoked_ms + 1, NULL));
+    ck_assert(!state_check_certificate(restored, "n1", NULL, revoked_ms, NULL));
+    ck_assert(state_check_certificate(restored, "n1", NULL, revoked_ms + 1, NULL));
     const struct events *ring = state_events(restored);
     ck_assert_str_eq(events_at(ring, events_end_position(ring) - 1)->request_id, "r-1");
     state_free(restored);
@@ -280,8 +270,8 @@ START_TEST(a_clock_that_is_behind_does_not_weaken_a_revocation)
     MESSAGE_SET(command->caller, certified_at, 5000);
     DO(command);
     DO(revoke_token("node-n1")); /* at 1000 */
-    ck_assert(!state_check_certificate(state, "n1", 5000, NULL));
-    ck_assert(state_check_certificate(state, "n1", 5001, NULL));
+    ck_assert(!state_check_certificate(state, "n1", NULL, 5000, NULL));
+    ck_assert(state_check_certificate(state, "n1", NULL, 5001, NULL));
 
     /* A rotated certificate, of which the state knows nothing. */
     static const struct {
@@ -292,8 +282,8 @@ START_TEST(a_clock_that_is_behind_does_not_weaken_a_revocation)
         command->at_ms = steps[i].date_ms;
         MESSAGE_SET(command, steady_ms, steps[i].steady_ms);
         DO(command);
-        ck_assert(!state_check_certificate(state, "n1", steps[i].covered_ms, NULL));
-        ck_assert(state_check_certificate(state, "n1", steps[i].covered_ms + 1, NULL));
+        ck_assert(!state_check_certificate(state, "n1", NULL, steps[i].covered_ms, NULL));
+        ck_assert(state_check_certificate(state, "n1", NULL, steps[i].covered_ms + 1, NULL));
     }
 }
 END_TEST
@@ -318,7 +308,7 @@ static const struct {
     {"{'name':'a'}", "/rules"},
     {"{'name':'A b','kind':'join'}", "/name"},
     {"{'name':'a','kind':'server'}", "/kind"},
-    {"{'name':'a','kind':'join','ttl_ms':86400001}", "/ttl_ms"},
+    {"{'name':'a','kind':'join','ttl_ms':31536000001}", "/ttl_ms"},
     {"{'name':'a','rules':[{'scope':'all'}]}", "/rules/0/right"},
     {"{'name':'a','rules':[{'right':'read'}]}", "/rules/0/scope"},
     {"{'name':'a','rules':[{'right':'read','scope':'prefix:'}]}", "/rules/0/scope"},
@@ -351,7 +341,7 @@ Suite *suite_tokens(void)
     tcase_add_test(tests, a_token_cannot_remove_or_regroup_a_child_of_another_user);
     tcase_add_test(tests, an_admin_with_an_expiry_reaches_no_token_that_outlives_it);
     tcase_add_test(tests, an_admin_with_an_expiry_confirms_no_token_that_it_cannot_list);
-    tcase_add_test(tests, a_join_token_can_be_used_only_once);
+    tcase_add_test(tests, a_join_token_only_adds_machines_and_only_until_it_is_revoked);
     tcase_add_test(tests, a_snapshot_keeps_tokens_revocations_and_that_there_was_an_admin);
     tcase_add_test(tests, a_clock_that_is_behind_does_not_weaken_a_revocation);
     tcase_add_test(tests, a_full_token_table_refuses_new_tokens_and_still_revokes);

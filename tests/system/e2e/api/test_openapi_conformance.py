@@ -94,9 +94,7 @@ def furnish(api, cluster):
     for operation in api.operations.values():
         operation.usual = {name: ids.get(value, value) for name, value in operation.usual.items()}
     api.operations["relayCall"].usual.update(to="web", epoch=cluster.child("web")["epoch"])
-    api.operations["joinNode"].usual_headers["Authorization"] = (
-        "Bearer " + api("createToken", 201, {"name": "n1", "kind": "join"}).json["secret"]
-    )
+    del api.operations["joinCluster"]  # it needs a cluster with a CA: see security/test_join.py
     wait_until(
         "the leader has found no node", lambda: "zone" in cluster.child("unplaced")["reason"]
     )
@@ -441,8 +439,6 @@ def tokens(api):
     exercise(api, "revokeToken", 204)
     exercise(api, "createToken", 201)
     api("createToken", 409, api.operations["createToken"].example | taken)
-    api("joinNode", 409, taken)
-    exercise(api, "joinNode", 201)
 
 
 def servers(api):

@@ -20,7 +20,7 @@ import pytest
 from tests.lib.harness import expect, expect_equal, wait_until
 from tests.lib.programs import Agent, connect
 from tests.lib.writer import Load
-from tests.system.e2e.security.test_authorization import USER, holder, new_token, node_holder
+from tests.system.e2e.security.test_authorization import USER, as_node, holder
 
 MIB = 1 << 20
 
@@ -283,14 +283,12 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
         cluster, "n1", f"{cluster.data}/agent-n1", cluster.url()
     )
     agent.flags = [
-        "--tls-ca",
-        cluster.authority.ca,
+        *cluster.authority.flags("agent", "n1"),
         "--agent-pid-file",
         f"{cluster.data}/agent-n1.pid",
         "--artifact-cache-size",
         "5500KiB",
     ]
-    agent.environment["BROOD_JOIN_TOKEN"] = new_token(cluster, "n1", kind="join")["secret"]
     cluster.agent_count = 1
     cluster.start()
     origin = Origin()
@@ -355,12 +353,7 @@ def test_artifacts_are_prefetched_cached_and_requested_without_credentials(clust
             {"blob": sum_of(program(8)), "to": "run"}, origin.offer(b"settings", "moved", to="etc")
         )
     )
-    cluster.api(
-        "GET",
-        f"/v1/agents/n2/blobs/{sum_of(program(8))}",
-        status=404,
-        headers=node_holder(cluster, "n2"),
-    )
+    as_node(cluster, "n2")("GET", f"/v1/agents/n2/blobs/{sum_of(program(8))}", status=404)
     expect_equal(
         {name for _, headers in origin.requests for name in headers},
         {"Host", "User-Agent", "Accept"},

@@ -1,6 +1,7 @@
 """Authorization: every route with every kind of caller, and attempts to use a scoped token outside
 its scope."""
 
+import http.client
 import json
 import os
 import pwd
@@ -77,7 +78,7 @@ ALLOWED = {
     ),
     "": (
         "PUT cluster/servers/{name}/release, POST tokens/bootstrap, POST tokens/recover, "
-        "POST agents/{name}/join, PUT blobs/{sha256}/copy"
+        "POST join, PUT blobs/{sha256}/copy"
     ),
 }
 
@@ -107,15 +108,22 @@ def holder(cluster, name, *rules, **options):
     return bearer(new_token(cluster, name, *rules, **options)["secret"])
 
 
-def node_holder(cluster, node):
-    return bearer(
-        cluster.api(
-            "POST",
-            f"/v1/agents/{node}/join",
-            status=201,
-            headers=holder(cluster, node, kind="join"),
-        )["secret"]
-    )
+def node_context(cluster, node):
+    return cluster.authority.context(*cluster.authority.issue("agent", node))
+
+
+def as_node(cluster, node):
+    """Returns a function like `cluster.api` that authenticates with a new certificate of `node`."""
+    context = node_context(cluster, node)
+
+    def api(method, path, body=None, status=200):
+        connection = http.client.HTTPSConnection(cluster.address(), timeout=60, context=context)
+        answer = send_request(connection, method, path, body)
+        connection.close()
+        expect_equal(answer.status, status, f"{method} {path} by {node}: {answer}")
+        return answer.json
+
+    return api
 
 
 def example(route, operation, names):
@@ -163,9 +171,10 @@ def test_every_route_requires_its_documented_right(cluster):
         ),
         "here": holder(cluster, "here", "deploy supervisor:shop", "deploy prefix:shop-"),
         "admin": {},
-        "own": node_holder(cluster, "n1"),
-        "other": node_holder(cluster, "n2"),
+        "own": {},
+        "other": {},
     }
+    nodes = {"own": node_context(cluster, "n1"), "other": node_context(cluster, "n2")}
     names = {
         "children": "web",
         "services": "api",
@@ -226,14 +235,18 @@ def test_every_route_requires_its_documented_right(cluster):
     found = {}
     for number, key in enumerate(routes, 1):
         for server in (1 + leader % 3, leader):
-            connection = connect(cluster.address(server), 30)
+            address = cluster.address(server)
+            usual = connect(address, 30)
+            certified = {
+                caller: http.client.HTTPSConnection(address, timeout=30, context=context)
+                for caller, context in nodes.items()
+            }
             # Not the server's machine; and one source would be slowed down.
-            connection.source_address = (
-                f"127.0.1.{number}",
-                0,
-            )
-            found[key] = [status(connection, key, caller) for caller in CALLERS]
-            connection.close()
+            for connection in (usual, *certified.values()):
+                connection.source_address = (f"127.0.1.{number}", 0)
+            found[key] = [status(certified.get(caller, usual), key, caller) for caller in CALLERS]
+            for connection in (usual, *certified.values()):
+                connection.close()
     # A follower asks the leader for its revision, which this token could not do itself.
     follower = connect(cluster.address(1 + leader % 3), 30)
     saved = send_request(follower, "GET", "/v1/cluster/snapshot", None, callers["backup"])
@@ -595,7 +608,6 @@ def check_delegation(cluster):
     for right in ("metrics", "backup"):
         new_token(cluster, "shop-job", f"{right} all", by=lead, status=403)
         new_token(cluster, "shop-job", f"{right} prefix:shop-", by=lead, status=400)
-    new_token(cluster, "shop-node", kind="join", by=lead, status=403)
     expect_equal(
         {token["name"] for token in cluster.api("GET", "/v1/tokens", headers=lead)["items"]},
         {"lead", "given"},

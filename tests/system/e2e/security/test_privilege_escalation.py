@@ -7,7 +7,7 @@ import pytest
 
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.programs import send_request
-from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, node_holder
+from tests.system.e2e.security.test_authorization import SPEC, USER, as_node, bearer, holder
 from tests.system.e2e.security.test_secrets import all_answers
 from tests.system.e2e.security.test_tls import https
 from tests.system.e2e.security.test_tokens import output
@@ -47,7 +47,7 @@ def check_claims(cluster, node, register):
 
 @pytest.mark.cluster(closed=True, servers=1, agents=0, lease_ms=60000)
 def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster):
-    stolen, connection = node_holder(cluster, "n1"), certified(cluster, "agent", "n2")
+    stolen = as_node(cluster, "n1")
     cluster.put(
         dict(
             SPEC,
@@ -59,18 +59,9 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
     )
 
     def has_secret():
-        return "confidential" in cluster.get("/v1/agents/n1/assignments", headers=stolen).text
+        return "confidential" in str(stolen("GET", "/v1/agents/n1/assignments"))
 
-    check_claims(
-        cluster, "n1", lambda body: cluster.api("PUT", "/v1/agents/n1", body, headers=stolen)
-    )
-    check_claims(
-        cluster,
-        "n2",
-        lambda body: expect_equal(
-            send_request(connection, "PUT", "/v1/agents/n2", body).status, 200, "by certificate"
-        ),
-    )
+    check_claims(cluster, "n1", lambda body: stolen("PUT", "/v1/agents/n1", body))
     expect(not has_secret(), "it has the secret")
     expect_equal(
         cluster.api("PATCH", "/v1/nodes/n1", {"weight": 0}, 400)["field"],
@@ -94,13 +85,8 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
         "incarnation": 1,
         "state": "running",
     }
-    cluster.api(
-        "POST",
-        "/v1/agents/n1/reports",
-        {"session": node["session"], "children": [status]},
-        headers=stolen,
-    )
-    cluster.api("POST", "/v1/agents/n1/lease", {"session": node["session"]}, headers=stolen)
+    stolen("POST", "/v1/agents/n1/reports", {"session": node["session"], "children": [status]})
+    stolen("POST", "/v1/agents/n1/lease", {"session": node["session"]})
     cluster.api("POST", "/v1/children/ledger/stop", status=(200, 202))
     wait_until(
         "a later write is in the journal", lambda: "/ledger/stop" in cluster.server(1).log_text()

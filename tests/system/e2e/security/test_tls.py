@@ -321,7 +321,7 @@ def check_other_node(cluster):
             other,
             "/v1/agents/n1/assignments",
             403,
-            X_Brood_Certificate="n1.agent.brood 1 9999999999",
+            X_Brood_Certificate="n1.agent.brood 00 1 9999999999 0",
             **forwarded,
         )
     cluster.put(

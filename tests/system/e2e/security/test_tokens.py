@@ -1,5 +1,5 @@
-"""The token lifecycle: the first token, and invalid, revoked and lost tokens. Also joining and
-revoking nodes, and the record of who made each change."""
+"""The token lifecycle: the first token, and invalid, revoked and lost tokens. Also revoking
+nodes, and the record of who made each change."""
 
 import concurrent.futures
 import contextlib
@@ -17,8 +17,15 @@ from tests.lib import programs
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, remark, wait_until
 from tests.lib.programs import CLOSED, Agent, Server, connect, send_request
-from tests.system.e2e.security.test_authorization import SPEC, USER, bearer, holder, new_token
-from tests.system.e2e.security.test_tls import https, shifted
+from tests.system.e2e.security.test_authorization import (
+    SPEC,
+    USER,
+    as_node,
+    bearer,
+    holder,
+    new_token,
+)
+from tests.system.e2e.security.test_tls import shifted
 from tests.system.e2e.servers.test_disk_failures import lose_vote
 
 YEAR_S = 365 * 86400
@@ -339,28 +346,8 @@ def test_bootstrap_succeeds_once_and_a_wrong_clock_deletes_no_token(cluster):
         cluster.api("GET", "/v1/children", headers=headers)
 
 
-def joining_agent(cluster, node, token, folder=None):
-    agent = Agent(
-        cluster,
-        node,
-        os.path.join(cluster.data, folder or f"agent-{node}"),
-        ",".join(cluster.addresses()),
-    )
-    agent.flags, agent.environment = ["--tls-ca", cluster.authority.ca], {"BROOD_JOIN_TOKEN": token}
-    cluster.programs[agent.name] = agent
-    return agent.start()
-
-
-def expect_no_join(cluster, node, token, words):
-    agent = joining_agent(cluster, node, token, f"impostor-{len(cluster.programs)}")
-    expect(
-        agent.process.wait(20 * cluster.slow) == 9 and words in agent.log_text(),
-        f"{node} without a right to join: {agent.log_text()}",
-    )
-
-
 def check_stolen(cluster, stolen):
-    """With the token of n2, against the child of n1."""
+    """With the certificate of n2, against the child of n1."""
     child, session = cluster.child("on-n1"), cluster.node("n2")["session"]
     ended = {
         "session": session,
@@ -374,16 +361,16 @@ def check_stolen(cluster, stolen):
             }
         ],
     }
-    cluster.api("POST", "/v1/agents/n1/reports", ended, 403, headers=stolen)
-    cluster.api("POST", "/v1/agents/n2/reports", ended, headers=stolen)
+    stolen("POST", "/v1/agents/n1/reports", ended, 403)
+    stolen("POST", "/v1/agents/n2/reports", ended)
     expect_equal(cluster.child("on-n1"), child, "the child of another node")
     expect(
-        "on-n1" not in json.dumps(cluster.api("GET", "/v1/agents/n2/assignments", headers=stolen)),
+        "on-n1" not in json.dumps(stolen("GET", "/v1/agents/n2/assignments")),
         "it reads another's spec",
     )
     astray = {"id": "x", "boot_id": "x", "http": f"{cluster.address(1)}/v1/cluster?x=:1"}
     expect_equal(
-        cluster.api("PUT", "/v1/agents/n2", astray, 400, headers=stolen)["field"],
+        stolen("PUT", "/v1/agents/n2", astray, 400)["field"],
         "/http",
         "a path as a node's address",
     )
@@ -391,68 +378,28 @@ def check_stolen(cluster, stolen):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(closed=True, agents=1, lease_ms=SHORT_LEASE_MS)
-def test_a_join_token_works_once_and_node_credentials_are_scoped_and_revocable(cluster):
+def test_node_credentials_are_scoped_and_revocable(cluster):
     def wait_node(node, state):
         wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state)
 
     cluster.put(cluster.witness_spec("on-n1"))
-    token = output(cluster, "token", "join", "n2")
-    expect_no_join(cluster, "n3", token, "a join token for that node")
-    expect_no_join(
-        cluster, "n2", new_token(cluster, "n2", kind="join", ttl_ms=1)["secret"], "expired"
-    )
-    agent = joining_agent(cluster, "n2", token)
-    wait_node("n2", "ready")
-    expect_no_join(cluster, "n2", token, "already used")
-    kept = pathlib.Path(cluster.data, "agent-n2", "node-token")
-    expect_equal(kept.stat().st_mode & 0o777, 0o600, "the mode of its token")
-    for answer_lost in (False, True):
-        agent.stop()
-        wait_node("n2", "left")
-        if answer_lost:
-            kept.rename(f"{kept}.offered")
-        agent.start()
-        wait_node("n2", "ready")
-    expect_equal(
-        cluster.put(
-            {"name": "on-n2", "command": ["/bin/sh", "-c", "echo hello; exec sleep 100000"]}
-        )["node"],
-        "n2",
-        "its node",
-    )
-    wait_until("its output is read", lambda: "hello" in cluster.get("/v1/children/on-n2/logs").text)
-    stolen, unused = bearer(kept.read_text().strip()), output(cluster, "token", "join", "n2")
+    cluster.agent_count = 2
+    cluster.start()
+    stolen = as_node(cluster, "n2")
     check_stolen(cluster, stolen)
-    certified = https(
-        cluster.address(1), cluster.authority.context(*cluster.authority.files("agent", "n1"))
-    )
-    expect_equal(
-        [
-            send_request(certified, "GET", f"/v1/agents/{node}/assignments").status
-            for node in ("n1", "n2")
-        ],
-        [200, 403],
-        "by certificate",
-    )
+    stolen("GET", "/v1/agents/n1/assignments", status=403)
 
     output(cluster, "node", "revoke", "n22", code=3)
     cluster.wait_settled()
     output(cluster, "node", "revoke", "n1")
     wait_node("n1", "lost")  # n2 reaches the leader, and so does not vouch for it
+    wait_until("its child has moved", lambda: cluster.child("on-n1")["node"] == "n2")
+    cluster.api("DELETE", "/v1/nodes/n1", status=200)
+    refusal = as_node(cluster, "n1")("PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}, 401)
+    expect("was revoked" in refusal["detail"], refusal)
     cluster.disable_witnesses()  # or the last node would vouch for itself
     output(cluster, "node", "revoke", "n2")
     wait_node("n2", "lost")
-    expect_no_join(cluster, "n2", unused, "revoked")
-    agent.stop()
-    joining_agent(cluster, "n2", output(cluster, "token", "join", "n2"))
-    expect_equal(
-        {child["node"] for child in cluster.wait_all_running(2)}, {"n2"}, "where the children run"
-    )
-    unauthorized(cluster.get("/v1/agents/n2/assignments", headers=stolen), "unknown token")
-    cluster.api("DELETE", "/v1/nodes/n1", status=200)
-    unauthorized(
-        send_request(certified, "PUT", "/v1/agents/n1", {"id": "x", "boot_id": "x"}), "was revoked"
-    )
 
 
 @pytest.mark.timeout(120)
