@@ -47,7 +47,7 @@ static int start_server(const struct daemon *server, const char *bundle)
         api_open_at(&(struct context){.servers = url, .authority = (char *)bundle}, &exit_code);
     if (api == NULL) return exit_code;
     /* An interrupted command may have changed the settings without restarting the server. */
-    bool is_current = !daemon_is_changed(server) && probe(api, "/healthz");
+    bool is_current = !daemon_is_changed(server) && probe(api, "/livez");
     if (!RUN(0, "systemctl", "enable", "--quiet", "brood-server") ||
         !RUN(0, "systemctl", is_current ? "start" : "restart", "brood-server"))
         return fail_start(server, EXIT_FAILED, "did not start");
