@@ -61,7 +61,11 @@ def is_started(service):
 
 
 def systemctl(verb, *arguments):
-    service = arguments[-1]
+    for service in (argument for argument in arguments if not argument.startswith("-")):
+        control("start" if "--now" in arguments else verb, service)
+
+
+def control(verb, service):
     if verb in ("stop", "restart") and is_started(service):
         service_stop(service)
     if verb in ("start", "restart") and not is_started(service):

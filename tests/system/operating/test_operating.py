@@ -27,7 +27,14 @@ class Machine:
         place = os.path.join(scratch, self.name)
         shutil.copytree("/etc", place + "/etc", symlinks=True)
         shutil.rmtree(place + "/etc/brood", ignore_errors=True)
-        for directory in ("/etc/brood", "/lib", "/run/systemd/system", "/log", "/home"):
+        for directory in (
+            "/etc/brood",
+            "/lib/brood",
+            "/lib/brood-agent",
+            "/run/systemd/system",
+            "/log",
+            "/home",
+        ):
             os.makedirs(place + directory)
         for kind in ("server", "agent"):
             text = (ROOT / f"packaging/{kind}.conf.in").read_text("utf-8")
@@ -185,14 +192,37 @@ def try_operating(page, machines, environment):
     return f"{check_metrics(desk.place + '/home')} figures"
 
 
+def try_growing(page, machines, environment):
+    """The open single machine is secured, moved, and joined by others. Its child keeps running."""
+    first = machines["m1"]
+    section = page.partition("## A single machine")[2].partition("##")[0]
+    first.shell("\n".join(re.findall(r"^    (.*)", section, re.M)), environment)
+    pids = set()
+    for step in (
+        "true",
+        "brood init",
+        "ip addr add 10.0.0.9/24 dev eth0; brood init --address 10.0.0.9",
+        "brood token join --server | ssh 10.0.0.2 brood join --server",
+    ):
+        first.shell(f"{step}\nbrood logs hello", environment)
+        pids.add(json.loads(first.shell("brood -o json show hello", environment))["pid"])
+    expect_equal(len(pids), 1, "the number of the child's processes")
+    expect("10.0.0.9:4701" in first.shell("brood cluster", environment), "it has not moved")
+    return "no restart"
+
+
 PAGES = {
     "README.md": try_after_quickstart,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
     "README.md#a-cluster-of-three-machines": try_three_machines,
     "docs/guides/operating.md": try_operating,
+    "docs/guides/packages.md": try_growing,
 }
-MANUAL = {"docs/tutorials/getting-started.md"}  # takes half a minute
+MARKS = {
+    "docs/tutorials/getting-started.md": pytest.mark.manual,  # takes half a minute
+    "docs/guides/packages.md": pytest.mark.extended,
+}
 
 
 def check_metrics(home):
@@ -241,7 +271,7 @@ def try_page(build, name, scratch):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize(
     "page",
-    [pytest.param(page, marks=pytest.mark.manual) if page in MANUAL else page for page in PAGES],
+    [pytest.param(page, marks=MARKS.get(page, ())) for page in PAGES],
 )
 def test_the_commands_of_the_page_work(options, directory, page):
     passed = run_isolated(lambda: try_page(options.build, page, directory), seconds=None)
