@@ -149,6 +149,8 @@ static int run_login(const struct invocation *call)
     int exit_code = read_options(address, &context);
     if (exit_code == EXIT_DONE) exit_code = authenticate(&context, &response);
     if (exit_code != EXIT_DONE || response.cluster == NULL) return exit_code;
+    if (*response.cluster->cluster_id == '\0')
+        return command_fail(EXIT_NO_SERVER, "%s is not part of a cluster yet", context.servers);
     struct context stored = context;
     stored.cluster_id = response.cluster->cluster_id;
     if (options.name != NULL) stored.name = options.name;

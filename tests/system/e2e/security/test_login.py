@@ -70,6 +70,7 @@ def stranger(files=None, status=404, body="", location=""):
 def test_a_stored_token_goes_only_to_its_cluster(cluster):
     user, ca = User(cluster), cluster.authority.ca
     login = ["login", cluster.address(), "--cacert", ca]
+    wait_until("the cluster serves", lambda: cluster.get("/v1/nodes").status == 200)
     user(*login, text="0" * 64, code=9)
     user(*login, "--name", "[x]", text=cluster.token, code=2)
     assert not user.file.exists()
@@ -98,7 +99,7 @@ def test_a_stored_token_goes_only_to_its_cluster(cluster):
     with stranger(status=401) as (plain, seen):
         assert "https" in user("login", plain, text=cluster.token, code=2)
         with stranger(sibling, 307, location=plain) as (url, _):
-            user("login", url, "--cacert", ca, "--token-file", cluster.token_file, code=1)
+            user("login", url, "--cacert", ca, "--token-file", cluster.token_file, code=8)
         assert seen == [None]
     with stranger(sibling, 200, '{"cluster_id": "other", "name": "prod"}') as (url, _):
         assert "another cluster" in user("login", url, "--cacert", ca, code=4)
@@ -165,6 +166,21 @@ def test_a_context_outlives_the_server_that_it_was_made_for(cluster):
     user("ps")
 
 
+@pytest.mark.cluster(closed=True, servers=1, agents=0)
+def test_the_server_option_names_a_cluster_but_does_not_rename_it(cluster):
+    server = cluster.server(1)
+    wait_until("the cluster serves", lambda: cluster.get("/v1/nodes").status == 200)
+    for name in ("first", "second"):
+        server.stop()
+        server.arguments += ["--cluster-name", name]
+        server.start()
+        wait_until(
+            "a write finds the first name",
+            lambda: cluster.api("PATCH", "/v1/cluster", {})["name"] == "first",
+            DEADLINE_S * cluster.slow,
+        )
+
+
 @pytest.mark.cluster(servers=1, agents=1)
 def test_a_manifest_is_refused_by_any_cluster_but_the_one_that_it_names(cluster):
     user = User(cluster)
@@ -172,7 +188,7 @@ def test_a_manifest_is_refused_by_any_cluster_but_the_one_that_it_names(cluster)
     manifest = {"cluster": "production", "children": [dict(SPEC, name="web")]}
     apply, text = ["apply", "-f", "-", "--no-wait"], json.dumps(manifest)
     assert "has no name" in user(*apply, text=text, code=4)
-    user("cluster", "set", "--name", "two words", code=2)
+    assert cluster.api("PATCH", "/v1/cluster", {"name": "two words"}, (400,))["field"] == "/name"
     user("cluster", "set", "--name", "staging")
     assert "but this is 'staging'" in user("diff", "-f", "-", text=text, code=4)
     neutral = {"children": [dict(SPEC, name="db")]}
