@@ -11,6 +11,8 @@
 #include "lib/base/random.h"
 #include "lib/model/spec/spec.h"
 #include "lib/tls/directory.h"
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 
 #define ADMIN_TOKEN_FILE "admin-token"
@@ -101,7 +103,7 @@ static bool configure(struct init *init, GError **error)
         init->former_url = g_strconcat("https://", former, NULL);
     if (!was_managed || init->former_url != NULL || daemon_is_changed(&host->agent))
         daemon_set(&host->agent, "servers", init->url);
-    if (!daemon_has(&host->server, "id")) {
+    if (host->self != NULL || !daemon_has(&host->server, "id")) {
         g_autofree char *id =
             g_strdup_printf("%" G_GUINT64_FORMAT, host->self != NULL ? host->self->id : 1);
         daemon_set(&host->server, "id", id);
@@ -113,6 +115,15 @@ static bool configure(struct init *init, GError **error)
     return true;
 }
 
+static bool check_readable(const struct daemon *server, const char *path, GError **error)
+{
+    AS_OWNER(server);
+    return faccessat(AT_FDCWD, path, R_OK, AT_EACCESS) == 0 ||
+           error_set(error, ERROR_FAILED,
+                     "the server (user %u) cannot read its secrets key '%s': %s", server->uid, path,
+                     g_strerror(errno));
+}
+
 /* Creates a key only if nothing can have been sealed with an earlier one. */
 static bool provide_secrets_key(const struct init *init, GError **error)
 {
@@ -120,7 +131,7 @@ static bool provide_secrets_key(const struct init *init, GError **error)
     g_autofree char *configured = config_file_get(host->server.found, "secrets-key-file");
     if (init->authority != NULL || (configured != NULL && host->self != NULL) ||
         g_file_test(host->secrets_key_file, G_FILE_TEST_EXISTS))
-        return true;
+        return check_readable(&host->server, host->secrets_key_file, error);
     g_autofree char *text = secret_generate_key(error);
     return text != NULL && host_store_secrets_key(host, text, error);
 }
@@ -171,6 +182,8 @@ static bool provide_context(const struct init *init, GError **error)
 
 static void print_next_steps(const struct init *init)
 {
+    if (init->former_url != NULL && init->host.self != NULL)
+        puts("The server's address has changed: run 'brood join' again on any other nodes.");
     printf("\nThe dashboard is at %s/\n", init->url);
     if (init->admin_token != NULL)
         printf("The admin token is in your context '%s': brood context show --print token\n",

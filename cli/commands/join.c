@@ -79,6 +79,16 @@ static bool ask(struct api *api, const struct host *host, const char *path,
     return api_send(api, &request, response);
 }
 
+/* False after the cluster's only server has moved. */
+static bool knows_a_server(const struct daemon *agent, const struct join_token *token)
+{
+    g_autofree char *setting = config_file_get(agent->found, "servers");
+    g_auto(GStrv) words = g_strsplit_set(setting != NULL ? setting : "", ", /", -1);
+    for (char **server = token->servers; *server != NULL; server++)
+        if (g_strv_contains((const char *const *)words, *server)) return true;
+    return false;
+}
+
 /* Whether the machine is set up as requested, and the cluster accepts the node's certificate. */
 static bool has_joined(const struct host *host, struct context cluster)
 {
@@ -165,7 +175,8 @@ static int enroll(struct api *api, struct host *host)
 }
 
 /* Begins with a dry run, so that a refusal leaves no file behind. */
-static int join_cluster(struct host *host, const struct context *cluster)
+static int join_cluster(struct host *host, const struct join_token *token,
+                        const struct context *cluster)
 {
     int exit_code = EXIT_DONE;
     g_autoptr(GError) error = NULL;
@@ -174,7 +185,8 @@ static int join_cluster(struct host *host, const struct context *cluster)
     if (api == NULL) return exit_code;
     bool accepted = ask(api, host, "/v1/join?dry_run", &response);
     /* Configuration management repeats the command long after the token has expired. */
-    if ((accepted || response.status == 401) && has_joined(host, *cluster)) {
+    if ((accepted ? knows_a_server(&host->agent, token) : response.status == 401) &&
+        has_joined(host, *cluster)) {
         printf("This machine has already joined the cluster as the node '%s'.\n", host->name);
         return EXIT_DONE;
     }
@@ -206,7 +218,8 @@ static int run_join(const struct invocation *call)
     g_autofree char *bundle = trust_fetch(urls, token.fingerprint, &exit_code);
     if (bundle == NULL) return exit_code;
     exit_code = join_cluster(
-        &host, &(struct context){.servers = urls, .authority = bundle, .token = token.secret});
+        &host, &token,
+        &(struct context){.servers = urls, .authority = bundle, .token = token.secret});
     return exit_code == EXIT_DONE ? services_start(&host, options.server, bundle) : exit_code;
 }
 

@@ -165,7 +165,7 @@ def test_a_join_can_be_resumed_and_repeated_and_readmits_a_revoked_node(cluster)
     assert "already belongs" in refused(cluster, 2, "init", status=CONFLICT)
 
     cluster.programs["agent-n2"].stop()
-    assert cluster.run("nodes", "revoke", "n2", "--yes").returncode == 0
+    assert cluster.run("nodes", "revoke", "n2").returncode == 0
     refused(cluster, 2, "join", token=token, status=DENIED)
     cluster.join(2)
     assert files(home)[home / "agent/tls/key.pem"] != before[home / "agent/tls/key.pem"]
@@ -212,6 +212,7 @@ def test_init_secures_and_moves_an_open_server_while_its_child_runs(blank):
     blank.start_agent(1)
     blank.wait_ready()
     blank.put(blank.witness_spec("kept"))
+    other = blank.address(2)
     for step in ("secured", "moved"):
         blank.init()
         blank.server(1).stop()
@@ -219,8 +220,29 @@ def test_init_secures_and_moves_an_open_server_while_its_child_runs(blank):
         call(blank.brood, "agent", "reload", "--reconfigure", f"--config={home}/agent.conf")
         blank.put(blank.witness_spec(step))
         assert "kept" in blank.on(1, "ps").stdout
-        blank.address = lambda server=1: f"127.0.0.2:{blank.port}"
+        assert "has joined" in blank.join(2)
+        assert f"servers = {blank.url()}\n" in (blank.home(2) / "agent.conf").read_text()
+        blank.address = lambda server=1: f"127.0.0.2:{blank.port}" if server == 1 else other
     assert len(blank.starts("kept")) == 1
+
+
+@one_machine
+def test_a_snapshot_and_the_secrets_key_rebuild_a_lost_machine(cluster):
+    home, snapshot = cluster.home(1), f"{cluster.directory}/snapshot"
+    cluster.join_token()  # waits until the CA is in the state
+    assert cluster.run("snapshot", "save", snapshot).returncode == 0
+    cluster.stop()
+    lost = home.rename(cluster.home(9))
+    home.mkdir()
+    (home / "server.conf").write_text("id = 1\n")
+    where = [f"--http={cluster.address()}", f"--raft={cluster.server(1).raft}", "--id=7"]
+    call(cluster.brood, "snapshot", "restore", snapshot, f"--data-dir={home}/server", *where)
+    assert "secrets key" in refused(cluster, 1, "init", status=FAILED)
+    (lost / "secrets.key").rename(home / "secrets.key")
+    cluster.set_up(1, "init", "--name", "new")
+    cluster.start_server(1)
+    cluster.start_agent(1)
+    wait_until("the node has registered", lambda: cluster.node("new")["state"] == "ready")
 
 
 @pytest.mark.extended
