@@ -2983,7 +2983,7 @@ paths:
       operationId: joinCluster
       tags: ["agents"]
       summary: "Obtain the certificates of a new machine"
-      description: "`brood join` sends this request. Authenticate with the secret of a join token, which follows its fourth dot. The request can be repeated with the same key. It returns 409 if another machine is using the name, or if the key was revoked."
+      description: "`brood join` sends this request. Authenticate with the secret of a join token, which follows its fourth dot. The request can be repeated with the same key. It returns 409 if another machine is using the name, or if the key was revoked. A machine that has data of a cluster names it in X-Brood-Cluster, as an agent does."
       parameters:
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}

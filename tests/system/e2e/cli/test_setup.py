@@ -28,8 +28,9 @@ def blank(options, directory, network):
 
 
 def files(home):
-    """The settings and credentials of a machine."""
-    patterns = ("*.conf*", "secrets.key*", "*/tls/*")
+    """The settings and credentials of a machine, except those that its server rewrites."""
+    of_server = "key.pem" if (home / "server/lock").exists() else "*"
+    patterns = ("*.conf*", "secrets.key*", "agent/tls/*", f"server/tls/{of_server}")
     return {path: path.read_bytes() for pattern in patterns for path in home.glob(pattern)}
 
 
@@ -57,7 +58,8 @@ def test_concurrent_and_repeated_inits_make_one_cluster_and_keep_the_users_setti
     assert "already" in blank.on(1, "init", "--dir", home).stdout
     assert files(home) == before
     for path in before:
-        assert path.suffix == ".conf" or path.stem in ("ca", "cert") or not path.stat().st_mode & 63
+        is_public = path.suffix == ".conf" or path.stem in ("ca", "cert")
+        assert is_public or path.stat().st_mode & 0o077 == 0, path
 
     blank.start()
     assert blank.token not in "".join(outputs)
@@ -217,7 +219,13 @@ def test_init_secures_and_moves_an_open_server_while_its_child_runs(blank):
         blank.init()
         blank.server(1).stop()
         blank.start_server(1)
-        call(blank.brood, "agent", "reload", "--reconfigure", f"--config={home}/agent.conf")
+        call(
+            blank.brood,
+            "agent",
+            "reload",
+            "--reconfigure",
+            *blank.programs["agent-n1"].arguments[2:],
+        )
         blank.put(blank.witness_spec(step))
         assert "kept" in blank.on(1, "ps").stdout
         assert "has joined" in blank.join(2)
