@@ -83,6 +83,8 @@ static void print_cluster(const struct api_response *response)
              "and nodes may still hold leases from before the recovery");
     print_servers(cluster);
     print_leases(cluster);
+    if (cluster->ca != NULL)
+        printf("CA %s%s\n", cluster->ca->fingerprint, cluster->ca->rotating ? " (rotating)" : "");
     if (cluster->known_format > cluster->format) {
         puts("all servers support a newer state format; run 'brood cluster upgrade' to enable the "
              "new features (this cannot be undone)");

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/tokens.h"
 
 #define PATIENCE_MS 60000 /* machines that run have normally renewed by then */
 
@@ -28,25 +29,32 @@ static void add_pending(GPtrArray *names, const struct state *state,
                         const struct rotation_facts *facts)
 {
     const Brood__Authority *authority = state_authority(state);
+    uint64_t wanted = is_rotating(authority) ? authority->first_version : authority->version;
     /* A server can return at any time, with a new certificate from its copy of the previous CA. */
     for (size_t i = 0; i < state_server_count(state); i++) {
         uint64_t id = state_server(state, i)->id;
-        if (facts->server_version(id, facts->data) < authority->first_version)
+        if (facts->server_version(id, facts->data) < wanted)
             g_ptr_array_add(names, g_strdup_printf("server %" G_GUINT64_FORMAT, id));
     }
     /* A node that was absent for the lifetime of a certificate has to join again in any case. */
-    bool awaits_absent = !has_lasted(authority, facts, authority->lifetime_ms);
-    EACH_NODE (node, state, NULL) {
-        if ((awaits_absent || !node_is_gone(node)) &&
-            facts->node_version(node->name, facts->data) < authority->first_version)
-            g_ptr_array_add(names, g_strconcat("node ", node->name, NULL));
+    bool awaits_absent =
+        is_rotating(authority) && !has_lasted(authority, facts, authority->lifetime_ms);
+    /* Unlike the node records, these include a machine that has joined but has not started yet. */
+    EACH_TOKEN (record, state) {
+        const char *name = record->token->name;
+        if (record->token->kind != BROOD__TOKEN__KIND__NODE || state_node_key(state, name) == NULL)
+            continue;
+        const struct node_record *node = state_node(state, name);
+        if ((awaits_absent || (node != NULL && !node_is_gone(node))) &&
+            facts->node_version(name, facts->data) < wanted)
+            g_ptr_array_add(names, g_strconcat("node ", name, NULL));
     }
 }
 
 char **rotation_pending(const struct state *state, const struct rotation_facts *facts)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
-    if (is_rotating(state_authority(state))) add_pending(names, state, facts);
+    if (state_authority(state) != NULL) add_pending(names, state, facts);
     g_ptr_array_set_size(names, (int)MIN(names->len, LIMIT_NODES_NAMED));
     g_ptr_array_add(names, NULL);
     return (char **)g_ptr_array_free(names, FALSE);
@@ -54,8 +62,9 @@ char **rotation_pending(const struct state *state, const struct rotation_facts *
 
 Brood__Authority *rotation_finish(const struct state *state, const struct rotation_facts *facts)
 {
+    if (!is_rotating(state_authority(state))) return NULL;
     g_auto(GStrv) pending = rotation_pending(state, facts);
-    if (!is_rotating(state_authority(state)) || pending[0] != NULL) return NULL;
+    if (pending[0] != NULL) return NULL;
     Brood__Authority *next = message_copy(&state_authority(state)->base);
     next->version++;
     next->has_rotating_since_ms = false;
@@ -68,6 +77,7 @@ void rotation_problems_find(struct problem_list *list, const struct state *state
                             const struct rotation_facts *facts)
 {
     const Brood__Authority *authority = state_authority(state);
+    if (!is_rotating(authority)) return;
     g_auto(GStrv) pending = rotation_pending(state, facts);
     if (pending[0] == NULL ||
         !has_lasted(authority, facts, MIN(PATIENCE_MS, authority->lifetime_ms / 3)))

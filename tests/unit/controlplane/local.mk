@@ -32,6 +32,12 @@ tests_unit_controlplane_test_tenants_SOURCES = \
 	tests/unit/controlplane/test_tenants.c
 tests_unit_controlplane_test_tenants_LDADD = controlplane/libcontrolplane.a $(RAFT_FSM_LIBS) $(CHECK_LIBS)
 
+check_PROGRAMS += tests/unit/controlplane/test_rotation
+tests_unit_controlplane_test_rotation_SOURCES = \
+	tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h \
+	tests/unit/controlplane/test_rotation.c
+tests_unit_controlplane_test_rotation_LDADD = $(CONTROLPLANE_LIBS) $(CHECK_LIBS)
+
 check_PROGRAMS += tests/unit/controlplane/test_leases
 tests_unit_controlplane_test_leases_SOURCES = tests/unit/controlplane/test_leases.c \
 	tests/lib/terms.c tests/lib/terms.h tests/unit/raft_fsm/build.c tests/unit/raft_fsm/build.h

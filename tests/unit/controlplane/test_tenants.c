@@ -45,6 +45,7 @@ static const Brood__Command__KindCase reserved_kinds[] = {KIND(REGISTER_NODE),
                                                           KIND(REBALANCE),
                                                           KIND(BEGIN_ERA),
                                                           KIND(RESEAL_SECRETS),
+                                                          KIND(PUT_AUTHORITY),
                                                           KIND(SETTLE_ERA)};
 
 /* What belongs to the victim. */

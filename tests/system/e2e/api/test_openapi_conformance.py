@@ -33,6 +33,9 @@ ABSENT = {
 # that it misses is a failure.
 NOT_PROVOKED = {
     (204, "a recovery from a copy that lacks a witness"): "confirmNodeDead",
+    (200, "a CA: see security/test_authority.py"): "getAuthority",
+    (202, "a CA: see security/test_authority.py"): "rotateAuthority",
+    (204, "a CA: see security/test_authority.py"): "rotateAuthority",
     (409, "a full disk"): "pushBlob copyBlob",
     (409, "a leader without another voter"): "transferLeadership",
     (409, "servers with different secrets keys"): "resealSecrets",
@@ -193,6 +196,7 @@ def reads(api):
             "getServiceLogs",
             "getSnapshot",
             "exportManifests",
+            "getAuthority",
         ):
             exercise(api, operation.id, 200)
     exercise(api, "getLogs", 200, follow=False, epoch=None)
@@ -446,6 +450,10 @@ def servers(api):
     exercise(api, "resealSecrets", 200)
     exercise(api, "reportRelease", 204)
     api("updateCluster", 409, {"format": 99})
+    api("updateCluster", 409, {"certificate_lifetime_ms": 60000})
+    api("rotateAuthority", 409)
+    api("rotateAuthority", 307, redirect=True)
+    api("getAuthority", 404)
     api("reportRelease", 409, {"version": "0.0.1", "format": 0})
     exercise(api, "addServer", 201)
     api("addServer", 200)
@@ -545,7 +553,8 @@ def test_the_operations_that_need_a_token_are_those_that_openapi_says(cluster):
                 operation.public != ("401" in operation.responses),
                 f"{operation.id}: `security` and `responses` disagree",
             )
-            status = 403 if operation.id == "bootstrapToken" else 200 if operation.public else 401
+            status = 200 if operation.public else 401
+            status = {"bootstrapToken": 403, "getAuthority": 404}.get(operation.id, status)
             api(operation.id, status, headers={"Authorization": None})
 
 

@@ -23,7 +23,7 @@ CALLERS = "none call metrics backup read operate elsewhere here admin own other"
 # Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
 # `own` and `other` are nodes.
 ALLOWED = {
-    " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}",
+    " ".join(CALLERS): "GET /livez, GET /readyz, GET /openapi.json, GET /, GET /{file}, GET ca",
     " ".join(CALLERS[1:]): "GET tokens/self, GET routes",
     "read operate elsewhere here admin": """
         GET usage, GET export, GET names,
@@ -69,7 +69,7 @@ ALLOWED = {
         PATCH nodes/{name}, DELETE nodes/{name}, POST nodes/{name}/revoke,
         POST nodes/{name}/confirm-dead, PATCH cluster, GET cluster/trace, GET cluster/self,
         POST cluster/servers, DELETE cluster/servers/{name}, POST cluster/transfer,
-        GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id},
+        GET tokens, POST tokens, GET tokens/{id}, DELETE tokens/{id}, POST cluster/ca/rotate,
         DELETE blobs/{sha256}, POST secrets/reseal, DELETE nodes/{name}/data/{child}""",
     "own": (
         "PUT agents/{name}, POST agents/{name}/lease, GET agents/{name}/assignments, "

@@ -186,7 +186,7 @@ def test_a_client_certificate_gets_the_first_token_and_nothing_else(cluster):
     posing = {
         "X-Brood-Forwarded": "1",
         "X-Brood-From": "127.0.0.1",
-        "X-Brood-Certificate": "ann.client.brood 1 4000000000",
+        "X-Brood-Certificate": "ann.client.brood 00 1 4000000000 0",
     }
     for number in (1, 2, 3):
         expect_equal(

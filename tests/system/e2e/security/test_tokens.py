@@ -75,7 +75,7 @@ def check_bad_tokens(cluster, server):
     posing = {
         **bearer(None),
         "X-Brood-Forwarded": "2",
-        "X-Brood-Certificate": "server-2.brood 1 4000000000",
+        "X-Brood-Certificate": "server-2.brood 00 1 4000000000 0",
     }
     unauthorized(
         cluster.request("POST", "/v1/tokens/recover", server=server, headers=posing),

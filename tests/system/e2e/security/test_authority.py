@@ -1,0 +1,123 @@
+"""The cluster's own CA: its rotation, and the servers' copies of it."""
+
+import pathlib
+import shutil
+import ssl
+import time
+
+import pytest
+
+from tests.lib.harness import DEADLINE_S, call, expect, expect_equal, wait_until
+from tests.lib.managed import ManagedCluster
+
+
+def run(cluster, *arguments, status=0):
+    done = cluster.run(*arguments, timeout=3 * DEADLINE_S * cluster.slow)
+    expect_equal(done.returncode, status, done.stderr)
+    return done.stdout + done.stderr
+
+
+def bundles(cluster):
+    return {path.read_text() for path in pathlib.Path(cluster.data).glob("*/*/tls/ca.pem")}
+
+
+def wait_renewed(cluster):
+    def is_done():
+        authority = cluster.api("GET", "/v1/cluster")["ca"]
+        return not authority["rotating"] and not authority["pending"]
+
+    wait_until("all machines have renewed", is_done, 2 * DEADLINE_S * cluster.slow, 0.2)
+
+
+@pytest.mark.timeout(150)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=3)
+def test_a_rotation_waits_for_absent_machines_and_survives_its_leader(cluster):
+    """The test's clients keep the first CA file throughout."""
+    (first,), token = bundles(cluster), cluster.join_token()
+    cluster.programs["agent-n3"].stop()
+    expect("node n3" in run(cluster, "cluster", "rotate-ca", "-t", "0s", status=7), "n3 is named")
+    cluster.api("POST", "/v1/cluster/ca/rotate", status=204)
+    cluster.server(cluster.wait_leader()).end()
+    cluster.start()
+    wait_renewed(cluster)
+    second = cluster.get("/v1/ca").text
+    expect(second != first and second.count("BEGIN") == 1, second)
+    expect_equal(cluster.get("/v1/ca?retired").text, second + first, "with the retired CA")
+    cluster.set_up(4, "join", token=token)
+    expect_equal(bundles(cluster), {second}, "what the machines trust")
+
+
+@pytest.mark.timeout(150)
+@pytest.mark.parametrize("rotated", [False, pytest.param(True, marks=pytest.mark.extended)])
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_backup_and_the_secrets_key_restore_the_ca(cluster, rotated):
+    """After a rotation, an earlier backup also needs the server's copy of the CA."""
+    data, backup = cluster.home(1) / "server", cluster.home(1) / "backup"
+    server = cluster.api("GET", "/v1/cluster")["servers"][0]
+    wait_until("the CA is stored", lambda: cluster.api("GET", "/v1/cluster")["ca"])
+    run(cluster, "snapshot", "save", backup)
+    if rotated:
+        run(cluster, "cluster", "rotate-ca")
+    (trusted,), before = bundles(cluster), cluster.api("GET", "/v1/cluster")["ca"]["fingerprint"]
+    cluster.server(1).end()
+    files = [path for path in (backup, *data.rglob("*")) if path.is_file()]
+    keys = [path.name for path in files if b"PRIVATE KEY" in path.read_bytes()]
+    expect_equal(keys, ["key.pem"], "files with a plain key")
+
+    lost = data.rename(cluster.home(1) / "lost")
+    if rotated:
+        shutil.copytree(lost / "tls", data / "tls")
+    where = f"--data-dir={data}", "--id=1", f"--http={server['http']}", f"--raft={server['raft']}"
+    run(cluster, "snapshot", "restore", backup, *where)
+    cluster.start()
+    wait_until("it signs", lambda: cluster.api("GET", "/v1/cluster")["ca"]["fingerprint"] == before)
+    wait_renewed(cluster)
+    expect_equal(bundles(cluster), {trusted}, "what the machines trust")
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
+def test_the_ca_survives_a_change_of_the_secrets_key(cluster):
+    def restart_with(keys):
+        cluster.server(1).stop()
+        path.write_text(keys)
+        cluster.start_server(1)
+
+    path, new = cluster.home(1) / "secrets.key", "a new key of at least thirty-two characters\n"
+    old = path.read_text()
+    wait_until("the CA is stored", lambda: cluster.api("GET", "/v1/cluster")["ca"])
+    restart_with(new + old)
+    wait_until("it is resealed", lambda: cluster.api("POST", "/v1/secrets/reseal")["complete"])
+    restart_with(new)
+    run(cluster, "cluster", "rotate-ca")
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(150)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
+def test_servers_that_were_all_off_beyond_expiry_form_a_quorum_again(cluster):
+    def expiry(number):
+        path = str(cluster.home(number) / "server/tls/cert.pem")
+        text = call("openssl", "x509", "-in", path, "-noout", "-enddate")
+        return ssl.cert_time_to_seconds(text.strip().split("=")[1])
+
+    run(cluster, "cluster", "set", "--certificate-lifetime", "15s")
+    wait_renewed(cluster)
+    for number in cluster.numbers():
+        cluster.server(number).end()
+    last = max(map(expiry, cluster.numbers()))
+    wait_until("all certificates have expired", lambda: time.time() > last + 1)
+    cluster.start()
+
+
+@pytest.mark.extended
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
+def test_a_server_with_damaged_files_issues_a_certificate_for_its_new_id(cluster):
+    def members():
+        return {each["id"]: each["role"] for each in cluster.api("GET", "/v1/cluster")["servers"]}
+
+    wait_until("it has the CA", (cluster.home(3) / "server/tls/authority").exists)
+    cluster.server(3).stop()
+    for path in (cluster.home(3) / "server/raft").iterdir():
+        path.unlink()
+    cluster.server(3).start()
+    wait_until("it is readmitted", lambda: members() == dict.fromkeys((1, 2, 4), "voter"))
