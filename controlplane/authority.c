@@ -13,8 +13,6 @@
  * as a child's secret. */
 #define KEY_NAME "=ca"
 
-G_STATIC_ASSERT(AUTHORITY_PREDECESSORS_MAX < TLS_CHAIN_MAX);
-
 static bool open_pair(const Brood__Authority *authority, const struct secret_keys *keys,
                       struct tls_pair *pair, GError **error)
 {
@@ -29,6 +27,8 @@ static bool open_pair(const Brood__Authority *authority, const struct secret_key
     return tls_pair_import(authority->certificate, key, pair, error);
 }
 
+/* Earlier cross-certificates are not kept: GnuTLS 3.7 rejects a chain that continues for more than
+ * one certificate beyond the CA that the verifier trusts. */
 static bool inherit(Brood__Authority *next, const struct tls_pair *next_pair,
                     const Brood__Authority *previous, const struct secret_keys *keys,
                     GError **error)
@@ -40,8 +40,6 @@ static bool inherit(Brood__Authority *next, const struct tls_pair *next_pair,
     last->cross_certificate = tls_issue_cross(&pair, next_pair, error);
     last->expires_at = previous->expires_at;
     MESSAGE_APPEND(next, predecessors, last);
-    for (size_t i = 0; i < MIN(previous->n_predecessors, AUTHORITY_PREDECESSORS_MAX - 1); i++)
-        MESSAGE_APPEND(next, predecessors, message_copy(&previous->predecessors[i]->base));
     next->version = previous->version + 1;
     next->lifetime_ms = previous->lifetime_ms;
     return last->cross_certificate != NULL;

@@ -7,9 +7,6 @@
 #include "lib/model/schema/storage.pb-c.h"
 #include "lib/tls/issue.h"
 
-/* A client's CA file stays usable for this many rotations. */
-#define AUTHORITY_PREDECESSORS_MAX 4
-
 /* Creates a CA, and seals its key with the first of `keys`. With `previous` (may be NULL), the new
  * CA is its cross-signed successor, and the bundle has both.
  * Returns a message for message_free; NULL with an error. */
@@ -17,7 +14,7 @@ Brood__Authority *authority_new(const Brood__Authority *previous, const struct s
                                 GError **error);
 
 /* Issues a certificate for `public_key` (see tls_request_public_key). If the subject's lifetime is
- * 0, the cluster's is used. Returns it in PEM, followed by the cross-certificates, for g_free.
+ * 0, the cluster's is used. Returns it in PEM, followed by any cross-certificate, for g_free.
  * errors  `keys` (may be NULL) cannot open the CA's key, or the CA has expired */
 char *authority_sign(const Brood__Authority *authority, const struct secret_keys *keys,
                      const struct tls_subject *subject, const char *public_key, GError **error);

@@ -3386,7 +3386,7 @@ paths:
       parameters:
         - name: retired
           in: query
-          description: "Append the earlier CAs, with which a client can still verify the servers"
+          description: "Append the previous CA, with which a client can still verify the servers"
           schema: {"type": "boolean"}
       responses:
         "200":

@@ -188,12 +188,12 @@ const struct command cluster_rotate_command = {
     .name = "cluster rotate-ca",
     .summary = "Replace the cluster's certificate authority",
     .usage = "[OPTION...]",
-    .description =
-        "Creates a new CA, and waits until every machine has a certificate from it and\n"
-        "the previous CA is no longer trusted. No child is restarted, and clients that\n"
-        "have the previous CA file keep working. On timeout, it lists the machines that\n"
-        "are missing and exits with code 7; the rotation continues.\n\n"
-        "  brood cluster rotate-ca",
+    .description = "Creates a new CA, and waits until every machine has a certificate from it and\n"
+                   "the previous CA is no longer trusted. No child is restarted, and clients that\n"
+                   "have the previous CA file keep working until the next rotation.\n\n"
+                   "On timeout, it lists the machines that are missing and exits with code 7;\n"
+                   "the rotation continues.\n\n"
+                   "  brood cluster rotate-ca",
     .options = {wait_options},
     .run = run_rotate,
 };

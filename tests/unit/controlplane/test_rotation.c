@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #define SEEDS 3
-#define ROTATIONS (AUTHORITY_PREDECESSORS_MAX + 1)
+#define ROTATIONS 4
 #define SERVERS 2
 #define MACHINES 4 /* the others are nodes */
 #define DATUM(text) (&(gnutls_datum_t){(unsigned char *)(text), (unsigned)strlen(text)})
@@ -156,8 +156,8 @@ static void take_random_step(GRand *random)
 START_TEST(every_machine_always_trusts_every_other)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
-    g_autofree char *client_file = g_strdup(state_authority(state)->bundle);
     for (int rotation = 1; rotation <= ROTATIONS; rotation++) {
+        g_autofree char *client_file = g_strdup(state_authority(state)->bundle);
         g_autofree char *stolen = g_strdup(machines[0].chain);
         Brood__Authority *next;
         begin_rotation();
@@ -165,8 +165,7 @@ START_TEST(every_machine_always_trusts_every_other)
             take_random_step(random);
         ck_assert_int_eq(store(next), FAULT_NONE);
         ck_assert_uint_eq(verify(state_authority(state)->bundle, stolen), 0);
-        ck_assert_int_eq(verify(client_file, machines[0].chain) != 0,
-                         rotation <= AUTHORITY_PREDECESSORS_MAX);
+        ck_assert_uint_ne(verify(client_file, machines[0].chain), 0);
         take_random_step(random);
     }
 }

@@ -93,6 +93,19 @@ def test_the_ca_survives_a_change_of_the_secrets_key(cluster):
 
 @pytest.mark.extended
 @pytest.mark.timeout(150)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=3)
+def test_machines_and_contexts_follow_repeated_rotations(cluster):
+    for _ in range(3):
+        done = cluster.on(1, "cluster", "rotate-ca")
+        expect(done.returncode == 0, done.stderr)
+        (trusted,) = bundles(cluster)
+        cluster.context.load_verify_locations(cadata=trusted)
+        cluster.server(cluster.wait_leader()).end()  # its Raft connections need new handshakes
+        cluster.start()
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(150)
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
 def test_servers_that_were_all_off_beyond_expiry_form_a_quorum_again(cluster):
     def expiry(number):
