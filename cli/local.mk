@@ -83,7 +83,7 @@ brood_SOURCES = cli/main.c \
 	cli/commands/token.c \
 	cli/setup/host.c cli/setup/host.h \
 	cli/setup/local_address.c cli/setup/local_address.h \
-	cli/setup/services.c cli/setup/services.h
+	cli/setup/host_start.c cli/setup/host_start.h
 brood_LDFLAGS = $(AM_LDFLAGS) $(SANITIZER_LDFLAGS)
 brood_LDADD = $(CLI_LIBS) $(DISCOVERY_LIBS) $(HTTP_LIBS) $(SERVER_LIBS) $(AGENT_LIBS) lib/libbrood/libbrood.a
 

@@ -3,7 +3,7 @@
 #include "cli/context.h"
 #include "cli/options/config_file.h"
 #include "cli/secret_input.h"
-#include "cli/setup/services.h"
+#include "cli/setup/host_start.h"
 #include "controlplane/authority.h"
 #include "lib/base/error.h"
 #include "lib/base/files/small_file.h"
@@ -216,7 +216,7 @@ static int initialize(struct init *init)
         return host_fail(error);
     printf("This machine is %s set up as a server and as the node '%s'.\n",
            unchanged ? "already" : "now", host->name);
-    int exit_code = services_start(host, true, init->authority->bundle);
+    int exit_code = host_start(host, true, init->authority->bundle);
     if (exit_code == EXIT_DONE) print_next_steps(init);
     return exit_code;
 }

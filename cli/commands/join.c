@@ -4,7 +4,7 @@
 #include "cli/context.h"
 #include "cli/options/config_file.h"
 #include "cli/secret_input.h"
-#include "cli/setup/services.h"
+#include "cli/setup/host_start.h"
 #include "cli/trust.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/join_token.h"
@@ -220,7 +220,7 @@ static int run_join(const struct invocation *call)
     exit_code = join_cluster(
         &host, &token,
         &(struct context){.servers = urls, .authority = bundle, .token = token.secret});
-    return exit_code == EXIT_DONE ? services_start(&host, options.server, bundle) : exit_code;
+    return exit_code == EXIT_DONE ? host_start(&host, options.server, bundle) : exit_code;
 }
 
 const struct command join_command = {

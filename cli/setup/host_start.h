@@ -1,6 +1,6 @@
-/* services.h — starts the daemons of a host that has been set up. Blocks; main thread only. */
-#ifndef BROOD_CLI_SETUP_SERVICES_H
-#define BROOD_CLI_SETUP_SERVICES_H
+/* host_start.h — starts the daemons of a host that has been set up. Blocks; main thread only. */
+#ifndef BROOD_CLI_SETUP_HOST_START_H
+#define BROOD_CLI_SETUP_HOST_START_H
 
 #include "cli/setup/host.h"
 
@@ -8,6 +8,6 @@
  * is ready and the node has a lease. A running agent is reconfigured, so that its children keep
  * running. Where there are no such units, prints the commands to run instead. `bundle` holds the
  * cluster's CAs in PEM. Returns an exit code, after printing any error. */
-int services_start(const struct host *host, bool with_server, const char *bundle);
+int host_start(const struct host *host, bool with_server, const char *bundle);
 
 #endif

@@ -1,4 +1,4 @@
-#include "cli/setup/services.h"
+#include "cli/setup/host_start.h"
 #include "agent/status_socket.h"
 #include "cli/command.h"
 #include "cli/context.h"
@@ -110,7 +110,7 @@ static void print_commands(const struct host *host, bool with_server)
            agent);
 }
 
-int services_start(const struct host *host, bool with_server, const char *bundle)
+int host_start(const struct host *host, bool with_server, const char *bundle)
 {
     if (!host->is_system || !g_file_test("/run/systemd/system", G_FILE_TEST_IS_DIR) ||
         !RUN(G_SPAWN_STDERR_TO_DEV_NULL, "systemctl", "cat", "brood-agent")) {
