@@ -788,9 +788,9 @@ def test_tls_hides_all_traffic_and_all_certificates_are_replaced_under_load(clus
     wait_until("every server reports", lambda: "server_unreported" not in cluster.problems())
 
 
-@pytest.mark.cluster(servers=0, agents=0)
+@pytest.mark.cluster(closed=True, servers=0, agents=0)
 def test_a_certificate_without_a_host_is_refused_even_on_loopback(cluster):
-    authority = Authority(cluster.brood, os.path.join(cluster.directory, "tls"))
+    authority = cluster.authority
     certificate, key = authority.files("server", 1)
     call(
         "openssl",
