@@ -4,7 +4,8 @@
 #include "lib/base/hex.h"
 #include <sys/random.h>
 
-char *random_hex_new(size_t size, GError **error)
+/* `size` bytes, at most RANDOM_SECRET_BYTES, in hexadecimal. */
+static char *random_hex_new(size_t size, GError **error)
 {
     uint8_t bytes[RANDOM_SECRET_BYTES];
     g_assert(size <= sizeof bytes);

@@ -8,8 +8,6 @@
 #define RANDOM_ID_BYTES 16
 #define RANDOM_SECRET_BYTES 32
 
-/* `size` bytes, at most RANDOM_SECRET_BYTES, in hexadecimal. */
-char *random_hex_new(size_t size, GError **error);
 /* RANDOM_ID_BYTES random bytes, in hexadecimal. */
 char *random_id_new(GError **error);
 /* The secret of a token: the prefix "brood_", which lets scanners find leaked tokens, and 256
