@@ -6,7 +6,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
-#include "lib/tls/directory.h"
+#include "lib/tls/managed.h"
 #include <string.h>
 
 /* Sealing authenticates this name. No variable can have it, so the sealed key cannot be passed off

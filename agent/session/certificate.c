@@ -1,8 +1,8 @@
 #include "agent/session/certificate.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
-#include "lib/tls/directory.h"
 #include "lib/tls/issue.h"
+#include "lib/tls/managed.h"
 
 #define TIMEOUT_MS 10000
 

@@ -10,7 +10,7 @@
 #include "lib/base/message.h"
 #include "lib/base/random.h"
 #include "lib/model/spec/spec.h"
-#include "lib/tls/directory.h"
+#include "lib/tls/managed.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

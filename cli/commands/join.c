@@ -9,8 +9,8 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/join_token.h"
 #include "lib/model/json/json.h"
-#include "lib/tls/directory.h"
 #include "lib/tls/issue.h"
+#include "lib/tls/managed.h"
 #include <stdio.h>
 
 static struct {

@@ -9,8 +9,8 @@
 #include "lib/base/files/new_file.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
-#include "lib/tls/directory.h"
 #include "lib/tls/issue.h"
+#include "lib/tls/managed.h"
 #include <errno.h>
 #include <grp.h>
 #include <stdio.h>

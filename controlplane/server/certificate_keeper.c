@@ -7,7 +7,7 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/background.h"
 #include "lib/model/auth/renewal.h"
-#include "lib/tls/directory.h"
+#include "lib/tls/managed.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include <string.h>
 #include <time.h>

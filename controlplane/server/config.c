@@ -3,7 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/base/proxy.h"
 #include "lib/model/spec/spec.h"
-#include "lib/tls/directory.h"
+#include "lib/tls/managed.h"
 #include <string.h>
 
 static bool refuse(GError **error, const char *flag, const char *why)

@@ -3,7 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
-#include "lib/tls/directory.h"
+#include "lib/tls/managed.h"
 #include "lib/tls/verify.h"
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "lib/tls/directory.h"
+#include "lib/tls/managed.h"
 #include "lib/tls/issue.h"
 
 bool tls_directory_store(const char *directory, const char *bundle, const char *certificate,

@@ -1,6 +1,6 @@
-/* directory.h — the files in a --tls-dir, which the cluster keeps current. Blocks; any thread. */
-#ifndef BROOD_TLS_DIRECTORY_H
-#define BROOD_TLS_DIRECTORY_H
+/* managed.h — the files in a --tls-dir, which the cluster keeps current. Blocks; any thread. */
+#ifndef BROOD_TLS_MANAGED_H
+#define BROOD_TLS_MANAGED_H
 
 #include <glib.h>
 #include <stdbool.h>
