@@ -94,7 +94,7 @@ static bool add_server_credentials(struct request *request, uint64_t id,
     response->server->id = id;
     response->server->certificate = chain;
     response->server->secrets_key =
-        g_strdup(secret_keys_text(request->thread->server->options.secret_keys));
+        g_strconcat(secret_keys_text(request->thread->server->options.secret_keys), "\n", NULL);
     return true;
 }
 

@@ -62,7 +62,7 @@ struct machine {
 static Brood__Command *registration(const struct machine *machine)
 {
     Brood__Command *command = register_node("n1", machine->key, machine->key);
-    command->caller = message_new(&brood__caller__descriptor);
+    command->caller = message_of(&brood__caller__descriptor, "{'name':'node:n1'}");
     command->caller->key = g_strdup(machine->key);
     MESSAGE_SET(command->caller, certified_at, machine->issued_ms);
     return command;

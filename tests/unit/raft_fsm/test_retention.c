@@ -138,7 +138,7 @@ static void join(enum credential credential, const char *id, uint32_t weight)
     const char *key = credential == NEW_KEY ? id : "a";
     if (credential == NEW_KEY || credential == OLD_KEY) run(join_node("n1", key));
     if (credential != OPEN) {
-        command->caller = message_new(&brood__caller__descriptor);
+        command->caller = message_of(&brood__caller__descriptor, "{'name':'node:n1'}");
         command->caller->key = g_strdup(key);
         uint64_t age_ms = credential == NEW_CERTIFICATE ? 0 : 2000;
         MESSAGE_SET(command->caller, certified_at, now_ms - age_ms - LIMIT_BACKDATED_MS);

@@ -383,6 +383,7 @@ def test_node_credentials_are_scoped_and_revocable(cluster):
         wait_until(f"{node} is {state}", lambda: cluster.node(node)["state"] == state)
 
     cluster.put(cluster.witness_spec("on-n1"))
+    cluster.programs["agent-n2"] = cluster.new_agent("n2")
     cluster.agent_count = 2
     cluster.start()
     stolen = as_node(cluster, "n2")
