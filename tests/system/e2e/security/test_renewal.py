@@ -29,6 +29,8 @@ def set_lifetime(cluster, seconds):
 
 
 def rotate(cluster):
+    """Also updates the client, because its CA outlasts only one rotation."""
+    cluster.context.load_verify_locations(cadata="".join(read_all(cluster, "ca.pem")))
     cluster.api("POST", "/v1/cluster/ca/rotate", status=(202, 204))
 
 
@@ -85,13 +87,16 @@ def send_as(files, address, *request):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1, lease_ms=LONG_LEASE_MS)
-def test_certificates_are_renewed_as_time_passes(cluster):
+def test_renewals_and_an_interrupted_rotation_restart_no_child(cluster):
     with undisturbed_children(cluster):
         first = read_all(cluster, "cert.pem")
         set_lifetime(cluster, 40)
         wait_renewed(cluster, first)
         second = read_all(cluster, "cert.pem")
         wait_renewed(cluster, second)
+        rotate(cluster)
+        restart_servers(cluster, 1)
+        wait_rotated(cluster)
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
@@ -128,7 +133,7 @@ def test_only_a_member_can_renew_and_only_its_own_certificate(cluster):
     expect_equal(renew(2, by=2, key_of=2).status, 401, "by a removed node")
     cluster.programs["agent-n3"].stop()
     expect_equal(renew(3, by=3, key_of=3).status, 200, "by a node that has left")
-    cluster.api("POST", "/v1/nodes/n3/revoke")
+    cluster.api("POST", "/v1/nodes/n3/revoke", status=204)
     expect_equal(renew(3, by=3, key_of=3).status, 401, "by a revoked node")
 
 
