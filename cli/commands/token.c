@@ -143,6 +143,7 @@ static int make(struct api *api, const char *path, Brood__TokenRequest request)
     print_made(response.json, text);
     if (ferror(stdout) || fflush(stdout) != 0)
         return command_fail(EXIT_FAILED, "cannot write the secret to standard output");
+    if (request.kind != BROOD__TOKEN__KIND__USER) return EXIT_DONE; /* an open cluster has none */
     int ignored = EXIT_DONE;
     api_autoclose struct api *own = api_open_as(secret, &ignored);
     if (own != NULL && api_get(own, "/v1/tokens/self", &response)) warn_if_open(response.json);

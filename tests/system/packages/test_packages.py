@@ -298,6 +298,7 @@ def make_cluster(machines):
     wait_until("three servers vote", lambda: first.do("brood cluster").count("voter") == 3)
     for machine in machines:
         assert machine.do(f"systemctl is-enabled {' '.join(SERVICES)}").split() == ["enabled"] * 2
+    assert "outcome=forbidden" not in first.do("journalctl -u brood-server")
     remark(f"a cluster of three with the README's {len(setup)} commands")
 
     def processes():
