@@ -9,6 +9,7 @@ Debian 12 also work on Debian 13. Needs root, debootstrap, overlayfs and a mirro
 kept for the next run."""
 
 import ctypes
+import json
 import os
 import re
 import shutil
@@ -249,9 +250,8 @@ def installed(tree, deb, folder):
 
 
 def children(machine):
-    lines = machine.do("brood ps -o wide").splitlines()
-    rows = [dict(zip(lines[0].split(), line.split())) for line in lines[1:]]
-    return {row["NAME"]: (row["NODE"], row["PID"]) for row in rows if row["STATE"] == "running"}
+    rows = json.loads(machine.do("brood ps -o json 2>/dev/null"))["items"]
+    return {row["name"]: (row["node"], row["pid"]) for row in rows if row["state"] == "running"}
 
 
 def remark(text):
