@@ -51,6 +51,7 @@ struct leader_loop {
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
         terms_in_flight, schedules_in_flight;
     uint64_t evaluated_ms;  /* the last search for bad nodes */
+    uint64_t sole_until_ms; /* until then, a node may know no other server than this one */
     uint64_t swept_ms;      /* the last sweep of unused records */
     uint64_t held_until_ms; /* moves, as last published */
 };
@@ -549,6 +550,19 @@ static void record_time(struct leader_loop *loop, const struct state *state, uin
     propose(loop, command, &loop->in_flight);
 }
 
+/* Nodes learn of new servers when they renew their leases. A server that was the only one must
+ * not leave before they have had time to do so. */
+static void tick_membership(struct leader_loop *loop, const struct state *state)
+{
+    const Brood__ServerRecord *self = state_find_server(state, raft_node_id(loop->node));
+    struct raft_node_peer second;
+    uint64_t now_ms = clock_boot_ms();
+    if (!raft_node_peer(loop->node, 1, &second))
+        loop->sole_until_ms = now_ms + (uint64_t)state_settings(state).lease_ms / 2;
+    else if (self != NULL && self->leaving && now_ms < loop->sole_until_ms) return;
+    membership_loop_tick(loop->membership, loop->node);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct leader_loop *loop = timer->data;
@@ -560,7 +574,7 @@ static void on_tick(uv_timer_t *timer)
         return;
     }
     record_addresses(loop, state);
-    membership_loop_tick(loop->membership, loop->node);
+    tick_membership(loop, state);
     read_events(loop); /* every node that has registered must have a lease before they are judged */
     lock_leases(loop);
     leases_tick(loop->leases, clock_boot_ms());

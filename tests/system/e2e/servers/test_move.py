@@ -108,8 +108,9 @@ def test_only_a_sole_server_with_its_original_directory_moves(cluster):
 
 @pytest.mark.extended
 @pytest.mark.timeout(120)
-@pytest.mark.cluster(agents=1, **ALONE)
+@pytest.mark.cluster(agents=1, server_flags=("--lease-ms", "24000"), **ALONE)
 def test_a_restarted_node_finds_the_successor_of_the_only_server_that_it_was_given(cluster):
+    """With a long lease, the removal is requested before the node's next renewal."""
     second = server_at(cluster, 2, 2, join=1).start()
     wait_voters(second, [1, 2])
     remove(second, 1)
