@@ -87,8 +87,6 @@ static void read_raft(const struct raft_node *node, struct server_status *status
     for (int i = 0; i < RAFT_GUARD_HAZARD_COUNT; i++)
         status->interventions[i] = raft_node_interventions(node, (enum raft_guard_hazard)i);
     struct tls_watch *credentials = peer_stream_credentials(raft_node_peers(node));
-    g_autoptr(tls_credentials) current = tls_watch_current(credentials);
-    status->certificate_good_until = current != NULL ? current->identity.expires_s : 0;
     tls_watch_get_error(credentials, status->credentials_error, sizeof status->credentials_error);
 }
 

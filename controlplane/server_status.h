@@ -33,11 +33,10 @@ struct server_status {
     unsigned flush_ms;        /* see raft_node_flush_ms */
     struct disk_state disk;
     struct backup_status backups;
-    int64_t certificate_good_until; /* its last second, since 1970; 0: there is none */
-    char credentials_error[512];    /* why new files are not in use, in a sentence; "": they are */
-    uint64_t moves_held_ms;   /* how much longer, because too many nodes are lost; 0: not held */
-    uint64_t snapshot_age_ms; /* of the newest snapshot; UINT64_MAX: there is none */
-    uint64_t log_entries;     /* that are kept */
+    char credentials_error[512]; /* why new files are not in use, in a sentence; "": they are */
+    uint64_t moves_held_ms;      /* how much longer, because too many nodes are lost; 0: not held */
+    uint64_t snapshot_age_ms;    /* of the newest snapshot; UINT64_MAX: there is none */
+    uint64_t log_entries;        /* that are kept */
     uint64_t interventions[RAFT_GUARD_HAZARD_COUNT]; /* see raft_guard.h */
     uint64_t longest_turn_us;                        /* of the loop, in the last 10 to 20 seconds */
     uint64_t longest_turn_processor_us;              /* the same, in processor time */

@@ -216,12 +216,14 @@ static void append_interventions(GString *out, const struct server_status *statu
     }
 }
 
-static void append_certificate(GString *out, const struct server_status *status)
+static void append_certificate(GString *out, struct tls_watch *tls,
+                               const struct server_status *status)
 {
-    if (status->certificate_good_until != 0) {
+    g_autoptr(tls_credentials) own = tls_watch_current(tls);
+    if (own != NULL) {
         append_value(out, "brood_certificate_expiry_timestamp_seconds", "gauge",
                      "Expiry time of this server's certificate or of its CA, whichever is earlier.",
-                     (uint64_t)status->certificate_good_until);
+                     (uint64_t)own->identity.expires_s);
     }
     append_value(out, "brood_credentials_refused", "gauge",
                  "1 when new certificate or secret files are invalid and were not loaded.",
@@ -242,7 +244,6 @@ static void append_raft(GString *out, const struct server_status *status)
         out, "brood_disk_low", "gauge",
         "1 when free space is below the reserve (writes are refused), 2 when below half of it.",
         (uint64_t)status->disk.level);
-    append_certificate(out, status);
     append_value(out, "brood_raft_term", "gauge", "Raft's term.", status->term);
     append_value(out, "brood_raft_commit_index", "gauge", "Raft's commit index.",
                  status->commit_raft_index);
@@ -528,6 +529,7 @@ void metrics_get(struct request *request)
         if (with_children) append_children(out, request);
     }
     append_raft(out, status);
+    append_certificate(out, request->thread->server->options.tls, status);
     append_value(out, "brood_queue_length", "gauge",
                  "Proposals waiting for the server's event loop.",
                  proposals_waiting(request->thread->plane->proposals));
