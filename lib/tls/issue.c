@@ -11,6 +11,9 @@
 
 #define COMMON_NAME_MAX 64 /* RFC 5280 */
 #define NO_EXPIRY ((time_t)-1)
+/* 2000-01-01. A CA that was created while the clock was ahead must stay valid when the clock is
+ * corrected, because replacing it requires a working cluster. */
+#define AUTHORITY_VALID_FROM_S 946684800
 
 G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_pubkey_t, gnutls_pubkey_deinit, NULL)
 G_DEFINE_AUTO_CLEANUP_FREE_FUNC(gnutls_x509_crq_t, gnutls_x509_crq_deinit, NULL)
@@ -188,6 +191,7 @@ static bool sign(gnutls_x509_crt_t made, const struct tls_pair *by, GError **err
 static bool sign_authority(gnutls_x509_crt_t made, const struct tls_pair *by, GError **error)
 {
     return done(gnutls_x509_crt_set_basic_constraints(made, 1, -1), error) &&
+           done(gnutls_x509_crt_set_activation_time(made, AUTHORITY_VALID_FROM_S), error) &&
            done(gnutls_x509_crt_set_key_usage(made, GNUTLS_KEY_KEY_CERT_SIGN), error) &&
            sign(made, by, error);
 }

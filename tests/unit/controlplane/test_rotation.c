@@ -213,6 +213,19 @@ START_TEST(an_outdated_copy_does_not_replace_the_ca)
     ck_assert_int_eq(store(concurrent), FAULT_CONFLICT);
 }
 
+START_TEST(a_ca_stays_valid_when_the_clock_is_set_back)
+{
+    begin_rotation();
+    const Brood__Authority *authority = state_authority(state);
+    const char *pem =
+        _i == 0 ? authority->certificate : authority->predecessors[0]->cross_certificate;
+    g_auto(gnutls_x509_crt_t) parsed = NULL;
+    ck_assert_int_eq(gnutls_x509_crt_init(&parsed), 0);
+    ck_assert_int_eq(gnutls_x509_crt_import(parsed, DATUM(pem), GNUTLS_X509_FMT_PEM), 0);
+    ck_assert_int_lt(gnutls_x509_crt_get_activation_time(parsed),
+                     (int64_t)(clock_wall_ms() - LIMIT_AUTHORITY_MS) / 1000);
+}
+
 int main(void)
 {
     Suite *suite = suite_create("rotation");
@@ -223,6 +236,7 @@ int main(void)
     tcase_add_test(tests, an_absent_node_is_named_and_awaited_for_one_lifetime);
     tcase_add_test(tests, a_rotation_becomes_due_long_before_the_ca_expires);
     tcase_add_test(tests, an_outdated_copy_does_not_replace_the_ca);
+    tcase_add_loop_test(tests, a_ca_stays_valid_when_the_clock_is_set_back, 0, 2);
     suite_add_tcase(suite, tests);
     SRunner *runner = srunner_create(suite);
     srunner_run_all(runner, CK_ENV);
