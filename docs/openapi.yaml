@@ -223,7 +223,7 @@ paths:
       operationId: renewCertificate
       tags: ["agents"]
       summary: "Renew a node's certificate"
-      description: "The request must be for the key of the certificate that the node presents. The status is 409 if the cluster has no CA of its own."
+      description: "The request must be for the key of the certificate that the node presents. The status is 409 if the node has not registered, or the cluster has no CA of its own."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
         - {"$ref": "#/components/parameters/dry_run"}

@@ -7,6 +7,17 @@
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 
+/* Without this check, a machine could renew its certificate forever and appear in no list. Returns
+ * false after responding with a problem. */
+static bool check_registered(struct request *request, const char *node)
+{
+    bool is_registered = state_node(request_read_lock(request), node) != NULL;
+    request_read_unlock(request);
+    return is_registered ||
+           response_problem(request, FAULT_CONFLICT, "",
+                            "a node must register before it can renew its certificate");
+}
+
 /* Responds with a certificate for the key in the request's body. Unless `key_id` is NULL, only that
  * key is accepted. */
 static void issue(struct request *request, struct tls_subject subject, const char *key_id)
@@ -22,6 +33,7 @@ static void issue(struct request *request, struct tls_subject subject, const cha
     }
     message_autofree Brood__Authority *authority = authority_for_request(request);
     if (authority == NULL) return;
+    if (subject.role == TLS_AGENT && !check_registered(request, subject.name)) return;
     char requested_id[TLS_KEY_ID_SIZE];
     tls_key_id(key, requested_id);
     if (key_id != NULL && !g_str_equal(requested_id, key_id)) {

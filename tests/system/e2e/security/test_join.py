@@ -109,6 +109,7 @@ def test_a_removed_revoked_or_replaced_node_can_neither_register_nor_renew(clust
     first.join(token)
     shown = subprocess.check_output(["openssl", "x509", "-text", "-in", first.path], text=True)
     assert "DNS:n7.agent.brood" in shown and "server-1" not in shown and "CA:TRUE" not in shown
+    assert first.renew().status == 409, "it has not registered, so no operator can see it"
     assert first.register().status == first.renew().status == 200
 
     wait_until("it is silent", lambda: cluster.node("n7")["state"] != "ready")
@@ -116,7 +117,7 @@ def test_a_removed_revoked_or_replaced_node_can_neither_register_nor_renew(clust
     cluster.api("DELETE", "/v1/nodes/n7")
     expect_locked_out(first, "was removed")
     first.join(replay)
-    assert first.renew().status == 200
+    assert first.send("GET", "/v1/tokens/self").status == 200
 
     output(cluster, "nodes", "revoke", "n7")
     expect_locked_out(first, "was revoked")
