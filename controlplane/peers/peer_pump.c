@@ -127,6 +127,13 @@ static void on_tick(uv_timer_t *timer)
 {
     struct peer_connection *connection = timer->data;
     struct peer_pump *pump = connection->pump;
+    g_autoptr(tls_credentials) current = tls_watch_current(connection->stream->credentials);
+    /* A removed server knows the retired CA's key, and may have connected under any id. */
+    if (peer_tls_is_outdated(connection->tls, current)) {
+        g_message("closing the peer connection with %s: the CA was rotated", connection->place);
+        peer_connection_close(connection);
+        return;
+    }
     peer_connection_limit_silence(connection);
     if (pump->stuck && ++pump->ticks > PEER_STUCK_MS / TICK_MS && raft_guard_enabled(RAFT_GUARD_H8))
         peer_connection_refuse(connection, PEER_REFUSED_STUCK);

@@ -242,6 +242,14 @@ bool peer_tls_is_of(const struct peer_tls *tls, uint64_t id)
     return is;
 }
 
+/* A rotation first prepends the new CA to the bundle, and later removes the previous one. */
+bool peer_tls_is_outdated(const struct peer_tls *tls, const struct tls_credentials *current)
+{
+    return current->identity.authority_version != 0 &&
+           strstr((const char *)current->authority.pem.data,
+                  (const char *)tls->credentials->authority.pem.data) == NULL;
+}
+
 const struct peer_tls_end *peer_tls_end(const struct peer_tls *tls)
 {
     return &tls->end;

@@ -35,6 +35,9 @@ GByteArray *peer_tls_take_output(struct peer_tls *tls);
 
 /* Is the peer's certificate the one of server `id`? After the handshake. */
 bool peer_tls_is_of(const struct peer_tls *tls, uint64_t id);
+/* Whether a rotation of the cluster's own CA has retired a CA that this session has trusted. Always
+ * false with another PKI. `current` are the server's present credentials. */
+bool peer_tls_is_outdated(const struct peer_tls *tls, const struct tls_credentials *current);
 /* Refuses the peer: appends an alert with the reason to the pending output. */
 void peer_tls_refuse(struct peer_tls *tls, enum peer_refusal refusal);
 

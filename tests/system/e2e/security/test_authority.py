@@ -2,11 +2,13 @@
 
 import pathlib
 import shutil
+import socket
 import ssl
 import time
 
 import pytest
 
+from tests.fuzz.test_peer_port import REPLY_SIZE, hello
 from tests.lib.harness import DEADLINE_S, call, expect, expect_equal, wait_until
 from tests.lib.managed import ManagedCluster
 
@@ -73,6 +75,22 @@ def test_a_backup_and_the_secrets_key_restore_the_ca(cluster, rotated):
     wait_until("it signs", lambda: cluster.api("GET", "/v1/cluster")["ca"]["fingerprint"] == before)
     wait_renewed(cluster)
     expect_equal(bundles(cluster), {trusted}, "what the machines trust")
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
+def test_a_rotation_ends_the_raft_connection_of_a_removed_server(cluster):
+    cluster.join(2, "--server")
+    run(cluster, "cluster", "remove", "2")
+    run(cluster, "nodes", "revoke", "n2")
+    files, context = cluster.home(2) / "server/tls", ssl.create_default_context(cafile=cluster.ca)
+    context.load_cert_chain(files / "cert.pem", files / "key.pem")
+    host, port = cluster.api("GET", "/v1/cluster")["servers"][0]["raft"].split(":")
+    plain = socket.create_connection((host, port), DEADLINE_S * cluster.slow)
+    with context.wrap_socket(plain, server_hostname=host) as peer:
+        peer.sendall(hello(2, 1, "127.0.0.9:1", bytes(32)))
+        expect_equal(peer.recv(REPLY_SIZE)[16:24], bytes(8), "the refusal")
+        run(cluster, "cluster", "rotate-ca")
+        expect_equal(peer.recv(1), b"", "the end of the connection")
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
