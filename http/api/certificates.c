@@ -6,6 +6,7 @@
 #include "http/response.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/model/spec/spec.h"
 
 /* Without this check, a machine could renew its certificate forever and appear in no list. Returns
  * false after responding with a problem. */
@@ -54,8 +55,10 @@ static void issue(struct request *request, struct tls_subject subject, const cha
 
 void certificates_renew_node(struct request *request)
 {
-    issue(request, (struct tls_subject){.role = TLS_AGENT, .name = request->arguments[0]},
-          request->certificate.key);
+    struct fault fault;
+    const struct tls_subject subject = {.role = TLS_AGENT, .name = request->arguments[0]};
+    if (name_check(subject.name, "", &fault)) issue(request, subject, request->certificate.key);
+    else response_fault(request, &fault);
 }
 
 void certificates_issue_metrics(struct request *request)

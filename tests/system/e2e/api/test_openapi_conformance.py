@@ -506,6 +506,7 @@ def test_every_operation_parameter_example_and_error_of_openapi_is_as_described(
     follower = max(set(cluster.numbers()) - {cluster.wait_leader()})
     with Api(cluster, follower) as api:
         furnish(api, cluster)
+        cluster.api("PATCH", "/v1/cluster", {"name": "production"})  # as in the examples
         for part in (
             refusals_that_all_share,
             field_examples_and_defaults,
