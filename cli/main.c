@@ -85,7 +85,8 @@ static struct cli_option *all_options(const struct command *command)
     struct cli_option *all = options_join(command_global_options(command), own);
     /* A command's own --server, as in `token join`, takes that name from -s. */
     for (struct cli_option *option = all; option->name != NULL; option++)
-        if (option->value.target == &global_options.server && options_find(own, "--server") != NULL)
+        if (option->value.target == &global_options.server && g_str_equal(option->name, "server") &&
+            options_find(own, "--server") != NULL)
             option->name = "servers";
     return all;
 }

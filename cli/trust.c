@@ -51,7 +51,8 @@ char *trust_fetch(const char *servers, const char *fingerprint, int *exit_code)
     if (pinned != NULL) return download(servers, pinned, exit_code);
     *exit_code = command_fail(EXIT_DENIED,
                               "the server at %s has another CA than the one with the fingerprint "
-                              "%s: it belongs to another cluster, or the connection is being "
+                              "%s: it belongs to another cluster, its CA has been replaced twice "
+                              "since, or the connection is being "
                               "intercepted; the token was not sent",
                               servers, fingerprint);
     return NULL;

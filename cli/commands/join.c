@@ -116,6 +116,8 @@ static bool store_server(struct host *host, const Brood__JoinResponse *joined, G
             g_string_append_printf(others, ",%s", joined->servers[i]);
     daemon_set(&host->server, "id", id);
     if (others->len > 0 && host->self == NULL) daemon_set(&host->server, "join", others->str + 1);
+    /* If this machine created the cluster, that file was in its previous data directory. */
+    if (host->self == NULL) daemon_set(&host->server, "admin-token-file", NULL);
     if (!host_store_secrets_key(host, joined->server->secrets_key, error)) return false;
     AS_OWNER(&host->server);
     return tls_directory_store(host->server.tls_dir, joined->ca, joined->server->certificate,

@@ -69,6 +69,8 @@ static int read_options(const char *address, struct context *context)
         g_clear_pointer(&context->token, g_free);
         return exit_code;
     }
+    g_autofree char *bracketed = g_strdup_printf("[%s]", address);
+    if (strchr(address, ':') != NULL && g_hostname_is_ip_address(address)) address = bracketed;
     bool lacks_port = address_is_host(address, strlen(address));
     g_autofree char *whole = g_strconcat(address, lacks_port ? ":" API_PORT_DEFAULT : "", NULL);
     context->servers = endpoints_prefer_tls(whole);

@@ -83,7 +83,7 @@ static int recover(const struct raft_files *found)
     printf("\nThis server is now the only member of its cluster. Agents will register again.\n"
            "Running children keep running.\n"
            "Start the server %s.\n"
-           "Start other servers with new directories, new ids, and --join to this server.\n"
+           "Add other servers with new directories: 'brood join --server', or --join.\n"
            "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
            "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
            "Reconnect or turn off any node that joined after this state was saved.\n"

@@ -362,21 +362,24 @@ static bool restore(GMappedFile *file, const char *blobs, GError **error)
         /* A server refuses to listen beyond loopback without certificates. */
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
-        g_autofree char *managed = g_strdup_printf(" --tls-dir %s/tls", options.data_dir);
-        if (state_authority(state) != NULL) tls = managed;
         const char *key = description->n_secrets_keys > 0 ? " --secrets-key-file FILE" : "";
         printf("server %" G_GINT64_FORMAT " has the state of revision %" G_GUINT64_FORMAT
-               ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n"
-               "Start it: brood server --id %" G_GINT64_FORMAT
-               " --data-dir %s --http %s --raft %s%s%s\n"
-               "Add the other options of the old servers, such as those for TLS and backups.\n"
-               "Start other servers with new directories, new ids, and --join %s\n"
-               "Placement waits for all known nodes to reconnect. 'brood status' lists\n"
-               "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
-               "Reconnect or turn off any node that joined after this state was saved.\n"
-               "Then apply your manifests with --no-wait, and run 'brood nodes confirm-list'.\n",
-               options.id, description->revision, description->children, options.id,
-               options.data_dir, options.http, options.raft, tls, key, options.http);
+               ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n",
+               options.id, description->revision, description->children);
+        if (state_authority(state) != NULL)
+            puts("To start it, restore the file secrets.key, and run 'brood init'.\n"
+                 "Add other servers with 'brood join --server', with empty data directories.");
+        else
+            printf("Start it: brood server --id %" G_GINT64_FORMAT
+                   " --data-dir %s --http %s --raft %s%s%s\n"
+                   "Add the other options of the old servers, such as those for TLS and backups.\n"
+                   "Start other servers with new directories, new ids, and --join %s\n",
+                   options.id, options.data_dir, options.http, options.raft, tls, key,
+                   options.http);
+        puts("Placement waits for all known nodes to reconnect. 'brood status' lists\n"
+             "the missing nodes; run 'brood nodes confirm-dead NODE' for each dead one.\n"
+             "Reconnect or turn off any node that joined after this state was saved.\n"
+             "Then apply your manifests with --no-wait, and run 'brood nodes confirm-list'.");
         if (description->n_secrets_keys > 0)
             print_keys("The key file must contain these secrets keys: ", description);
         print_valid_tokens(state);

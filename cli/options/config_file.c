@@ -93,6 +93,7 @@ char *config_file_set(const char *file_text, const char *name, const char *value
         return g_strdup_printf("%s%s%s = %s\n", file_text, ends_line ? "" : "\n", name, value);
     }
     g_free(lines[at]);
-    lines[at] = g_strdup_printf("%s = %s", name, value);
+    lines[at] = value != NULL ? g_strdup_printf("%s = %s", name, value)
+                              : g_strdup_printf("#%s = %s", name, former);
     return g_strjoinv("\n", lines);
 }

@@ -20,7 +20,8 @@ char **config_file_expand(char *const *argv, GError **error);
  */
 char *config_file_get(const char *file_text, const char *name);
 /* Returns the text with `name` set to `value`, a single line, for g_free. It replaces the line that
- * counts, or else an example "#name = …", or else is appended. All other lines are kept. */
+ * counts, or else an example "#name = …", or else is appended. A NULL value turns the line that
+ * counts into a comment. All other lines are kept. */
 char *config_file_set(const char *file_text, const char *name, const char *value);
 
 #endif

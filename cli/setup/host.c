@@ -234,7 +234,10 @@ static bool read_node(struct host *host, GError **error)
     g_autofree char *has_run = g_build_filename(host->agent.data_dir, "agent-id", NULL);
     return strcmp(host->name, former) == 0 ||
            (!daemon_has(&host->agent, "tls-dir") && !g_file_test(has_run, G_FILE_TEST_EXISTS)) ||
-           error_set(error, ERROR_STALE, "--name: this machine is already the node '%s'", former);
+           error_set(error, ERROR_STALE,
+                     "--name: this machine is already the node '%s'; to make it a new node, stop "
+                     "its agent, and move the contents of '%s' elsewhere",
+                     former, host->agent.data_dir);
 }
 
 static bool read_server(struct host *host, GError **error)
@@ -303,7 +306,8 @@ static bool set_address(struct daemon *daemon, const char *setting, unsigned off
     }
     g_autofree char *address = g_strdup_printf("%s:%u", host != NULL ? host : *usual, port);
     daemon_set(daemon, setting, address);
-    return g_strcmp0(address, former) == 0 || local_address_check(address, error);
+    /* An unchanged address is checked too: the machine may be a clone, or have been renumbered. */
+    return local_address_check(address, peer, g_strcmp0(address, former) == 0, error);
 }
 
 static void set_credentials(struct daemon *daemon)

@@ -6,12 +6,14 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* Returns the source address of the route to `peer` (host:port; NULL: of the default IPv4 route),
- * or else the only IPv4 address other than loopback. An IPv6 address is in brackets. For g_free;
- * NULL with an error that asks for --address. */
+/* Returns the source address of the route to `peer` (host:port; NULL: of the default route, IPv4
+ * first), or else the only IPv4 address other than loopback. An IPv6 address is in brackets. For
+ * g_free; NULL with an error that asks for --address. */
 char *local_address_detect(const char *peer, GError **error);
 
-/* Fails unless `address` (host:port) belongs to this machine, and its TCP port is free. */
-bool local_address_check(const char *address, GError **error);
+/* Fails unless `address` (host:port) belongs to this machine, and its TCP port is free or
+ * `may_be_in_use`. A loopback address must be written as one, and so must `peer` (may be NULL) in
+ * that case. */
+bool local_address_check(const char *address, const char *peer, bool may_be_in_use, GError **error);
 
 #endif

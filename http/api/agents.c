@@ -1,5 +1,6 @@
 /* agents.c — the routes for agents: registration, lease renewal, assignments and status reports. */
 #include "controlplane/decide/agent_responses.h"
+#include "http/api/authority.h"
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/api/workers.h"
@@ -100,6 +101,8 @@ static bool check_registration(const char *node, const Brood__AgentRegistration 
 
 void agents_register(struct request *request)
 {
+    /* Without the CA, the name would not be bound to the node's key; see node_adopt_key. */
+    if (!authority_check_stored(request)) return;
     Brood__RegisterNode registration = BROOD__REGISTER_NODE__INIT;
     struct fault fault = {.code = FAULT_NONE};
 

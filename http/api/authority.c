@@ -6,6 +6,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
+#define NOT_STORED "the leader has not stored the cluster's CA yet"
 #define NO_AUTHORITY "this cluster has no CA of its own, because it was not created by 'brood init'"
 
 /* 0 if the cluster has not issued this server's certificate. */
@@ -24,10 +25,16 @@ Brood__Authority *authority_for_request(struct request *request)
     request_read_unlock(request);
     if (copy != NULL) return copy;
     if (version == 0) response_problem(request, FAULT_CONFLICT, "", NO_AUTHORITY);
-    else
-        response_problem(request, FAULT_UNAVAILABLE, "",
-                         "the leader has not stored the cluster's CA yet");
+    else response_problem(request, FAULT_UNAVAILABLE, "", NOT_STORED);
     return NULL;
+}
+
+bool authority_check_stored(struct request *request)
+{
+    bool is_stored = state_authority(request_read_lock(request)) != NULL;
+    request_read_unlock(request);
+    return is_stored || own_version(request->thread) == 0 ||
+           response_problem(request, FAULT_UNAVAILABLE, "", NOT_STORED);
 }
 
 /* Sends the CAs that this server has loaded, which always match the certificate that it shows. */

@@ -9,6 +9,8 @@
 /* A copy of the cluster's CA, for message_free. If there is none, responds with an error and
  * returns NULL. Takes the state's read lock. */
 Brood__Authority *authority_for_request(struct request *request);
+/* Responds with 503 and returns false while a new cluster's CA is not in the state yet. */
+bool authority_check_stored(struct request *request);
 
 /* What this server knows about the certificates in use. Only the leader knows those of others. */
 struct rotation_facts authority_facts(struct http_thread *thread);

@@ -714,6 +714,9 @@ struct client_call *client_send(struct client *client, const struct client_reque
         g_assert(client->authorization == NULL);
         curl_easy_setopt(easy, CURLOPT_SSL_VERIFYPEER, 0L);
         curl_easy_setopt(easy, CURLOPT_SSL_VERIFYHOST, 0L);
+        /* libcurl would still load the system's CAs, which can use up the time to connect. */
+        curl_easy_setopt(easy, CURLOPT_CAINFO, "/dev/null");
+        curl_easy_setopt(easy, CURLOPT_CAPATH, "/dev/null");
     }
     call_set_headers(call, request);
     call_set_method(call, request);

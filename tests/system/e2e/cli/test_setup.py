@@ -1,8 +1,10 @@
 """brood init and brood join, with --dir. tests/system/packages runs them with systemd."""
 
+import base64
 import concurrent.futures
 import os
 import pathlib
+import subprocess
 
 import pytest
 
@@ -97,6 +99,56 @@ def test_init_refuses_bad_input_and_resumes_after_a_failure(blank):
 
 
 @pytest.mark.root
+@pytest.mark.needs("ip")
+def test_only_addresses_that_other_machines_can_reach_are_used(blank):
+    def init(preparation, *flags):
+        script = f'ip link set lo up && {preparation} && exec "$@" 2>&1'
+        command = [blank.brood, "init", "--dir", home, "--name", "n1", *flags]
+        done = subprocess.run(
+            ["unshare", "--net", "--mount", "sh", "-c", script, "sh", *command],
+            env=dict(os.environ, XDG_CONFIG_HOME=str(home / "user")),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        return done.returncode, done.stdout
+
+    home = blank.home(1)
+    (home / "hosts").write_text("127.0.1.1 m1\n")
+    status, output = init(f"mount --bind {home}/hosts /etc/hosts", "--address", "m1")
+    assert status == USAGE and "loopback" in output and not files(home)
+
+    if not os.path.exists("/proc/net/if_inet6"):
+        pytest.skip("there is no IPv6")
+    status, output = init(
+        "ip link add e0 type veth peer name e1 && ip link set e0 up && ip link set e1 up && "
+        "ip address add fd00::1/64 dev e0 nodad && ip -6 route add default via fd00::2 && "
+        "ip address add 172.17.0.1/16 dev e1"
+    )
+    assert status == 0 and "https://[fd00::1]:4700" in output, output
+    status, output = init("true")  # a clone, which does not have that address
+    assert status == FAILED and "cannot listen on [fd00::1]" in output
+
+
+def test_a_node_that_starts_together_with_a_new_cluster_owns_its_name(blank):
+    blank.init()
+    blank.start_server(1)
+    blank.start_agent(1)
+    blank.wait_ready()
+    assert "already joined" in blank.join(1)
+
+
+@pytest.mark.extended
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)
+def test_the_first_machine_loses_its_servers_data_and_joins_again(cluster):
+    cluster.server(1).stop()
+    assert cluster.run("cluster", "remove", "1", server=cluster.wait_leader()).returncode == 0
+    (cluster.home(1) / "server").rename(cluster.home(1) / "lost")
+    assert "as server 4" in cluster.join(1, "--server")
+    cluster.start_server(1)
+
+
+@pytest.mark.root
 def test_root_writes_in_the_servers_directory_only_what_its_user_could(blank):
     os.chmod(blank.directory, 0o755)
     server, elsewhere = blank.home(1) / "server", blank.home(1) / "elsewhere"
@@ -130,6 +182,9 @@ def test_a_refused_join_changes_nothing(cluster):
     assert "for servers" in refusal(cluster.join_token("--server"), DENIED)
     assert "node name 'n1'" in refusal(token, CONFLICT, "--name", "n1")
     assert "fingerprint" in refusal(token.replace(token.split(".")[2], "0" * 64), DENIED)
+    remote = base64.urlsafe_b64encode(b"203.0.113.7:4700").decode().rstrip("=")
+    assert "loopback" in refusal(token.replace(token.split(".")[3], remote), USAGE)
+    assert "--output=" in cluster.on(1, "token", "join", "--help").stdout
     assert "cannot listen" in refusal(token, FAILED, "--port", str(cluster.port))
 
     cluster.set_up(3, "init")
