@@ -154,7 +154,7 @@ static void name_cluster(struct leader_loop *loop)
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_PUT_CLUSTER;
     command->put_cluster = message_new(&brood__put_cluster__descriptor);
-    command->put_cluster->name = g_strdup(loop->new_cluster->name);
+    command->put_cluster->cluster_name = g_strdup(loop->new_cluster->cluster_name);
     propose(loop, command, NULL);
 }
 
@@ -339,7 +339,7 @@ static void become_leader(struct leader_loop *loop)
     rebalance_clear(loop->rebalance);
     rollout_timers_clear(loop->rollouts);
     if (state_settings(state).cluster_id[0] == '\0') create_cluster(loop);
-    else if (state_settings(state).name == NULL && loop->new_cluster->name != NULL)
+    else if (state_settings(state).name == NULL && loop->new_cluster->cluster_name != NULL)
         name_cluster(loop);
     record_addresses(loop, state);
 }
@@ -627,7 +627,7 @@ void leader_loop_start(struct leader_loop *loop, const char *cluster_name, int64
     g_assert(loop->new_cluster == NULL);
     Brood__PutCluster *put = loop->new_cluster = message_new(&brood__put_cluster__descriptor);
     put->has_lease_ms = put->has_kill_budget_ms = true;
-    put->name = g_strdup(cluster_name);
+    put->cluster_name = g_strdup(cluster_name);
     put->lease_ms = lease_ms;
     put->kill_budget_ms = KILL_BUDGET_MS;
     put->n_servers = count;

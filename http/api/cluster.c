@@ -119,6 +119,7 @@ void cluster_patch(struct request *request)
         return;
     }
     message_borrow_fields(&put.base, &patch->base);
+    put.cluster_name = patch->name;
     request_write(request, COMMAND(PUT_CLUSTER, .put_cluster = &put), patch_done);
 }
 

@@ -47,8 +47,7 @@ static bool needs_check(const ProtobufCFieldDescriptor *field, const ProtobufCMe
     if (field->type == PROTOBUF_C_TYPE_MESSAGE)
         return JSON_CONST_MEMBER(void *, message, field->offset) != NULL;
     if (field->type == PROTOBUF_C_TYPE_STRING)
-        return field->name[0] == 'n' && strcmp(field->name, "name") == 0 &&
-               strcmp(message->descriptor->short_name, "PutCluster") != 0;
+        return field->name[0] == 'n' && strcmp(field->name, "name") == 0;
     return field->type == PROTOBUF_C_TYPE_ENUM;
 }
 

@@ -203,7 +203,9 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
                        struct apply_result *result)
 {
     if (!lease_settings_check(state, command, &result->fault)) return false;
-    if (command->name != NULL && !name_check(command->name, "/name", &result->fault)) return false;
+    if (command->cluster_name != NULL &&
+        !name_check(command->cluster_name, "/name", &result->fault))
+        return false;
     if (command->stop_stray != NULL && state_stray(state, command->stop_stray) == NULL)
         return fault_set(&result->fault, FAULT_CONFLICT, "/stop_stray",
                          "there is no unexpected process named '%.64s'", command->stop_stray);
@@ -236,8 +238,9 @@ void apply_put_cluster(struct state *state, const Brood__PutCluster *command,
     }
     lease_settings_apply(state, command);
     era_apply_requests(state, command);
-    if (command->name != NULL && g_strcmp0(command->name, state->cluster_name) != 0) {
-        string_set(&state->cluster_name, command->name);
+    if (command->cluster_name != NULL &&
+        g_strcmp0(command->cluster_name, state->cluster_name) != 0) {
+        string_set(&state->cluster_name, command->cluster_name);
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "name", -1, -1, NULL);
     }
     if (command->cluster_id != NULL && state->cluster_id[0] == '\0')
