@@ -39,7 +39,7 @@ static bool inherit(Brood__Authority *next, const struct tls_pair *next_pair,
     last->certificate = g_strdup(previous->certificate);
     last->cross_certificate = tls_issue_cross(&pair, next_pair, error);
     last->expires_at = previous->expires_at;
-    MESSAGE_APPEND(next, predecessors, last);
+    next->predecessor = last;
     next->version = previous->version + 1;
     next->lifetime_ms = previous->lifetime_ms;
     return last->cross_certificate != NULL;
@@ -81,11 +81,9 @@ char *authority_sign(const Brood__Authority *authority, const struct secret_keys
     if (!open_pair(authority, keys, &pair, error)) return NULL;
     g_autofree char *certificate = tls_issue_for_key(&pair, &complete, public_key, error);
     if (certificate == NULL) return NULL;
-    GString *chain = g_string_new(certificate);
-    EACH_REPEATED (const Brood__Authority__Predecessor, earlier, authority, predecessors)
-        if (earlier->expires_at > clock_wall_ms())
-            g_string_append(chain, earlier->cross_certificate);
-    return g_string_free(chain, FALSE);
+    const Brood__Authority__Predecessor *last = authority->predecessor;
+    bool is_crossed = last != NULL && last->expires_at > clock_wall_ms();
+    return g_strconcat(certificate, is_crossed ? last->cross_certificate : "", NULL);
 }
 
 void authority_propose(Brood__Authority *authority, struct proposals *proposals)

@@ -49,9 +49,9 @@ void authority_get(struct request *request)
     g_autoptr(tls_credentials) own = tls_watch_current(request->thread->server->options.tls);
     GString *text = g_string_new((const char *)own->authority.pem.data);
     const Brood__Authority *stored = state_authority(request_read_lock(request));
-    for (size_t i = 0; retired && stored != NULL && i < stored->n_predecessors; i++)
-        if (strstr(text->str, stored->predecessors[i]->certificate) == NULL)
-            g_string_append(text, stored->predecessors[i]->certificate);
+    if (retired && stored != NULL && stored->predecessor != NULL &&
+        strstr(text->str, stored->predecessor->certificate) == NULL)
+        g_string_append(text, stored->predecessor->certificate);
     request_read_unlock(request);
     response_text(request, MHD_HTTP_OK, "text/plain; charset=utf-8", g_string_free(text, FALSE));
 }
