@@ -16,7 +16,7 @@ import pytest
 from tests.lib import programs
 from tests.lib.cluster import SHORT_LEASE_MS
 from tests.lib.harness import expect, expect_equal, remark, wait_until
-from tests.lib.programs import CLOSED, Agent, Server, connect, send_request
+from tests.lib.programs import CLOSED, Server, connect, send_request
 from tests.system.e2e.security.test_authorization import (
     SPEC,
     USER,
