@@ -132,8 +132,12 @@ def test_only_addresses_that_other_machines_can_reach_are_used(blank):
 
 def test_a_node_that_starts_together_with_a_new_cluster_owns_its_name(blank):
     blank.init()
-    blank.start_server(1)
-    blank.start_agent(1)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        started = pool.submit(blank.start_server, 1)
+        # Usually the agent then registers before the leader has stored the CA.
+        wait_until("the server is starting", lambda: "server-1" in blank.programs, every=0.01)
+        blank.start_agent(1)
+        started.result()
     blank.wait_ready()
     assert "already joined" in blank.join(1)
 
