@@ -3858,7 +3858,7 @@ components:
       properties:
         url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL to download. It must not contain a password."}
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of the download. It is required with `url`."}
-        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of a file that was uploaded with `brood push`."}
+        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of a file that was uploaded with `brood artifact push`."}
         text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The content of the file. It requires `to`."}
         unpack: {"type": "boolean", "x-default": false, "description": "Unpacks the file, which is a zip archive or a tar archive (plain, gzip, xz or zstd)."}
         to: {"type": "string", "nullable": true, "description": "The relative path of the file, or of the directory to unpack into. For a file, the default is the last part of the URL."}
@@ -4799,7 +4799,7 @@ components:
         ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Map from label to port number."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Metadata for your own use."}
         ttl_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 86400000, "x-default": 30000, "description": "The name expires unless it is refreshed within this time."}
-        notifier_error: {"type": "string", "maxLength": 1024, "description": "Why `brood notify`, which keeps its state under this name, cannot deliver messages. It is reported as a problem."}
+        notifier_error: {"type": "string", "maxLength": 1024, "description": "Why `brood cluster notify`, which keeps its state under this name, cannot deliver messages. It is reported as a problem."}
     Node:
       type: "object"
       required: ["name", "id", "address", "http", "labels", "state", "reason", "eligible", "lease_remaining_ms", "children", "version", "containment", "boot_id", "session", "create_index", "modify_index", "weight", "memory_bytes", "memory_committed_bytes", "penalty", "condition", "resources", "drain_deadline_at"]
@@ -5590,7 +5590,7 @@ components:
         max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child counts as failed after this many crashes or failed checks. In a first release, the default is 3."}
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What the deployment does when a child has failed. In a first release, the default is `continue`."}
         start_first: {"type": "boolean", "x-default": false, "description": "The default of `children[].start_first`. It does not apply to jobs (`restart: temporary`)."}
-        canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "The number of replicas of each service that are updated before the deployment pauses for `brood promote`. It cannot be combined with `on_failure: continue`."}
+        canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "The number of replicas of each service that are updated before the deployment pauses for `brood rollout promote`. It cannot be combined with `on_failure: continue`."}
     Usage:
       type: "object"
       description: "The response to GET /v1/usage, of a server and of an agent."
