@@ -46,7 +46,6 @@ cli_libcli_a_SOURCES = \
 	cli/commands/top.c \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
-	cli/manifest/manifest_vars.c cli/manifest/manifest_vars.h \
 	cli/manifest/plan_text.c cli/manifest/plan_text.h \
 	cli/notify/delivery.c cli/notify/delivery.h \
 	cli/notify/notification.c cli/notify/notification.h \
@@ -56,7 +55,6 @@ cli_libcli_a_SOURCES = \
 	cli/options/options.c cli/options/options.h \
 	cli/options/spec_options.c cli/options/spec_options.h \
 	cli/output/columns.c cli/output/columns.h \
-	cli/output/human.c cli/output/human.h \
 	cli/output/show.c cli/output/show.h \
 	cli/output/table.c cli/output/table.h \
 	cli/output/usage_text.c cli/output/usage_text.h \

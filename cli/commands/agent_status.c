@@ -1,9 +1,9 @@
 /* agent status: a node's lease and children, from its own agent and without a server. */
 #include "agent/status_socket.h"
 #include "cli/command.h"
-#include "cli/output/human.h"
 #include "cli/output/show.h"
 #include "lib/base/message.h"
+#include "lib/model/human.h"
 #include "lib/model/json/json.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <stdio.h>

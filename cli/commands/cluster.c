@@ -1,10 +1,10 @@
 /* cluster: shows the servers; adds, removes or replaces one; raises the format. */
 #include "cli/command.h"
-#include "cli/output/human.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
 #include "cli/wait/wait.h"
 #include "lib/base/message.h"
+#include "lib/model/human.h"
 #include "lib/model/json/json.h"
 #include <stdio.h>
 #include <string.h>

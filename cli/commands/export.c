@@ -1,8 +1,8 @@
 /* export: prints the current specs as manifests for apply. */
 #include "cli/command.h"
-#include "cli/manifest/manifest_vars.h"
 #include "cli/output/show.h"
 #include "lib/model/json/yaml.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include <stdio.h>
 
 static char *supervisor;

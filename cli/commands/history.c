@@ -2,7 +2,6 @@
  * between manifests and the cluster. */
 #include "cli/command.h"
 #include "cli/manifest/manifest_set.h"
-#include "cli/manifest/manifest_vars.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
@@ -10,6 +9,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include <stdio.h>

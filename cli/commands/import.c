@@ -1,11 +1,11 @@
 /* import: the files of other supervisors, or what systemd runs, as a manifest. */
 #include "cli/import/import.h"
 #include "cli/command.h"
-#include "cli/manifest/manifest_vars.h"
 #include "cli/resource.h"
 #include "cli/wait/wait.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>

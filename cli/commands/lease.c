@@ -1,8 +1,8 @@
 /* cluster set, cluster rotate-ca, maintenance: change the cluster's settings, and wait until the
  * nodes have them. */
 #include "cli/command.h"
-#include "cli/output/human.h"
 #include "lib/base/message.h"
+#include "lib/model/human.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /* next: the next due times of a cron expression or of a scheduled job. */
 #include "cli/command.h"
-#include "cli/output/human.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
 #include "lib/base/clock.h"
 #include "lib/base/time_zone.h"
 #include "lib/base/utc.h"
+#include "lib/model/human.h"
 #include "lib/model/schedule/cron.h"
 #include <stdio.h>
 

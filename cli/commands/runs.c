@@ -1,7 +1,7 @@
 /* runs, dismiss: list the past runs of a job, and acknowledge its failure. */
 #include "cli/command.h"
-#include "cli/output/human.h"
 #include "cli/output/show.h"
+#include "lib/model/human.h"
 #include <stdio.h>
 
 static void cell_due(struct table *table, const cJSON *run)

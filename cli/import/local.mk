@@ -26,4 +26,4 @@ cli_import_libimport_a_SOURCES = \
 	cli/import/unit_triggers.c \
 	cli/import/unit_values.c \
 	cli/import/words.c
-IMPORT_LIBS = cli/import/libimport.a $(MODEL_LIBS) $(YAML_LIBS)
+IMPORT_LIBS = cli/import/libimport.a $(MODEL_LIBS)

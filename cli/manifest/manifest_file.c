@@ -1,11 +1,11 @@
 #include "cli/manifest/manifest_file.h"
 #include "cli/command.h"
-#include "cli/manifest/manifest_vars.h"
 #include "lib/base/compare.h"
 #include "lib/base/error.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include "lib/model/manifest/replica.h"
 #include <errno.h>
 #include <stdio.h>

@@ -1,11 +1,11 @@
 #include "cli/manifest/manifest_set.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_file.h"
-#include "cli/manifest/manifest_vars.h"
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
 #include "cli/secret_input.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include <string.h>
 
 static struct {

@@ -1,7 +1,7 @@
 #include "cli/options/options.h"
-#include "cli/output/human.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
+#include "lib/model/human.h"
 #include <string.h>
 
 /* ---------------------------------------------------------------- types */

@@ -1,10 +1,10 @@
 #include "cli/output/show.h"
 #include "cli/api.h"
 #include "cli/command.h"
-#include "cli/output/human.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "lib/model/human.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 #include "cli/output/usage_text.h"
-#include "cli/output/human.h"
 #include "cli/output/show.h"
+#include "lib/model/human.h"
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -4,6 +4,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/advice.c lib/model/advice.h \
 	lib/model/arena.c lib/model/arena.h \
 	lib/model/fault.c lib/model/fault.h \
+	lib/model/human.c lib/model/human.h \
 	lib/model/lease_terms.c lib/model/lease_terms.h \
 	lib/model/limits.h \
 	lib/model/machine.c lib/model/machine.h \
@@ -29,6 +30,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/json/yaml.c lib/model/json/yaml.h \
 	lib/model/manifest/manifest.c lib/model/manifest/manifest.h \
 	lib/model/manifest/manifest_rollout.c lib/model/manifest/manifest_rollout.h \
+	lib/model/manifest/manifest_vars.c lib/model/manifest/manifest_vars.h \
 	lib/model/manifest/replica.c lib/model/manifest/replica.h \
 	lib/model/schedule/cron.c lib/model/schedule/cron.h \
 	lib/model/schedule/cron_next.c \
@@ -52,7 +54,7 @@ lib_model_libmodel_a_SOURCES = \
 nodist_lib_model_libmodel_a_SOURCES = $(schema_sources) lib/model/schema/field_tables.c
 # Most of the generated functions are never called: so the linker can drop them.
 %.pb-c.o: private AM_CFLAGS += -ffunction-sections -fdata-sections
-MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) -lm
+MODEL_LIBS = lib/model/libmodel.a $(BASE_LIBS) $(CJSON_LIBS) $(GNUTLS_LIBS) $(YAML_LIBS) -lm
 
 schema_sources = lib/model/schema/spec.pb-c.c lib/model/schema/status.pb-c.c lib/model/schema/api.pb-c.c \
 	lib/model/schema/agent.pb-c.c lib/model/schema/storage.pb-c.c

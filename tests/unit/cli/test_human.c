@@ -1,4 +1,4 @@
-#include "cli/output/human.h"
+#include "lib/model/human.h"
 #include "tests/unit/cli/suites.h"
 #include <glib.h>
 #include <inttypes.h>

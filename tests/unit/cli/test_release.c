@@ -1,7 +1,7 @@
 /* A release from the command line: variables, the plan as text, and what a rollout's end means. */
-#include "cli/manifest/manifest_vars.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/wait/rollout_wait.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* human.h — durations, sizes and times as people write and read them. Pure. */
-#ifndef BROOD_CLI_OUTPUT_HUMAN_H
-#define BROOD_CLI_OUTPUT_HUMAN_H
+#ifndef BROOD_MODEL_HUMAN_H
+#define BROOD_MODEL_HUMAN_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,8 +2,8 @@
  *
  * It works on parsed values and not on text, so a value needs no quoting and cannot change a
  * manifest's structure. "$${" stands for "${". */
-#ifndef BROOD_CLI_MANIFEST_MANIFEST_VARS_H
-#define BROOD_CLI_MANIFEST_MANIFEST_VARS_H
+#ifndef BROOD_MODEL_MANIFEST_MANIFEST_VARS_H
+#define BROOD_MODEL_MANIFEST_MANIFEST_VARS_H
 
 #include "lib/model/fault.h"
 #include <cjson/cJSON.h>

@@ -1,6 +1,6 @@
-#include "cli/manifest/manifest_vars.h"
-#include "cli/api.h"
+#include "lib/model/manifest/manifest_vars.h"
 #include "lib/model/json/json_path.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/nearest.h"
 #include "lib/model/schema/storage.pb-c.h"

@@ -1,4 +1,4 @@
-#include "cli/output/human.h"
+#include "lib/model/human.h"
 #include <glib.h>
 #include <inttypes.h>
 #include <math.h>
