@@ -3856,12 +3856,12 @@ components:
       example: {"url": "https://example.com/shop.tar.gz", "sha256": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b", "unpack": true}
       additionalProperties: false
       properties:
-        url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL to download. It must not contain a password."}
-        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of the download. It is required with `url`."}
-        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The SHA-256 checksum of a file that was uploaded with `brood artifact push`."}
-        text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The content of the file. It requires `to`."}
-        unpack: {"type": "boolean", "x-default": false, "description": "Unpacks the file, which is a zip archive or a tar archive (plain, gzip, xz or zstd)."}
-        to: {"type": "string", "nullable": true, "description": "The relative path of the file, or of the directory to unpack into. For a file, the default is the last part of the URL."}
+        url: {"type": "string", "nullable": true, "description": "An `http` or `https` URL without a password."}
+        sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum, required with `url`."}
+        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "nullable": true, "description": "The checksum of an uploaded file."}
+        text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The file's content. Requires `to`."}
+        unpack: {"type": "boolean", "x-default": false, "description": "Unpacks a zip or tar archive (plain, gzip, xz or zstd)."}
+        to: {"type": "string", "nullable": true, "description": "The relative path to write or unpack to. A file's default is the URL's last part."}
     Assignment:
       type: "object"
       properties:
@@ -3924,11 +3924,11 @@ components:
       additionalProperties: false
       properties:
         initial_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 100, "description": "The delay before the second restart."}
-        factor: {"type": "number", "minimum": 1, "maximum": 100, "x-default": 2, "description": "Each further delay is the previous delay multiplied by this factor."}
-        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 30000, "description": "The delay does not grow beyond this value."}
-        jitter: {"type": "number", "minimum": 0, "maximum": 1, "x-default": 0.2, "description": "The largest fraction of a delay that is randomly added or subtracted."}
-        reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 10000, "description": "The delays start over after the child has run for this long."}
-        min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "The minimum delay before every restart, including the first restart and a restart after a successful exit."}
+        factor: {"type": "number", "minimum": 1, "maximum": 100, "x-default": 2, "description": "The factor for each further delay."}
+        max_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 30000, "description": "The longest delay."}
+        jitter: {"type": "number", "minimum": 0, "maximum": 1, "x-default": 0.2, "description": "The fraction by which a delay varies randomly."}
+        reset_after_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 10000, "description": "Running this long resets the delay."}
+        min_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "The minimum delay before every restart, including the first."}
     BlobList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4052,46 +4052,46 @@ components:
       description: "How to run a child. `name` is required, unless it is in the path."
       required: ["command"]
       properties:
-        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The name of the child, which is unique in the cluster. It is required."}
-        supervisor: {"type": "string", "x-default": "default", "description": "The name of the supervisor that the child belongs to. A supervisor is a set of children with a common restart strategy."}
+        name: {"type": "string", "pattern": "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$", "description": "The child's name, unique in the cluster. Required."}
+        supervisor: {"type": "string", "x-default": "default", "description": "The supervisor: a set of children with a common restart strategy."}
         description: {"type": "string", "maxLength": 1024, "description": "Free text."}
-        groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The names of the groups that the child is a member of. Clients can look up a group and send messages to it."}
-        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Metadata for your own use. A key may have 128 bytes, and a value is a string."}
-        owner: {"type": "string", "nullable": true, "description": "A label for the source of the child, such as `git:shop`. `prune` uses this label to select children. It is normally copied from the manifest's `owner`."}
+        groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
+        meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata. A key may have 128 bytes."}
+        owner: {"type": "string", "nullable": true, "description": "The child's source, normally the manifest's `owner`."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
-        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. It is required. `${BROOD_...}` variables are expanded."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: an absolute path, or a path that begins with `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`. Without it, the child starts in `/`."}
-        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, each a name or a numeric ID. Without it, the child runs as the agent's user.", "example": "www-data:adm"}
-        umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, as one to four octal digits in quotes."}
-        env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. Values are strings, so quote numbers. Names that begin with `BROOD_` are reserved. The process also gets `PATH`, `LANG`, and its user's `HOME`, `USER`, `LOGNAME` and `SHELL`, unless they are set here."}
-        env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, in the format of systemd's `EnvironmentFile=`. They override `env`. Put `-` before a path to ignore the file if it does not exist."}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory, `/` by default. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. The default is the agent's user.", "example": "www-data:adm"}
+        umask: {"type": "string", "x-default": "0022", "description": "The file mode creation mask, in octal."}
+        env: {"type": "object", "maxProperties": 512, "additionalProperties": {"type": "string"}, "description": "Environment variables. The prefix `BROOD_` is reserved."}
+        env_files: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of files on the node, as in systemd's `EnvironmentFile=`. They override `env`. The prefix `-` makes a file optional."}
         secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"x-one-of": [{"type": "string", "nullable": true}, {"$ref": "#/components/schemas/SecretState"}]}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`.", "example": {"DB_PASSWORD": "correct horse"}}
-        ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label to a port number, or to 0 for any free port. The child gets each number in `BROOD_PORT_<LABEL>`. A label has up to 32 characters from `a-z`, `0-9`, `_` and `-`."}
+        ports: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 65535}, "description": "Maps a label (up to 32 of `a-z0-9_-`) to a port, or to 0 for any free port. The child gets `BROOD_PORT_<LABEL>`."}
         may_call: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child may call over its channel: `NAME` under its own supervisor, or `SUPERVISOR/NAME`. Requires `channel`."}
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
-        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "How long a child with a channel has to hand off its state in a planned stop. Calls in progress first get the same time to finish. 0 disables hand-offs."}
-        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into the directory `BROOD_ARTIFACTS` before it starts the child."}
-        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job. A job is started again only if it fails, and at most `retries` times."}
-        success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Exit codes that count as success in addition to 0."}
-        success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Termination by one of these signals counts as success.", "example": ["SIGTERM"]}
-        retries: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "nullable": true, "description": "How many times the child is started again after consecutive failures before it is marked `failed`. Without it, a job is not retried and other children have no limit."}
+        handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 5000, "description": "The time for calls to finish in a planned stop, and then again for the hand-off. 0 disables hand-offs."}
+        artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
+        restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
+        success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
+        success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Fatal signals that count as success.", "example": ["SIGTERM"]}
+        retries: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 100, "nullable": true, "description": "How often a failing child is retried before it is `failed`. The default is 0 for jobs, and otherwise unlimited."}
         backoff: {"$ref": "#/components/schemas/Backoff"}
         restart_limit: {"$ref": "#/components/schemas/RestartLimit"}
         stop_signal: {"type": "string", "x-default": "SIGTERM", "description": "The signal that stops the child."}
         stop_mode: {"type": "string", "enum": ["main", "all"], "x-default": "main", "description": "With `main`, the main process gets the signal first, and the other processes get it after the main process has exited. With `all`, all processes get it at once."}
-        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "x-default": 5000, "description": "How long the processes have to exit before they are killed. 0 kills them immediately, and -1 waits without a limit. A change also applies to a stop in progress."}
+        shutdown_ms: {"type": "integer", "format": "int64", "minimum": -1, "maximum": 2592000000, "x-default": 5000, "description": "How long the processes have to exit before they are killed. `shutdown_ms: -1` waits without a limit. A change also applies to a stop in progress."}
         stop_delay_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a ready child keeps running after it is removed from discovery, so that clients can switch to other replicas. The stop hooks and the signal follow. There is no delay after a failed check or when the lease expires, and a drain's deadline shortens it."}
         stop_before: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The children and services that this child needs until it has exited. When its node is drained or shuts down, those on the same node are stopped after it. In a manifest, the default is derived from `after`."}
         ready: {"$ref": "#/components/schemas/ReadyCheck"}
-        health: {"type": "object", "allOf": [{"$ref": "#/components/schemas/HealthCheck"}], "nullable": true, "description": "A periodic check that begins when the child is ready. Without it, the process only has to keep running."}
-        time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "An attempt that runs longer is stopped and counts as failed. Only a job can have this field."}
-        keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 10, "description": "The number of finished runs that are kept in the history."}
+        health: {"type": "object", "allOf": [{"$ref": "#/components/schemas/HealthCheck"}], "nullable": true, "description": "A periodic check that begins when the child is ready."}
+        time_limit_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "nullable": true, "description": "A job's attempt that runs longer is stopped and fails."}
+        keep_runs: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 10, "description": "The number of finished runs to keep."}
         retain_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "nullable": true, "description": "Deletes the child this long after it has finished, unless it has failed. A manifest entry without `initial_state` ignores this field. Otherwise the next `brood apply` would recreate the deleted job and run it again."}
-        schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a job that runs at the given times. It needs either `cron` or `every_ms`, and cannot be combined with `count` or `retain_ms`."}
+        schedule: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Schedule"}], "nullable": true, "description": "Makes the child a scheduled job. Requires `cron` or `every_ms`, and excludes `count` and `retain_ms`."}
         on_demand: {"type": "object", "allOf": [{"$ref": "#/components/schemas/OnDemand"}], "nullable": true, "description": "The limits of a service whose workers are started by their first call. It requires `count: on_demand`."}
         placement: {"$ref": "#/components/schemas/Placement"}
-        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "What happens when the node is cut off. `fence` stops the child and then starts it elsewhere. `hold` keeps it running and does not move it. `overlap` keeps it running and also starts it elsewhere. `auto` holds a child that is bound to its data or runs on the cluster's only node, and fences any other."}
-        limits: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Limits"}], "nullable": true, "description": "Resource limits. The node enforces the limits on memory, CPU and processes with cgroups if it can. Otherwise it uses rlimits, which are weaker. The field `limits_in_force` in the child's status shows the mechanism in use."}
+        partition: {"type": "string", "enum": ["fence", "hold", "overlap", "auto"], "x-default": "auto", "description": "When the node is cut off, `fence` stops the child and starts it elsewhere, `hold` leaves it running, and `overlap` runs it in both places. `auto` holds a child that is bound to its data or on the only node, and fences others."}
+        limits: {"type": "object", "allOf": [{"$ref": "#/components/schemas/Limits"}], "nullable": true, "description": "Resource limits. Without cgroups, they are weaker; see `limits_in_force` in the child's status."}
         logs: {"$ref": "#/components/schemas/LogLimits"}
         directories: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/ManagedDirectory"}, "description": "Directories that are created for the child's user before each start."}
         process: {"type": "object", "allOf": [{"$ref": "#/components/schemas/ProcessSpec"}], "nullable": true, "description": "Attributes of the child's processes."}
@@ -4498,35 +4498,35 @@ components:
       description: "A periodic check that begins once the child is ready. After the given number of consecutive failures the child is stopped, and its restart policy applies. notify is a watchdog: the child must send WATCHDOG=1 at least once every interval_ms · failures."
       additionalProperties: false
       properties:
-        type: {"type": "string", "enum": ["http", "tcp", "exec", "notify"], "x-default": "http", "description": "`http` and `tcp` work as in `ready`, and `exec` runs a command. With `notify`, the child must send `WATCHDOG=1` at least once per period. The period is `interval_ms` multiplied by `failures`."}
-        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`, or a port number. It is required for `http` and `tcp`. The listening process must belong to the child."}
+        type: {"type": "string", "enum": ["http", "tcp", "command", "notify"], "x-default": "http", "description": "As in `ready`, except that `notify` expects `WATCHDOG=1` at least every `interval_ms` times `failures`."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        host: {"type": "string", "nullable": true, "description": "The `Host` header of the HTTP request. Without it, the header is `localhost` and the port."}
-        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command to run, which must exit with 0. It is required for the type `exec`."}
+        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "x-default": 5000, "description": "The time between checks."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 1000, "description": "The timeout of one check."}
         failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 3, "description": "After this many consecutive failures, `on_failure` applies."}
-        on_failure: {"type": "string", "enum": ["stop", "unready"], "x-default": "stop", "description": "With `stop`, an unhealthy child is stopped, and its restart policy applies. With `unready`, it keeps running, but is not ready until a check passes."}
-        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "A grace period in which failed checks are ignored. The period begins when the process starts, and ends early when a health check passes. The type `notify` has no grace period."}
+        on_failure: {"type": "string", "enum": ["stop", "unready"], "x-default": "stop", "description": "`stop` stops the child, and its restart policy applies. `unready` marks it not ready until a check passes."}
+        start_period_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 0, "description": "Failures are ignored for this long after the start, or until a check passes. Not allowed with `notify`."}
     Hook:
       type: "object"
       description: "A command that runs beside the program, with its environment, attributes and cgroup. See docs/guides/daemons.md."
       required: ["command"]
       additionalProperties: false
       properties:
-        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. It is required. `${MAINPID}` is replaced with the PID of the main process.", "example": ["/usr/sbin/nginx", "-t"]}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000, "description": "After this time the hook is killed and counts as failed."}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The command, which may use `${MAINPID}`. Required.", "example": ["/usr/sbin/nginx", "-t"]}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000, "description": "A hook that runs longer is killed and fails."}
         ignore_failure: {"type": "boolean", "x-default": false, "description": "Continues even if the hook fails."}
-        privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "The privileges that the hook runs with. The values mean the same as in `process.privileges`."}
+        privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "As `process.privileges`."}
     Hooks:
       type: "object"
       description: "Each list runs in order, and stops at the first failure."
       additionalProperties: false
       properties:
-        before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run before each start. If one fails, the start fails."}
-        after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run when the readiness check has passed. If one fails, the start fails."}
-        stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run before the stop signal is sent. Their time counts towards `shutdown_ms`."}
-        after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run when all other processes of the child have exited, also after a crash."}
+        before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before each start. A failure fails the start."}
+        after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after the readiness check. A failure fails the start."}
+        stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
+        after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after all processes have exited, even in a crash."}
     Index:
       type: "object"
       required: ["index"]
@@ -4663,7 +4663,7 @@ components:
         memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted."}
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
-        nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The maximum number of open files. It sets both the soft and the hard limit."}
+        nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
     LiveChild:
       type: "object"
       required: ["name"]
@@ -4701,28 +4701,28 @@ components:
       additionalProperties: false
       properties:
         type: {"type": "string", "enum": ["runtime", "state", "cache", "logs", "configuration"], "x-default": "runtime", "description": "Selects the parent directory: `/run`, `/var/lib`, `/var/cache`, `/var/log` or `/etc`."}
-        path: {"type": "string", "description": "A relative path, such as `redis` or `db-${BROOD_REPLICA}`. It is required.", "example": "redis"}
-        mode: {"type": "string", "x-default": "0755", "description": "The permissions, as three or four octal digits in quotes."}
-        preserve: {"type": "boolean", "x-default": false, "description": "Keeps a `runtime` directory after the child has stopped. Other types are never deleted."}
+        path: {"type": "string", "description": "A relative path, such as `db-${BROOD_REPLICA}`. Required.", "example": "redis"}
+        mode: {"type": "string", "x-default": "0755", "description": "The permissions, in octal."}
+        preserve: {"type": "boolean", "x-default": false, "description": "Keeps a `runtime` directory after a stop. Other types are never deleted."}
     Manifest:
       type: "object"
       required: ["children"]
       additionalProperties: false
       properties:
-        children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}, "description": "The specs. It is required."}
-        supervisor: {"type": "string", "description": "The name of the supervisor that all children of the manifest belong to."}
+        children: {"type": "array", "items": {"$ref": "#/components/schemas/ManifestEntry"}, "description": "The specs. Required."}
+        supervisor: {"type": "string", "description": "The supervisor of all the manifest's children."}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
-        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The maximum number of children of the supervisor. Without it, there is no limit."}
-        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The maximum number of restarts within `max_seconds`. Without it, there is no limit."}
-        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, in seconds. It requires `max_restarts`, and is 5 if it is omitted."}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
+        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
+        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
+        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, by default 5."}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
-        owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
-        cluster: {"type": "string", "description": "The name of the cluster that the manifest is for. Any other cluster refuses the whole release.", "example": "production"}
+        owner: {"type": "string", "description": "The manifest's source, such as `git:shop`: up to 255 ASCII characters without spaces.", "example": "git:shop"}
+        cluster: {"type": "string", "description": "A cluster with another name refuses the release.", "example": "production"}
         allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
-        message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
-        git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
-        by: {"type": "string", "maxLength": 1024, "description": "Who deploys, for the history. `brood apply` uses your login name if it is omitted."}
+        message: {"type": "string", "maxLength": 1024, "description": "A description for the history."}
+        git_sha: {"type": "string", "maxLength": 1024, "description": "The commit, for the history."}
+        by: {"type": "string", "maxLength": 1024, "description": "The author; `brood apply` defaults to your login name."}
         prune: {"type": "boolean", "x-default": false, "description": "Deletes children that the manifest does not list. If the manifest has an `owner`, only children with that owner are deleted, in any supervisor. Otherwise, only children that belong to the manifest's `supervisor` and have no owner are deleted. A job (`restart: temporary`) is pruned only if it has a `schedule`."}
         adopt: {"type": "boolean", "x-default": false, "description": "Takes over children that belong to another supervisor or owner."}
     ManifestEntry:
@@ -4732,7 +4732,7 @@ components:
           properties:
             count: {"x-one-of": [{"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000}, {"type": "string", "enum": ["per_node", "on_demand"]}], "description": "Makes the entry a service with the replicas `NAME-0`, `NAME-1` and so on. With `per_node`, each node that meets `placement.require` runs one replica. With `on_demand`, each key gets a worker when it is first called."}
             after: {"type": "object", "maxProperties": 32, "additionalProperties": {"type": "string", "enum": ["ready", "completed"]}, "description": "Dependencies on other children or services in the manifest, such as `{db: ready, migrate: completed}`. Each value is `ready` or `completed`. This child is created or changed only after every dependency has reached the given state."}
-            start_first: {"type": "boolean", "description": "During an update, brood first starts an extra copy of the child with the new spec, named `NAME.next`. The copy serves clients while the child is replaced, and is then removed. The default is the value of `update.start_first`."}
+            start_first: {"type": "boolean", "description": "Overrides `update.start_first`."}
             update: {"$ref": "#/components/schemas/UpdatePolicy"}
             initial_state: {"x-one-of": [{"type": "string", "enum": ["stopped", "paused", "completed"]}, {"type": "object", "additionalProperties": {"type": "string"}}], "description": "Creates the workload `stopped`, with its schedule `paused`, or as a job that has already `completed`. For a service, it may also map names of replicas to such values. It has no effect on a workload that exists. `brood export` sets it."}
     Manifests:
@@ -4743,12 +4743,12 @@ components:
       properties:
         manifests: {"type": "array", "items": {"$ref": "#/components/schemas/Manifest"}}
         update: {"$ref": "#/components/schemas/UpdatePolicy"}
-        owner: {"type": "string", "description": "A label for the source of the manifest, such as `git:shop`. Each child of the manifest records it as its owner. It has up to 255 ASCII characters and no spaces.", "example": "git:shop"}
-        cluster: {"type": "string", "description": "The name of the cluster that the manifest is for. Any other cluster refuses the whole release.", "example": "production"}
+        owner: {"type": "string", "description": "The manifest's source, such as `git:shop`: up to 255 ASCII characters without spaces.", "example": "git:shop"}
+        cluster: {"type": "string", "description": "A cluster with another name refuses the release.", "example": "production"}
         allow_empty: {"type": "boolean", "x-default": false, "description": "Allows `prune` to delete children of a supervisor for which the release lists nothing."}
-        message: {"type": "string", "maxLength": 1024, "description": "A description of the deployment for the history."}
-        git_sha: {"type": "string", "maxLength": 1024, "description": "The commit that is deployed, for the history."}
-        by: {"type": "string", "maxLength": 1024, "description": "Who deploys, for the history. `brood apply` uses your login name if it is omitted."}
+        message: {"type": "string", "maxLength": 1024, "description": "A description for the history."}
+        git_sha: {"type": "string", "maxLength": 1024, "description": "The commit, for the history."}
+        by: {"type": "string", "maxLength": 1024, "description": "The author; `brood apply` defaults to your login name."}
         prune: {"type": "boolean", "x-default": false}
         adopt: {"type": "boolean", "x-default": false}
     Membership:
@@ -4882,10 +4882,10 @@ components:
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
       additionalProperties: false
       properties:
-        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel hands off its state and stops after this time without a message. 0 disables this."}
-        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The maximum number of workers that are awake."}
-        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "x-default": 10000, "description": "The maximum number of workers, including those that sleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "While the stored states have this total size, new keys are refused and idle workers keep running."}
+        idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker with a channel sleeps after this time without a message. 0 disables this."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake."}
+        max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "x-default": 10000, "description": "The limit on all workers."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, new keys are refused and idle workers keep running."}
     Outcome:
       type: "string"
       description: "`succeeded`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
@@ -4909,10 +4909,10 @@ components:
       additionalProperties: false
       properties:
         require: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that the node's labels must meet, such as `zone == a`, `cores >= 4`, `zone in (a, b)`, `ssd` or `!ssd`. The label `node` is the name of the node."}
-        prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints of the same form. Nodes that meet them are preferred."}
-        apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Names of children, or `group:NAME`. The child is not placed on a node that runs one of them."}
+        prefer: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Constraints that preferred nodes meet."}
+        apart_from: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Children, or `group:NAME`, whose nodes are excluded."}
         same_node_as: {"type": "string", "nullable": true, "description": "The name of another child. This child runs only on the same node, and moves with the other child. It is pending while the other child has no node. The name of a service is rejected, and so is a cycle. It requires the right `operate` for that name."}
-        bind_to_data: {"type": "boolean", "nullable": true, "description": "If true, the child starts only on the node that has its data. The default is true if `directories` has an entry of the type `state`, and false otherwise. Binding restarts a child unless it is a job. Unbinding restarts a permanent child that has `partition: auto`."}
+        bind_to_data: {"type": "boolean", "nullable": true, "description": "Starts the child only on the node that has its data. It is true by default with a `state` directory."}
         strategy: {"type": "string", "enum": ["spread", "ring", "binpack"], "x-default": "spread", "description": "`spread` chooses the least loaded node, and `binpack` the fullest. `ring` chooses by a hash of the name."}
     Placing:
       type: "object"
@@ -4981,6 +4981,16 @@ components:
         field: {"type": "string", "description": "A JSON Pointer into the body, or / and the name of a query parameter."}
         retryable: {"type": "boolean", "description": "Whether the same request may succeed later."}
         request_id: {"type": "string"}
+        errors:
+          type: "array"
+          items:
+            type: "object"
+            required: ["detail", "field", "line"]
+            properties:
+              detail: {"type": "string"}
+              field: {"type": "string"}
+              line: {"type": "integer", "format": "int64"}
+          description: "Present if a manifest or spec is invalid: its errors, at most 50, in the order of their lines. `line` counts from 1, and is 0 if the error has no place in the body."
         child: {"$ref": "#/components/schemas/Child"}
         supervisor: {"$ref": "#/components/schemas/Supervisor"}
         node: {"$ref": "#/components/schemas/Node"}
@@ -4996,16 +5006,16 @@ components:
       description: "Attributes of the child's processes."
       additionalProperties: false
       properties:
-        expand_variables: {"type": "boolean", "x-default": false, "description": "The node expands environment variables (`$X` and `${X}`) in the command and the hooks, as systemd does. In a file for `brood apply`, write `${X}` as `$${X}`, so that it is not mistaken for a variable from `vars`."}
+        expand_variables: {"type": "boolean", "x-default": false, "description": "Expands `$X` and `${X}` (in a manifest, `$${X}`) in the command and hooks, as systemd does."}
         forking: {"type": "boolean", "x-default": false, "description": "The command exits and leaves a daemon running."}
-        pid_file: {"type": "string", "nullable": true, "description": "The absolute path of the daemon's PID file. It requires `forking`."}
-        accept_main_pid: {"type": "boolean", "x-default": false, "description": "The program may name a new main process by sending `MAINPID=` to `NOTIFY_SOCKET`. It cannot be combined with `forking`."}
-        privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "Selects the account that runs the command. The value `user` selects the child's own account (the spec's field `user`). The value `root` selects the agent's account, which is normally root. The value `full` selects the agent's account and also disables the sandbox."}
-        supplementary_groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Additional Unix groups, as strings that contain a name or a numeric ID."}
+        pid_file: {"type": "string", "nullable": true, "description": "The PID file's absolute path. Requires `forking`."}
+        accept_main_pid: {"type": "boolean", "x-default": false, "description": "Accepts `MAINPID=` on `NOTIFY_SOCKET`. Excludes `forking`."}
+        privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "`root` runs the command as the agent's user; `full` also disables the sandbox."}
+        supplementary_groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Additional Unix groups, by name or ID."}
         ambient_capabilities: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Ambient capabilities, such as `CAP_NET_BIND_SERVICE`."}
         nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "x-default": 0, "description": "The nice value."}
         oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0, "description": "The adjustment of the OOM score."}
-        rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1), such as `core`, to the string `LIMIT` or `SOFT:HARD`. Each limit is a number or `infinity`, and is lowered to what the node allows.", "example": {"core": "0:infinity"}}
+        rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1) to `LIMIT` or `SOFT:HARD`: numbers or `infinity`, lowered to what the node allows.", "example": {"core": "0:infinity"}}
     Published:
       type: "object"
       required: ["count", "failed"]
@@ -5014,16 +5024,16 @@ components:
         failed: {"type": "array", "items": {"$ref": "#/components/schemas/Reply"}}
     ReadyCheck:
       type: "object"
-      description: "When the child counts as running. exec: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
+      description: "When the child counts as running. none: once started; notify: once it sends READY=1 to NOTIFY_SOCKET; http: once a GET returns 2xx or 3xx; tcp: once its port accepts a connection; command: once the command exits with 0. A child that is not ready within timeout_ms is stopped, and its restart policy applies."
       additionalProperties: false
       properties:
-        type: {"type": "string", "enum": ["exec", "notify", "http", "tcp", "command"], "x-default": "exec", "description": "The child is ready when it has started (`exec`), sends `READY=1` (`notify`), returns a status from 200 to 399 (`http`) or accepts a connection (`tcp`), or when a command exits with 0 (`command`)."}
-        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`, or a port number. It is required for `http` and `tcp`. The listening process must belong to the child."}
+        type: {"type": "string", "enum": ["none", "notify", "http", "tcp", "command"], "x-default": "none", "description": "The child is ready when it has started (`none`), sends `READY=1` (`notify`), returns a status from 200 to 399 (`http`), accepts a connection (`tcp`) or passes a `command`. The default becomes `command` if a command is given, and `http` if a port is."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "For `http` and `tcp`: a label from `ports`, or a number. The listener must belong to the child."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        host: {"type": "string", "nullable": true, "description": "The `Host` header of the HTTP request. Without it, the header is `localhost` and the port."}
-        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command to run. It is required for the type `command`."}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "A child that is not ready after this time is stopped, and its restart policy applies."}
-        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long the child must keep running after it has passed the check."}
+        host: {"type": "string", "nullable": true, "description": "The `Host` header, by default `localhost:PORT`."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "The start fails if the child is not ready by then."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long the child must run after passing the check."}
     RebalancePlan:
       type: "object"
       required: ["moves", "complete"]
@@ -5055,9 +5065,9 @@ components:
       description: "How the child is reloaded."
       additionalProperties: false
       properties:
-        commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that run first."}
+        commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks that `brood reload` runs first."}
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
-        config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text, such as a checksum. Changing it reloads the child. It requires `commands` or `signal`."}
+        config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
     Replies:
       type: "object"
       description: "The response to a call of a group."
@@ -5088,8 +5098,8 @@ components:
       description: "The child moves to another node after more restarts than this within the window."
       additionalProperties: false
       properties:
-        max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "x-default": 5, "description": "The number of restarts that are allowed within the period."}
-        within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "x-default": 60000, "description": "The length of the period."}
+        max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "x-default": 5, "description": "The restarts allowed per period."}
+        within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "x-default": 60000, "description": "The period."}
     Revision:
       type: "object"
       description: "A spec that a child has or had, or a revision of a service."
@@ -5182,7 +5192,7 @@ components:
       properties:
         no_new_privileges: {"type": "boolean", "x-default": false, "description": "Ignores set-user-ID bits and file capabilities."}
         private_tmp: {"type": "boolean", "x-default": false, "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
-        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths that are read-only for the child, including everything below them."}
+        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees."}
         writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
     ScaleRequest:
       type: "object"
@@ -5197,9 +5207,9 @@ components:
       description: "Makes the child a job that runs at these times (docs/guides/schedules.md). It has either cron or every_ms."
       additionalProperties: false
       properties:
-        cron: {"type": "string", "maxLength": 1024, "nullable": true, "description": "A cron expression with five fields, such as `30 2 * * *`, or a name such as `@daily`."}
+        cron: {"type": "string", "maxLength": 1024, "nullable": true, "description": "A five-field cron expression, or a name such as `@daily`."}
         time_zone: {"type": "string", "x-default": "UTC", "description": "The time zone of `cron`, such as `Europe/Berlin`."}
-        every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "nullable": true, "description": "The job is due at each multiple of this interval, counted from 1970."}
+        every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "nullable": true, "description": "The interval between due times, counted from 1970."}
         overlap: {"type": "string", "enum": ["skip", "queue", "replace"], "x-default": "skip", "description": "What happens if the previous run is still in progress: the new run is skipped, waits for the previous run, or stops it."}
         missed: {"type": "string", "enum": ["run_once", "skip"], "x-default": "run_once", "description": "What happens to runs that were due while the cluster had no leader. At most one of these runs is started, the most recent. With `run_once`, that run may be up to `missed_deadline_ms` late. With `skip`, it must also be no more than a minute late."}
         missed_deadline_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 31622400000, "x-default": 86400000, "description": "A run is not started if more than this time has passed since it was due, including the wait for a node."}
@@ -5342,7 +5352,7 @@ components:
         - type: "object"
           properties:
             secrets: {"type": "object", "maxProperties": 64, "additionalProperties": {"$ref": "#/components/schemas/StoredSecretState"}, "description": "Environment variables whose values the API never returns. A value is a string; a file for `brood apply` may also use `{from_env: VARIABLE}` or `{from_file: PATH}`. When you update a spec, a secret that you omit keeps its stored value. The API shows each secret as the placeholder `{set: true}`, and writing that placeholder back also keeps the value. To delete a secret, set it to `null`."}
-            artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into the directory `BROOD_ARTIFACTS` before it starts the child."}
+            artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
             backoff: {"$ref": "#/components/schemas/StoredBackoff"}
             restart_limit: {"$ref": "#/components/schemas/StoredRestartLimit"}
             ready: {"$ref": "#/components/schemas/StoredReadyCheck"}
@@ -5373,10 +5383,10 @@ components:
         - $ref: "#/components/schemas/Hooks"
         - type: "object"
           properties:
-            before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run before each start. If one fails, the start fails."}
-            after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run when the readiness check has passed. If one fails, the start fails."}
-            stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run before the stop signal is sent. Their time counts towards `shutdown_ms`."}
-            after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run when all other processes of the child have exited, also after a crash."}
+            before_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before each start. A failure fails the start."}
+            after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after the readiness check. A failure fails the start."}
+            stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
+            after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after all processes have exited, even in a crash."}
     StoredLimits:
       type: "object"
       nullable: true
@@ -5422,7 +5432,7 @@ components:
         - $ref: "#/components/schemas/ReloadSpec"
         - type: "object"
           properties:
-            commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that run first."}
+            commands: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks that `brood reload` runs first."}
     StoredRestartLimit:
       required: ["max", "within_ms"]
       allOf: [{"$ref": "#/components/schemas/RestartLimit"}]
@@ -5496,10 +5506,10 @@ components:
       properties:
         name: {"type": "string", "description": "The name of the supervisor."}
         strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
-        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The maximum number of children of the supervisor. Without it, there is no limit."}
-        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The maximum number of restarts within `max_seconds`. Without it, there is no limit."}
-        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, in seconds. It requires `max_restarts`, and is 5 if it is omitted."}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "What happens when `max_restarts` is exceeded. With `stop_child`, restarts are counted per child, and the child that exceeds the limit is marked `failed`. With `stop_all`, the restarts of all children are added up, and all children fail together."}
+        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
+        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
+        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, by default 5."}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
     SupervisorStep:
       type: "object"
       description: "What a release does to a supervisor's settings or to the order of its children."
@@ -5584,13 +5594,13 @@ components:
       description: "The `update` of a manifest."
       additionalProperties: false
       properties:
-        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "The number of children that are replaced at a time. 0 replaces all at once."}
-        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 2000, "description": "How long a new process must stay ready before it counts as successful."}
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "How many children are replaced at a time; 0 means all."}
+        stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 2000, "description": "How long a new process must stay ready."}
         deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the deployment waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
-        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child counts as failed after this many crashes or failed checks. In a first release, the default is 3."}
-        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What the deployment does when a child has failed. In a first release, the default is `continue`."}
-        start_first: {"type": "boolean", "x-default": false, "description": "The default of `children[].start_first`. It does not apply to jobs (`restart: temporary`)."}
-        canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "The number of replicas of each service that are updated before the deployment pauses for `brood rollout promote`. It cannot be combined with `on_failure: continue`."}
+        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
+        on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What follows when a child fails. A first release defaults to `continue`."}
+        start_first: {"type": "boolean", "x-default": false, "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
+        canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "Pauses for promotion after this many replicas of each service. Excludes `on_failure: continue`."}
     Usage:
       type: "object"
       description: "The response to GET /v1/usage, of a server and of an agent."

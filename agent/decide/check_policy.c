@@ -39,7 +39,7 @@ static struct details readiness_of(const Brood__ChildSpec *spec)
         details.means = CHECK_COMMAND;
         details.probe_limit_ms = READINESS_COMMAND_MS;
         break;
-    case BROOD__READY__TYPE__EXEC:
+    case BROOD__READY__TYPE__NONE:
     default: break;
     }
     return details;
@@ -57,7 +57,7 @@ static struct details health_of(const Brood__ChildSpec *spec)
     switch (health->type) {
     case BROOD__HEALTH__TYPE__HTTP: details.means = CHECK_HTTP; break;
     case BROOD__HEALTH__TYPE__TCP: details.means = CHECK_TCP; break;
-    case BROOD__HEALTH__TYPE__EXEC: details.means = CHECK_COMMAND; break;
+    case BROOD__HEALTH__TYPE__COMMAND: details.means = CHECK_COMMAND; break;
     case BROOD__HEALTH__TYPE__NOTIFY:
         details.means = CHECK_NOTIFY;
         details.timeout_ms = details.interval_ms * details.failures_max;

@@ -30,6 +30,11 @@ UNITS = {
         "bytes": 1,
     },
 }
+# The same as a manifest spells them.
+SUFFIXES = {
+    "ms": {"d": 86400000, "h": 3600000, "m": 60000, "s": 1000, "ms": 1},
+    "bytes": {"G": 2**30, "M": 2**20, "K": 2**10, "B": 1},
+}
 
 
 class SchemaError(Exception):
@@ -106,6 +111,8 @@ class Field:
             self.default = default if self.type == "string" else json.loads(default)
 
         self.units = UNITS.get(self.name.split("_")[-1], {})
+        # In a manifest, `shutdown_ms: 30000` can be written as `shutdown: 30s`.
+        self.readable_name = self.name.rpartition("_")[0] if self.units else self.name
         self.min = self.bound(self.options.minimum, self.units, schema.limits)
         self.max = self.bound(self.options.maximum, self.units, schema.limits)
         self.max_bytes = self.bound(self.options.max_bytes, UNITS["bytes"], schema.limits)
@@ -125,6 +132,10 @@ class Field:
                 f"{self}: '{text}' is neither an integer in a unit of this field nor a constant "
                 "of limits.h"
             ) from None
+
+    def readable(self, number):
+        """A value of a field with a unit as a manifest spells it, such as "30s"."""
+        return re.sub("[ ,]", "", format_amount(number, SUFFIXES[self.name.split("_")[-1]]))
 
     @property
     def nested(self):

@@ -10,8 +10,10 @@ from model import UNITS, SchemaError, format_amount
 from openapi import plain_value
 
 PART = re.compile(r"(<!-- generated: (.*?) -->\n).*?(<!-- end -->)", re.S)
-HEADER = "| field | values | default | option | meaning |\n|---|---|---|---|---|\n"
-# The column "option" comes from the tables that define the options of `brood run` and `apply`.
+HEADER = "| field | values | default | meaning |\n|---|---|---|---|\n"
+UNIT = re.compile(r"_(ms|bytes)\b(?!:)")
+CHECK_FIELDS = ("port", "path", "host", "command")  # the same in `ready` and `health`
+# The options come from the tables that define the options of `brood run` and `apply`.
 OPTION_TABLES = {
     "ChildSpec": "cli/options/spec_options.c",
     "Manifest": "cli/manifest/manifest_set.c",
@@ -19,7 +21,7 @@ OPTION_TABLES = {
 OPTION = re.compile(
     r'{"([\w-]+)",[^,]+,\s+(?:(?:SPEC\(|OPTION_FIELD\(&options.of_manifest, )\w+, "([\w.]+)")?'
 )
-INDIRECT_OPTIONS = {"var": "vars", "stable": "update.stable_ms"}  # their rows name no field
+INDIRECT_OPTIONS = {"var": "vars", "stable": "update.stable"}  # their rows name no field
 
 
 def code(text):
@@ -35,32 +37,46 @@ def describe_type(schema):
 
 
 def describe_values(field):
+    each = "each " if field.is_repeated else ""
     if field.is_repeated:
-        parts, each = ["map" if field.is_map else "list"], "each "
+        parts = ["map" if field.is_map else "list"]
+        if field.max_items:
+            parts.append(f"at most {field.max_items:,}")
+    elif field.type == "integer" and field.max is not None:
+        parts = []
     else:
-        parts, each = ["object" if field.message else describe_type(plain_value(field))], ""
-    if field.max_items:
-        parts.append(f"at most {field.max_items:,}")
+        parts = ["object" if field.message else describe_type(plain_value(field))]
     if field.max is not None:
-        low, high = (format_amount(bound, field.units) for bound in (field.min, field.max))
-        parts.append(f"{each}{low} to {high}")
+        spell = field.readable if field.units else "{:,}".format
+        low = max(field.min, 0) if field.units else field.min
+        parts.append(f"{each}{spell(low)} to {spell(field.max)}")
     if field.max_bytes:
         parts.append(f"{each}up to {format_amount(field.max_bytes, UNITS['bytes'])}")
     return ", ".join(parts)
 
 
+def needs_row(path, field):
+    """An object whose description is only a title is represented by the rows of its fields."""
+    if path.startswith("children[].update"):
+        return path == "children[].update"
+    is_title = field.nested and not field.is_repeated and ". " not in field.text
+    return not is_title and not field.options.read_only
+
+
 def row(path, field, option):
     default = field.default
     if default is not None and field.type != "string":
-        default = json.dumps(default)
-    cells = [code(path), describe_values(field), code(default), code(option), field.text]
+        default = field.readable(default) if field.units else json.dumps(default)
+    name = f"`{path}` (`{option}`)" if option else code(path)
+    cells = [name, describe_values(field), code(default), UNIT.sub("", field.text)]
     return "|" + "".join(f" {cell} |" if cell else " |" for cell in cells) + "\n"
 
 
 def paths(message, prefix=""):
-    """Yields (path, field). The fields of a hook have the same paths in all lists of hooks."""
+    """Yields (path, field). A field that all hooks or all checks have gets one path."""
     for field in message.fields:
-        path = prefix + field.name
+        is_shared = message.name in ("Ready", "Health") and field.name in CHECK_FIELDS
+        path = ("CHECK." if is_shared else prefix) + field.readable_name
         yield path, field
         if field.nested:
             inner = path + ("[]." if field.is_repeated else ".")
@@ -70,18 +86,20 @@ def paths(message, prefix=""):
 def tables(message, source):
     """Maps each section to its table. `source` is the C file that defines the options."""
     options = {
-        path or INDIRECT_OPTIONS[name]: f"--{name}"
+        UNIT.sub("", path) or INDIRECT_OPTIONS[name]: f"--{name}"
         for name, path in OPTION.findall(source)
         if path or name in INDIRECT_OPTIONS
     }
     sections, section = collections.defaultdict(dict), None
     for path, field in paths(message):
         section = field.options.section or section
-        sections[section][path] = row(path, field, options.pop(path, None))
+        option = options.pop(path, None)
+        if option or needs_row(path, field):
+            sections[section][path] = row(path, field, option)
     for path, option in options.items():
         raise SchemaError(f"the option {option} sets {path}, which is not a field")
     return {
-        name: HEADER + "".join(sorted(rows.values(), key=lambda line: line.startswith("| `HOOK")))
+        name: HEADER + "".join(sorted(rows.values(), key=lambda line: line[3].isupper()))
         for name, rows in sections.items()
     }
 

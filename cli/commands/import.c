@@ -269,7 +269,7 @@ static bool end(struct api *api, const char *name, enum goal goal, int64_t timeo
 static bool has_readiness_check(const cJSON *child)
 {
     const cJSON *ready = json_member_at(child, "spec.ready");
-    return !json_is(ready, "type", "exec") || json_number(ready, "stable_ms") > 0;
+    return !json_is(ready, "type", "none") || json_number(ready, "stable_ms") > 0;
 }
 
 static bool try_child(struct api *api, const struct draft *child)

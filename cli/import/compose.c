@@ -326,7 +326,7 @@ static void convert_health(struct service *service)
     cJSON *words = import->options->docker ? docker_words(import, "exec") : list_new(import);
     if (script == NULL) cJSON_DeleteItemFromArray(test, 0); /* CMD */
     list_extend(words, script == NULL ? test : words_of_script(import, "/bin/sh", script));
-    draft_set_text(child, "health.type", "exec", "healthcheck");
+    draft_set_text(child, "health.type", "command", "healthcheck");
     draft_set(child, "health.command", words, "test");
     static const struct {
         const char *key, *field;

@@ -680,7 +680,7 @@ bool child_has_quit(const struct state *state, const struct child_record *child)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
     return spec->n_ports > 0 ||
-           (spec->ready != NULL && spec->ready->type != BROOD__READY__TYPE__EXEC);
+           (spec->ready != NULL && spec->ready->type != BROOD__READY__TYPE__NONE);
 }
 
 /* --------------------------------------------------------------- invariants */

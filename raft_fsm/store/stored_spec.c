@@ -57,7 +57,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
         spec->has_plain_secrets |= secret_is_plain(message->secrets[i]->value);
     const Brood__Ready *ready = message->ready;
     spec->has_readiness =
-        ready != NULL && (ready->type != BROOD__READY__TYPE__EXEC || ready->stable_ms > 0);
+        ready != NULL && (ready->type != BROOD__READY__TYPE__NONE || ready->stable_ms > 0);
     spec->has_time_limit = message->has_time_limit_ms;
     spec->hands_off = spec_hands_off(message);
     const Brood__Placement *placement = message->placement;

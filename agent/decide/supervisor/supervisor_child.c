@@ -144,7 +144,7 @@ static void forget_checks(struct child *child)
 bool child_checks_readiness(const struct child *child)
 {
     const Brood__Ready *ready = child->assignment != NULL ? child->assignment->spec->ready : NULL;
-    return ready != NULL && ready->type != BROOD__READY__TYPE__EXEC;
+    return ready != NULL && ready->type != BROOD__READY__TYPE__NONE;
 }
 
 uint64_t child_stable_ms(const struct child *child)

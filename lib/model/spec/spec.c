@@ -255,7 +255,6 @@ static bool refuse_useless(bool given, const char *key, const char *types,
 /* The fields that `ready` and `health` share. */
 struct probe {
     bool http, tcp, command;
-    const char *command_type;
     const char *port, *path, *host;
     char *const *arguments;
     size_t count;
@@ -271,20 +270,19 @@ static bool check_probe(const Brood__ChildSpec *spec, const struct probe *probe,
                 ? check_path(probe->path, at, fault) && check_host(probe->host, at, fault)
                 : refuse_useless(strcmp(probe->path, "/") != 0, "path", "http", at, fault) &&
                       refuse_useless(probe->host != NULL, "host", "http", at, fault)) &&
-           (probe->command
-                ? check_arguments(probe->arguments, probe->count, at, fault)
-                : refuse_useless(probe->count > 0, "command", probe->command_type, at, fault));
+           (probe->command ? check_arguments(probe->arguments, probe->count, at, fault)
+                           : refuse_useless(probe->count > 0, "command", "command", at, fault));
 }
 
 static bool check_ready(const Brood__ChildSpec *spec, const struct json_path *parent,
                         struct fault *fault)
 {
     const Brood__Ready *ready = spec->ready;
+    Brood__Ready__Type type = spec_ready_type(ready);
     struct json_path at = json_path_key(parent, "ready");
-    struct probe probe = {.http = ready->type == BROOD__READY__TYPE__HTTP,
-                          .tcp = ready->type == BROOD__READY__TYPE__TCP,
-                          .command = ready->type == BROOD__READY__TYPE__COMMAND,
-                          .command_type = "command",
+    struct probe probe = {.http = type == BROOD__READY__TYPE__HTTP,
+                          .tcp = type == BROOD__READY__TYPE__TCP,
+                          .command = type == BROOD__READY__TYPE__COMMAND,
                           .port = ready->port,
                           .path = ready->path,
                           .host = ready->host,
@@ -297,12 +295,12 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                          struct fault *fault)
 {
     const Brood__Health *health = spec->health;
+    Brood__Health__Type type = spec_health_type(health);
     struct json_path at = json_path_key(parent, "health");
-    bool notify = health->type == BROOD__HEALTH__TYPE__NOTIFY;
-    struct probe probe = {.http = health->type == BROOD__HEALTH__TYPE__HTTP,
-                          .tcp = health->type == BROOD__HEALTH__TYPE__TCP,
-                          .command = health->type == BROOD__HEALTH__TYPE__EXEC,
-                          .command_type = "exec",
+    bool notify = type == BROOD__HEALTH__TYPE__NOTIFY;
+    struct probe probe = {.http = type == BROOD__HEALTH__TYPE__HTTP,
+                          .tcp = type == BROOD__HEALTH__TYPE__TCP,
+                          .command = type == BROOD__HEALTH__TYPE__COMMAND,
                           .port = health->port,
                           .path = health->path,
                           .host = health->host,
@@ -310,7 +308,7 @@ static bool check_health(const Brood__ChildSpec *spec, const struct json_path *p
                           .count = health->n_command};
     return check_probe(spec, &probe, &at, fault) &&
            refuse_useless(notify && health->start_period_ms > 0, "start_period_ms",
-                          "http, tcp or exec", &at, fault);
+                          "http, tcp or command", &at, fault);
 }
 
 /* ----------------------------------------------------------------- restarts */

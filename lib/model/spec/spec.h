@@ -26,6 +26,11 @@ bool spec_check_secrets(const Brood__ChildSpec *spec, struct fault *fault);
  * key, groups sorted without repeats. A spec with a schedule becomes temporary. */
 void spec_canonicalise(Brood__ChildSpec *spec);
 
+/* The type of a check. If none is given, it follows from `command` or `port`. In a canonical spec,
+ * it equals the field `type`. */
+Brood__Ready__Type spec_ready_type(const Brood__Ready *ready);
+Brood__Health__Type spec_health_type(const Brood__Health *health);
+
 /* Returns a job with the environment of `source` (docs/guides/jobs.md), except its secrets. Fields
  * that `own` sets take precedence, and its lists are appended. `own` need not be valid by itself.
  * The result is valid and canonical, for message_free; or NULL with a fault. */

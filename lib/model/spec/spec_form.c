@@ -112,6 +112,29 @@ static void write_directory(Brood__ChildSpec *spec)
     g_clear_pointer(&spec->cwd, free);
 }
 
+Brood__Ready__Type spec_ready_type(const Brood__Ready *ready)
+{
+    if (!ready->has_type && ready->n_command > 0) return BROOD__READY__TYPE__COMMAND;
+    return !ready->has_type && ready->port != NULL ? BROOD__READY__TYPE__HTTP : ready->type;
+}
+
+Brood__Health__Type spec_health_type(const Brood__Health *health)
+{
+    return !health->has_type && health->n_command > 0 ? BROOD__HEALTH__TYPE__COMMAND : health->type;
+}
+
+static void write_check_types(Brood__ChildSpec *spec)
+{
+    if (spec->ready != NULL) {
+        spec->ready->type = spec_ready_type(spec->ready);
+        spec->ready->has_type = true;
+    }
+    if (spec->health != NULL) {
+        spec->health->type = spec_health_type(spec->health);
+        spec->health->has_type = true;
+    }
+}
+
 void spec_canonicalise(Brood__ChildSpec *spec)
 {
     if (spec->schedule != NULL) MESSAGE_SET(spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
@@ -119,6 +142,7 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     sort_names(spec->stop_before, &spec->n_stop_before);
     sort_names(spec->success_signals, &spec->n_success_signals);
     sort_exit_codes(spec);
+    write_check_types(spec);
     write_umask(spec);
     write_directory(spec);
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && spec->retries == 0)

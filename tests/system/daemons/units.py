@@ -281,7 +281,7 @@ def live(trial, case, row):
         row["ready"] = (
             "fork"
             if (spec.get("process") or {}).get("forking")
-            else (spec.get("ready") or {}).get("type", "exec")
+            else (spec.get("ready") or {}).get("type", "none")
         )
         if spec.get("reload") and case.reloads:
             trial.machine.do(f"brood reload {trial.name}")

@@ -32,7 +32,7 @@ static void run_command(char **command, size_t count, int64_t timeout_ms)
 {
     health.command = command;
     health.n_command = count;
-    watch_health(BROOD__HEALTH__TYPE__EXEC, timeout_ms);
+    watch_health(BROOD__HEALTH__TYPE__COMMAND, timeout_ms);
 }
 
 START_TEST(a_failing_check_command_is_reported_with_the_reason)

@@ -278,7 +278,7 @@ BODIES = [
     ),
     (
         "health by a command that is missing",
-        with_fields(health={"type": "exec"}),
+        with_fields(health={"type": "command"}),
         "/health/command",
         "invalid",
         None,

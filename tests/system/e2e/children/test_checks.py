@@ -278,7 +278,7 @@ def test_a_failed_health_check_restarts_the_child_with_a_reason(cluster):
             cluster,
             "command",
             restart="transient",
-            health=dict(quick, type="exec", command=[script]),
+            health=dict(quick, type="command", command=[script]),
         ),
     }
     for spec in specs.values():
@@ -459,7 +459,7 @@ def test_command_checks_report_their_output_and_leave_no_processes(cluster):
         )
     os.chmod(script, 0o755)
     check = {
-        "type": "exec",
+        "type": "command",
         "command": [script],
         "interval_ms": 100,
         "timeout_ms": 10000,
@@ -599,7 +599,7 @@ def test_passing_health_checks_cause_no_raft_writes(cluster):
                 "command": ["/bin/sleep", "600"],
                 "shutdown_ms": 1000,
                 "health": {
-                    "type": "exec",
+                    "type": "command",
                     "command": ["/bin/true"],
                     "interval_ms": 1000,
                     "timeout_ms": 60000,
@@ -612,7 +612,7 @@ def test_passing_health_checks_cause_no_raft_writes(cluster):
             "command": ["/bin/sleep", "600"],
             "shutdown_ms": 1000,
             "health": {
-                "type": "exec",
+                "type": "command",
                 "command": ["/bin/sleep", "600"],
                 "interval_ms": 500,
                 "timeout_ms": 600000,
@@ -665,7 +665,7 @@ def test_status_text_updates_are_rate_limited(cluster):
 def test_a_health_check_can_mark_a_child_unready_without_stopping_it(cluster):
     sick = pathlib.Path(cluster.directory, "sick")
     spec = {"name": "db", "command": ["sleep", "1000"]}
-    health = {"type": "exec", "command": ["test", "!", "-e", str(sick)], "timeout_ms": 60000}
+    health = {"type": "command", "command": ["test", "!", "-e", str(sick)], "timeout_ms": 60000}
     health |= {"interval_ms": 100, "on_failure": "unready"}
     cluster.put(dict(spec, health=health))
     pid = cluster.child("db")["pid"]

@@ -66,7 +66,7 @@ def test_children_and_checks_get_their_users_environment_and_default_priorities(
             "user": f"{user.pw_name}:{user.pw_gid}",
             "command": ["/bin/sh", "-c", f"python3 {program} {mine[0]}; exec sleep 1000"],
             "health": {
-                "type": "exec",
+                "type": "command",
                 "command": ["/usr/bin/python3", program, mine[1]],
                 "interval_ms": 100,
                 "timeout_ms": 20000,

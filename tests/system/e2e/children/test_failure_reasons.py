@@ -151,7 +151,7 @@ def test_each_failure_has_a_state_a_class_and_a_reason_to_act_on(cluster):
             {
                 "command": sleeper,
                 "health": {
-                    "type": "exec",
+                    "type": "command",
                     "command": ["/bin/false"],
                     "interval_ms": 100,
                     "failures": 2,

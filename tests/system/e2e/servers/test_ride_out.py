@@ -72,7 +72,7 @@ def test_children_are_kept_and_supervised_while_the_servers_are_down(cluster):
     """With three nodes every witness is needed, so neither of the restarts may cost its vote."""
     unhealthy = os.path.join(cluster.directory, "unhealthy-")  # followed by a fencing token
     health = {
-        "type": "exec",
+        "type": "command",
         "command": ["/bin/sh", "-c", f"[ ! -e {unhealthy}$BROOD_FENCE ]"],
         "interval_ms": 200,
         "timeout_ms": 10000,

@@ -188,7 +188,7 @@ static bool set_spec(Brood__ChildSpec *spec, const char *key, const char *value)
         spec->service = g_strdup(value);
     } else if (strcmp(key, "ready") == 0) {
         SET(ready_of(spec), type,
-            strcmp(value, "notify") == 0 ? BROOD__READY__TYPE__NOTIFY : BROOD__READY__TYPE__EXEC);
+            strcmp(value, "notify") == 0 ? BROOD__READY__TYPE__NOTIFY : BROOD__READY__TYPE__NONE);
     } else if (strcmp(key, "health") == 0) {
         if (strcmp(value, "notify") == 0) set_health(spec);
     } else if (strcmp(key, "time_limit") == 0) {

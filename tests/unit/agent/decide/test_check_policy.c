@@ -104,7 +104,7 @@ END_TEST
 START_TEST(no_failure_counts_in_the_start_period_until_a_check_was_good)
 {
     health.start_period_ms = 1000;
-    watch_health(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0); /* it was started at 0 */
+    watch_health(BROOD__HEALTH__TYPE__COMMAND, 100, 2, 0); /* it was started at 0 */
     for (uint64_t now_ms = 100; now_ms < 1000; now_ms += 100)
         expect_verdict(check_probe_done(&check, false, "no", now_ms), CHECK_WAIT);
     expect_verdict(check_probe_done(&check, false, "no", 1000), CHECK_WAIT);
@@ -113,7 +113,7 @@ START_TEST(no_failure_counts_in_the_start_period_until_a_check_was_good)
                    "health check failed 2 times in a row; last error: no");
     set_up();
     health.start_period_ms = 1000;
-    watch_health(BROOD__HEALTH__TYPE__EXEC, 100, 2, 0);
+    watch_health(BROOD__HEALTH__TYPE__COMMAND, 100, 2, 0);
     expect_verdict(check_probe_done(&check, true, "", 100), CHECK_WAIT);
     expect_verdict(check_probe_done(&check, false, "no", 200), CHECK_WAIT);
     expect_verdict(check_probe_done(&check, false, "no", 300), CHECK_FAILED);
@@ -165,7 +165,7 @@ END_TEST
 
 START_TEST(a_threshold_of_one_fails_on_the_first_failed_probe)
 {
-    watch_health(BROOD__HEALTH__TYPE__EXEC, 1000, 1, 0);
+    watch_health(BROOD__HEALTH__TYPE__COMMAND, 1000, 1, 0);
     uint64_t now_ms = check_deadline_ms(&check);
     ck_assert_uint_ge(now_ms, 500);
     ck_assert_uint_le(now_ms, 1000);

@@ -115,7 +115,7 @@ START_TEST(good_specs_pass)
     expect_good("'ports':{'http':0,'7':0},'ready':{'type':'http','port':'http','path':'/a?b=%20'},"
                 "'health':{'port':'7'}");
     expect_good("'ready':{'type':'tcp','port':65535},'health':{'type':'tcp','port':'1'}");
-    expect_good("'health':{'type':'exec','command':['test','-e','/x'],'failures':1}");
+    expect_good("'health':{'type':'command','command':['test','-e','/x'],'failures':1}");
     expect_good("'ready':{'type':'command','command':['test','-e','/x']}");
     expect_good("'ready':{'type':'http','port':80,'host':'[::1]:80'},"
                 "'health':{'port':80,'host':'shop.example','start_period_ms':60000}");
@@ -190,22 +190,22 @@ START_TEST(invalid_lifecycle_settings_are_rejected)
         {"'ready':{'type':'tcp','port':'080808'}", "/ready/port", "must be a label from 'ports'"},
         {"'ready':{'type':'tcp','port':80,'path':'/x'}", "/ready/path", "only with type http"},
         {"'ready':{'type':'notify','port':80}", "/ready/port", "only with type http or tcp"},
-        {"'ready':{'port':80}", "/ready/port", "only with type http or tcp"},
+        {"'ready':{'type':'none','port':80}", "/ready/port", "only with type http or tcp"},
         {"'ready':{'type':'http','port':80,'path':'x'}", "/ready/path", "must begin with '/'"},
         {"'ready':{'type':'http','port':80,'path':'/a b'}", "/ready/path", "invalid path '/a b'"},
         {"'ready':{'type':'http','port':80,'path':'/\\r\\n'}", "/ready/path", "invalid path"},
         {"'ready':{'type':'http','port':80,'host':'a\\r\\nb'}", "/ready/host", "invalid host"},
         {"'ready':{'type':'tcp','port':80,'host':'a'}", "/ready/host", "only with type http"},
         {"'ready':{'type':'command'}", "/ready/command", "'command' is required"},
-        {"'ready':{'command':['x']}", "/ready/command", "only with type command"},
+        {"'ready':{'type':'none','command':['x']}", "/ready/command", "only with type command"},
         {"'health':{'port':80,'host':''}", "/health/host", "invalid host"},
         {"'health':{'port':80,'start_period_ms':-1}", "/health/start_period_ms", "between 0 and"},
         {"'health':{'type':'notify','start_period_ms':1}", "/health/start_period_ms",
-         "only with type http, tcp or exec"},
+         "only with type http, tcp or command"},
         {"'health':{'path':'/x'}", "/health/port", "'port' is required"},
-        {"'health':{'type':'exec'}", "/health/command", "'command' is required"},
-        {"'health':{'type':'exec','command':['']}", "/health/command", "'command' is required"},
-        {"'health':{'port':80,'command':['x']}", "/health/command", "only with type exec"},
+        {"'health':{'type':'command'}", "/health/command", "'command' is required"},
+        {"'health':{'type':'command','command':['']}", "/health/command", "'command' is required"},
+        {"'health':{'port':80,'command':['x']}", "/health/port", "only with type http or tcp"},
         {"'health':{'type':'notify','port':80}", "/health/port", "only with type http or tcp"},
         {"'health':{'port':80,'interval_ms':99}", "/health/interval_ms", "between 100 and"},
         {"'health':{'port':80,'timeout_ms':0}", "/health/timeout_ms", "between 1 and"},

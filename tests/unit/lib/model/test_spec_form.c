@@ -25,7 +25,7 @@ START_TEST(the_canonical_form_omits_defaults)
         "'cwd':null,'umask':'0022','restart':'permanent','success_exit_codes':[0],"
         "'shutdown_ms':5000,'stop_signal':'SIGTERM','backoff':{'initial_ms':100,'factor':2,"
         "'max_ms':30000,'jitter':0.2,'reset_after_ms':10000},'restart_limit':{'max':5,"
-        "'within_ms':60000},'ready':{'type':'exec','timeout_ms':30000,'stable_ms':0,'port':null,"
+        "'within_ms':60000},'ready':{'type':'none','timeout_ms':30000,'stable_ms':0,'port':null,"
         "'path':'/','command':[],'host':null},'health':null,'ports':{},'groups':[],"
         "'meta':{},'placement':{'require':[],'prefer':[],'strategy':'spread'},"
         "'partition':'auto','retries':null,'keep_runs':10,'channel':false,"
@@ -34,6 +34,12 @@ START_TEST(the_canonical_form_omits_defaults)
     expect_same_form("{'name':'web','command':['a'],'health':{'port':'80'}}",
                      "{'name':'web','command':['a'],'health':{'type':'http','port':80,'path':'/',"
                      "'command':[],'interval_ms':5000,'timeout_ms':1000,'failures':3}}");
+    expect_same_form("{'name':'web','command':['a'],'ready':{'port':80}}",
+                     "{'name':'web','command':['a'],'ready':{'type':'http','port':80}}");
+    expect_same_form(
+        "{'name':'web','command':['a'],'ready':{'command':['b']},'health':{'command':['b']}}",
+        "{'name':'web','command':['a'],'ready':{'type':'command','command':['b']},"
+        "'health':{'type':'command','command':['b']}}");
     expect_same_form("{'name':'web','command':['a'],'restart':'temporary'}",
                      "{'name':'web','command':['a'],'restart':'temporary','retries':0}");
     expect_same_form("{'name':'web','command':['a'],'backoff':{'factor':3}}",
@@ -171,7 +177,7 @@ static const struct decision {
     {"health.type", "", "'health':{'type':'notify'}", true}, /* it is told of its watchdog */
     {"health.port", "", "'health':{'port':80}", false},
     {"health.path", "'health':{'port':80}", "'health':{'port':80,'path':'/x'}", false},
-    {"health.command", "", "'health':{'type':'exec','command':['/bin/true']}", false},
+    {"health.command", "", "'health':{'type':'command','command':['/bin/true']}", false},
     {"health.interval_ms", "'health':{'port':80}", "'health':{'port':80,'interval_ms':9000}",
      false},
     {"health.interval_ms", "'health':{'type':'notify'}",
