@@ -3787,6 +3787,10 @@ components:
       additionalProperties: false
       properties:
         sha256: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "As in TokenRequest"}
+    PlanSteps:
+      type: array
+      description: "Only in a dry run: what would happen to each workload. The steps have `diff` in place of `changes`, and do not predict moves or reloads."
+      items: {"$ref": "#/components/schemas/PlanStep"}
     SpecDiff:
       type: array
       items:
@@ -4349,7 +4353,7 @@ components:
         reason: {"type": "string", "maxLength": 1024}
     Deployment:
       type: "object"
-      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "state_lost", "discard_state"]
+      required: ["id", "state", "reason", "rolling_back", "done", "total", "supervisor", "owner", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "state_lost", "discard_state", "workloads"]
       properties:
         id: {"type": "string", "example": "d-17"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -4387,7 +4391,7 @@ components:
           type: "array"
           items:
             type: "object"
-            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge"]
+            required: ["name", "action", "state", "reason", "revision", "unplaced", "service", "surge", "canary"]
             properties:
               name: {"type": "string"}
               action: {"type": "string", "enum": ["none", "create", "update", "delete", "restart"]}
@@ -4397,6 +4401,7 @@ components:
               unplaced: {"type": "boolean", "description": "The step has begun, and its child cannot currently be placed."}
               service: {"type": "string", "nullable": true, "description": "For a replica."}
               surge: {"type": "string", "nullable": true, "description": "The name of the surge replica, while `state` and `reason` refer to it."}
+              canary: {"type": "boolean", "description": "The child was given the new spec ahead of the promotion."}
           description: "The children that the deployment changes or watches."
         supersedes: {"type": "string", "nullable": true}
         kind: {"type": "string", "enum": ["apply", "rollback", "scale", "restart", "secrets", "remove"], "description": "What caused the deployment."}
@@ -4411,6 +4416,8 @@ components:
         killed: {"type": "string", "nullable": true, "description": "The first of its children that did not stop in time and was killed."}
         state_lost: {"type": "string", "nullable": true, "description": "The first of its children whose hand-off failed."}
         discard_state: {"type": "boolean", "description": "Its children are stopped without a hand-off."}
+        workloads: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that it changes."}
+        plan: {"$ref": "#/components/schemas/PlanSteps"}
     DeploymentList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4953,7 +4960,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "revision", "moves", "reason", "warnings", "service", "count", "previous_count"]
+      required: ["name", "action", "restarts", "reloads", "changes", "revision", "moves", "reason", "warnings", "service", "count", "previous_count", "returns_to"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
@@ -4967,6 +4974,7 @@ components:
         service: {"type": "boolean", "description": "The step is for a service and all its replicas."}
         count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: its replicas after the change."}
         previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
+        returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the revision whose spec is restored."}
         diff: {"$ref": "#/components/schemas/SpecDiff"}
     Problem:
       type: "object"
@@ -5111,6 +5119,7 @@ components:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         ran_well: {"type": "boolean", "description": "It has run well, so that a rollback may choose it."}
         returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "The earlier revision that a rollback created this revision from."}
+        diff: {"$ref": "#/components/schemas/SpecDiff"}
     RevisionList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -5339,6 +5348,7 @@ components:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
         result: {"$ref": "#/components/schemas/Deployment"}
+        plan: {"$ref": "#/components/schemas/PlanSteps"}
     StoredArtifact:
       required: ["url", "sha256", "blob", "text", "unpack", "to"]
       allOf: [{"$ref": "#/components/schemas/Artifact"}]

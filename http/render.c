@@ -4,7 +4,9 @@
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
 #include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/runs.h"
@@ -406,4 +408,36 @@ char *render_event(const struct event *event)
 const char *render_child_state(Brood__ChildState state)
 {
     return json_enum_name(&brood__child_state__descriptor, (int)state);
+}
+
+Brood__JsonValue *render_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to)
+{
+    g_autoptr(cJSON) diff = spec_diff(from, to);
+    return json_value_new(cJSON_PrintUnformatted(diff));
+}
+
+Brood__PlanStep *render_plan_step(const Brood__PlanStep *step)
+{
+    Brood__PlanStep *shown = message_copy(&step->base);
+    if (!step->has_before) {
+        shown->diff = json_value_new(g_strdup("[]"));
+        return shown;
+    }
+    message_autofree Brood__ChildSpec *before =
+        brood__child_spec__unpack(NULL, step->before.len, step->before.data);
+    message_autofree Brood__ChildSpec *after =
+        brood__child_spec__unpack(NULL, step->after.len, step->after.data);
+    shown->diff = render_diff(before, after);
+    return shown;
+}
+
+Brood__JsonValue *render_plan(const GPtrArray *plan)
+{
+    if (plan == NULL) return NULL;
+    g_autoptr(cJSON) steps = cJSON_CreateArray();
+    EACH_POINTER (const Brood__PlanStep, step, plan) {
+        message_autofree Brood__PlanStep *shown = render_plan_step(step);
+        cJSON_AddItemToArray(steps, json_encode(&shown->base));
+    }
+    return json_value_new(cJSON_PrintUnformatted(steps));
 }

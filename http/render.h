@@ -37,6 +37,13 @@ char *render_supervisor(const struct supervisor_record *supervisor,
 char *render_group(const char *name, size_t members, size_t running);
 char *render_event(const struct event *event);
 
+/* The results of the next three are for message_free. This one is spec_diff as a field's value. */
+Brood__JsonValue *render_diff(const Brood__ChildSpec *from, const Brood__ChildSpec *to);
+/* A copy of the step, with its `diff`. */
+Brood__PlanStep *render_plan_step(const Brood__PlanStep *step);
+/* An array of such steps; NULL if `plan` is NULL. */
+Brood__JsonValue *render_plan(const GPtrArray *plan);
+
 const char *render_child_state(Brood__ChildState state);
 
 #endif

@@ -57,6 +57,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/deploy.c \
 	raft_fsm/rollout/engines.c raft_fsm/rollout/engines.h \
 	raft_fsm/rollout/per_node.c raft_fsm/rollout/per_node.h \
+	raft_fsm/rollout/preview.c \
 	raft_fsm/rollout/removal.c raft_fsm/rollout/removal.h \
 	raft_fsm/rollout/rollback.c \
 	raft_fsm/rollout/rollout.c raft_fsm/rollout/rollout.h \

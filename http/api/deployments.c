@@ -5,13 +5,16 @@
 #include "http/api/log_source.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/deployments.h"
 
+#define WORKLOADS_NAMED 10
 #define TAIL_LINES 20
 #define TAIL_BYTES 4096
 #define TAILS_MS 2000 /* for all of one response: a dead node must not hold it up */
@@ -23,6 +26,10 @@ static Brood__Deployment *summary_of(const struct state *state, const struct dep
     Brood__Deployment *message = message_copy(&deployment->head->base);
     MESSAGE_SET(message, outcome, deployment_outcome(state, deployment));
     message->status_text = g_strdup(deployment_status_text(message, message->outcome));
+    EACH_IN (const struct change, change, deployment->changes, deployment->change_count) {
+        if (!change->unchanged && message->n_workloads < WORKLOADS_NAMED)
+            MESSAGE_APPEND(message, workloads, g_strdup(change->name));
+    }
     message->has_done = message->has_total = true;
     bool returns = deployment_is_rollback(deployment);
     for (size_t i = 0; i < deployment->step_count; i++) {
@@ -58,6 +65,7 @@ static Brood__Deployment *message_of(const struct state *state, const struct dep
         shown->name = g_strdup(step->name);
         shown->service = g_strdup(step_service(step));
         explain_step(state, step, shown);
+        MESSAGE_SET(shown, canary, trial_is_canary(step->change, step->name));
         MESSAGE_SET(shown, action, step->action);
         MESSAGE_SET(shown, state, step->state);
         if (step->generation != 0) MESSAGE_SET(shown, revision, step->generation);
@@ -142,9 +150,10 @@ void deployment_show(struct request *request, uint64_t number, deployment_shown 
     read_next_tail(request);
 }
 
+/* `data` is the plan of a dry run, or NULL. */
 static void respond(struct request *request, Brood__Deployment *deployment, void *data)
 {
-    (void)data;
+    if (data != NULL) deployment->plan = message_copy(data);
     response_message(request, MHD_HTTP_OK, &deployment->base);
 }
 
@@ -204,6 +213,7 @@ void deployments_list(struct request *request)
 
 static void request_done(struct request *request, struct apply_result *result)
 {
+    if (result->plan != NULL) request_set_data(request, render_plan(result->plan), message_free);
     if (!wait_begin(request, result, MHD_HTTP_OK, NULL))
         deployment_show(request, result->deployment, respond);
 }

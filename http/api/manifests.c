@@ -2,6 +2,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/auth/gate.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -9,21 +10,9 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
-#include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/store/deployments.h"
 
 #include <string.h>
-
-static Brood__JsonValue *diff_of(const Brood__PlanStep *step)
-{
-    if (!step->has_before) return json_value_new(g_strdup("[]"));
-    message_autofree Brood__ChildSpec *before =
-        brood__child_spec__unpack(NULL, step->before.len, step->before.data);
-    message_autofree Brood__ChildSpec *after =
-        brood__child_spec__unpack(NULL, step->after.len, step->after.data);
-    g_autoptr(cJSON) diff = spec_diff(before, after);
-    return json_value_new(cJSON_PrintUnformatted(diff));
-}
 
 /* For message_free. */
 static Brood__ApplyResponse *response_of(const struct apply_result *result)
@@ -34,10 +23,8 @@ static Brood__ApplyResponse *response_of(const struct apply_result *result)
     response->plan_id = g_strdup_printf("%016" G_GINT64_MODIFIER "x", result->plan_id);
     response->n_plan = result->plan != NULL ? result->plan->len : 0;
     response->plan = g_new(Brood__PlanStep *, response->n_plan);
-    for (size_t i = 0; i < response->n_plan; i++) {
-        response->plan[i] = message_copy(result->plan->pdata[i]);
-        response->plan[i]->diff = diff_of(response->plan[i]);
-    }
+    for (size_t i = 0; i < response->n_plan; i++)
+        response->plan[i] = render_plan_step(result->plan->pdata[i]);
     response->n_left_over = result->left_over != NULL ? result->left_over->len : 0;
     response->left_over = g_new(char *, response->n_left_over);
     for (size_t i = 0; i < response->n_left_over; i++)

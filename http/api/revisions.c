@@ -2,6 +2,7 @@
 #include "http/api/handlers.h"
 #include "http/api/services.h"
 #include "http/reading.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
@@ -33,6 +34,11 @@ static void respond(struct request *request, struct generation newest, uint64_t 
         for (guint i = 0; i < all->len; i++) {
             message_autofree Brood__Revision *message =
                 describe(&g_array_index(all, struct generation, i));
+            if (i + 1 < all->len) {
+                message_autofree Brood__Revision *older =
+                    describe(&g_array_index(all, struct generation, i + 1));
+                message->diff = render_diff(older->spec, message->spec);
+            }
             list_add_message(&list, NULL, &message->base);
         }
         list_respond(&list);

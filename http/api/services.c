@@ -5,6 +5,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/reading.h"
+#include "http/render.h"
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
@@ -172,6 +173,8 @@ static void deployment_made(struct request *request, struct apply_result *result
     response.name = (char *)request->arguments[0];
     response.action = (char *)(result->changed || id != NULL ? "update" : "none");
     response.deployment = id;
+    message_autofree Brood__JsonValue *plan = render_plan(result->plan);
+    response.plan = plan;
     if (wait_begin(request, result, MHD_HTTP_OK, &response.base)) return;
     response_message(request, MHD_HTTP_OK, &response.base);
 }

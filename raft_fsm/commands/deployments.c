@@ -162,11 +162,25 @@ static bool check(const struct state *state, const Brood__DeploymentRequest *com
     return result->changed = *draft != NULL;
 }
 
+/* Whether the active deployment that `check` has selected is the requested rollback. */
+static bool is_returning(const struct deployment *active, const Brood__DeploymentRequest *command)
+{
+    return active->head->rolling_back ||
+           (command->deployment != 0 && active->head->create_index != command->deployment);
+}
+
 bool check_deployment_request(const struct state *state, const Brood__DeploymentRequest *command,
                               struct apply_result *result)
 {
     struct deployment *draft = NULL;
     bool is_valid = check(state, command, result, &draft);
+    if (is_valid && (command->kind == REQUEST(ROLLBACK) || command->kind == REQUEST(RESTORE))) {
+        const struct deployment *found = state_deployment(state, result->deployment);
+        result->plan = g_ptr_array_new_with_free_func(message_free);
+        if (draft != NULL) deployment_preview(state, draft, false, result->plan);
+        else if (result->changed)
+            deployment_preview(state, found, !is_returning(found, command), result->plan);
+    }
     deployment_unref(draft);
     return is_valid;
 }
@@ -250,10 +264,7 @@ void apply_deployment_request(struct state *state, const Brood__DeploymentReques
         break;
     case REQUEST(RESUME): resume(state, deployment); break;
     default:
-        deployment_roll_back(
-            state, deployment, command->pace,
-            deployment->head->rolling_back ||
-                (command->deployment != 0 && result->deployment != command->deployment));
+        deployment_roll_back(state, deployment, command->pace, is_returning(deployment, command));
         if (command->discard_state) deployment_discard_states(state, result->deployment);
         break;
     }

@@ -19,7 +19,8 @@ struct apply_result {
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
     Brood__LeaseGrant *grant; /* of a renewal, which the leader grants without a command */
-    /* Apply manifest: Brood__PlanStep *; freed with the result. */
+    /* Apply manifest, and dry runs that concern a deployment: Brood__PlanStep *; freed with the
+     * result. */
     GPtrArray *plan;
     /* Apply manifest: char *, services and children that it omits but does not prune,
      * LIMIT_MANIFEST_CHILDREN at most; freed with the result. */

@@ -381,12 +381,32 @@ static bool has_effect(const Brood__ServiceRequest *command, const struct intent
            is_for_all_replicas(command->kind);
 }
 
+static GPtrArray *preview(const struct state *state, const Brood__ServiceRequest *command,
+                          const struct intent *intent)
+{
+    GPtrArray *plan = g_ptr_array_new_with_free_func(message_free);
+    if (intent->draft != NULL) {
+        deployment_preview(state, intent->draft, false, plan);
+    } else if (intent->change != NULL && intent->target == NULL) {
+        const struct deployment *active = intent->change->deployment;
+        deployment_preview(state, active, !deployment_is_rollback(active), plan);
+    } else if (intent->change != NULL) {
+        struct change amended = {
+            .name = command->name, .target = intent->target, .count = intent->count};
+        bool scales = command->kind == REQUEST(SCALE);
+        change_preview(state, &amended, scales ? DEPLOYMENT_KIND(SCALE) : DEPLOYMENT_KIND(SECRETS),
+                       plan);
+    }
+    return plan;
+}
+
 bool check_service_request(const struct state *state, const Brood__ServiceRequest *command,
                            struct apply_result *result)
 {
     struct intent intent = {0};
     bool is_valid = check(state, command, result, &intent);
     result->changed = is_valid && has_effect(command, &intent);
+    if (is_valid) result->plan = preview(state, command, &intent);
     intent_clear(&intent);
     return is_valid;
 }

@@ -4,6 +4,7 @@
 #define BROOD_RAFT_FSM_ROLLOUT_ROLLOUT_H
 
 #include "raft_fsm/child/budget.h"
+#include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/deployments_internal.h"
 #include "raft_fsm/store/workload.h"
 
@@ -72,6 +73,17 @@ void change_amend(struct state *state, struct change *change, const struct spec 
                   int32_t count);
 /* Reverses each change of an active deployment, except for jobs, so that its target is `before`. */
 void deployment_reverse(struct state *state, struct deployment *deployment);
+/* Gives the change the count and revision that its reversal returns to. Returns a reference to the
+ * spec that is to become its target, or NULL if the reversal removes the workload. */
+struct spec *change_turn_back(const struct state *state, struct change *change);
+
+/* ---- preview.c: for dry runs. `plan` takes ownership of the Brood__PlanStep * that are added. */
+/* Adds what the change would do to its workload, as part of a request of this kind. */
+void change_preview(const struct state *state, const struct change *change,
+                    Brood__Deployment__Kind kind, GPtrArray *plan);
+/* The same for each change of a deployment or draft; with `reversed`, after deployment_reverse. */
+void deployment_preview(const struct state *state, const struct deployment *deployment,
+                        bool reversed, GPtrArray *plan);
 
 /* ---- rollback.c: drafts that return to earlier specs. NULL and a fault if that is refused. */
 /* Rolls back an ended deployment. */
@@ -135,7 +147,6 @@ void rollout_restart_siblings(struct state *state, const struct deployment *depl
 bool needs_canaries(const struct change *change);
 /* Whether the change cannot be completed without a promotion, even if no step is left. */
 bool trial_needs_promotion(const struct change *change);
-bool trial_is_canary(const struct change *change, const char *name);
 /* The replica with the highest rank is the next canary. Those that an unfinished release has left
  * with an unproven revision go first, so that the canaries of successive releases do not add up. */
 enum canary_rank { RANK_CANNOT_RUN, RANK_CAN_RUN, RANK_UNPROVEN, RANK_UNPROVEN_DOWN };

@@ -328,18 +328,23 @@ void change_amend(struct state *state, struct change *change, const struct spec 
     change_put_service(state, change);
 }
 
-static void reverse_change(struct replacement *replacement, struct change *change)
+struct spec *change_turn_back(const struct state *state, struct change *change)
 {
     const Brood__Deployment *head = change->deployment->head;
     struct spec_return request = {change->name, change->target, change->before,
                                   change->revision_before, .failed = 0};
     /* A secret that was added to the rollout may have caused the failure. */
     if (head->n_failing > 0) request.failed = head->create_index;
-    g_autoptr(spec_scope) target =
-        change->before != NULL ? workload_return_spec(replacement->state, &request) : NULL;
+    struct spec *target = change->before != NULL ? workload_return_spec(state, &request) : NULL;
     change->count = change->count_before;
     change->returns_to = change->revision_before;
     change->adopts = false;
+    return target;
+}
+
+static void reverse_change(struct replacement *replacement, struct change *change)
+{
+    g_autoptr(spec_scope) target = change_turn_back(replacement->state, change);
     replace_steps(replacement, change, target, true);
 }
 

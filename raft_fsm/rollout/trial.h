@@ -3,11 +3,14 @@
 #ifndef BROOD_RAFT_FSM_ROLLOUT_TRIAL_H
 #define BROOD_RAFT_FSM_ROLLOUT_TRIAL_H
 
+#include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/workload.h"
 
 /* The workload's newest spec or, if its release is paused or needs a promotion, the spec that a
  * rollback would restore. Returns a new reference, and sets `*revision` unless that is NULL. */
 struct spec *trial_accepted_spec(const struct state *state, const struct workload *workload,
                                  uint64_t *revision);
+/* Whether the child `name` was given the change's target ahead of the promotion. */
+bool trial_is_canary(const struct change *change, const char *name);
 
 #endif
