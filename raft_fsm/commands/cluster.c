@@ -189,6 +189,7 @@ void apply_put_authority(struct state *state, const Brood__PutAuthority *command
     if (state->authority != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "settings", "ca", -1, -1,
                         command->authority->has_rotating_since_ms ? "rotating" : "rotated");
+    else tokens_allow_import(state);
     message_free(state->authority);
     state->authority = message_copy(&command->authority->base);
     state_note_secrets_key(state, state->authority->key->value->sealed_with);

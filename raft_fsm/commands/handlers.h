@@ -66,6 +66,9 @@ uint64_t certificates_longest_ms(const struct state *state);
 /* Removes the tokens, and the credentials of former nodes, that expired at least retention_ms ago.
  */
 void tokens_remove_expired(struct state *state);
+/* Called when 'brood init' secures the cluster. Lets a server import init's admin token, even if
+ * somebody created an admin token while the server was open. */
+void tokens_allow_import(struct state *state);
 
 /* ---- retention.c */
 /* Removes the nodes, supervisors and tokens whose retention time has passed. Cost: O(state). */

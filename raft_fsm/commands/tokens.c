@@ -49,6 +49,15 @@ void tokens_remove_expired(struct state *state)
     }
 }
 
+void tokens_allow_import(struct state *state)
+{
+    EACH_TOKEN (record, state) {
+        const char *creator = record->token->created_by;
+        if (creator != NULL && g_str_has_prefix(creator, "server:")) return; /* already imported */
+    }
+    state->tokens->bootstrapped = false;
+}
+
 static bool too_many(struct fault *fault)
 {
     return fault_set(fault, FAULT_LIMIT, "", "the cluster has reached the limit of %d tokens",

@@ -273,6 +273,7 @@ def test_init_secures_and_moves_an_open_server_while_its_child_runs(blank):
     blank.start_agent(1)
     blank.wait_ready()
     blank.put(blank.witness_spec("kept"))
+    call(blank.brood, "-s", f"http://{blank.address()}", "token", "create", "early", "--admin=all")
     other = blank.address(2)
     for step in ("secured", "moved"):
         blank.init()
