@@ -110,6 +110,7 @@ static void judge_evicted(const struct child_record *child, struct judgement *ju
             judgement_find(judgement, OUTCOME(JOB_INTERRUPTED), 0,
                            "the drain stopped the running job %s", child->name);
     } else if (child_waiting_for(child) == WAITING_FOR(PLACEMENT)) {
+        note_if_bound(judgement, child);
         judgement_find(judgement, OUTCOME(PENDING), 0, "%s has not been placed yet", child->name);
     } else if (note_if_bound(judgement, child) || child_is_unplaced(child)) {
         judgement_note(judgement, "%s is not running on any node: %s", child->name, child->reason);
