@@ -49,14 +49,16 @@ START_TEST(every_route_declares_its_location_and_required_right)
     for (const struct route *route = routes; route < routes + route_count; route++) {
         const char *path = route->pattern;
         ck_assert_msg(route->where != 0 && route->right != 0 && route->handle != NULL, "%s", path);
-        ck_assert_msg((route->right == RIGHT_AGENT || route->right == RIGHT_JOIN) ==
-                          g_str_has_prefix(path, "/v1/agents/"),
-                      "%s", path);
+        ck_assert_msg((route->right == RIGHT_AGENT) == g_str_has_prefix(path, "/v1/agents/"), "%s",
+                      path);
+        ck_assert_msg((route->right == RIGHT_JOIN) == g_str_equal(path, "/v1/join"), "%s", path);
         ck_assert_msg(route->scope != 0 &&
                           (route->scope == SCOPE_NONE) == (route->right >= RIGHT_PUBLIC),
                       "%s", path);
         if (route->right == RIGHT_PUBLIC)
-            ck_assert_msg(route->where == HERE && !g_str_has_prefix(path, "/v1/"), "%s", path);
+            ck_assert_msg(route->where == HERE &&
+                              (!g_str_has_prefix(path, "/v1/") || g_str_equal(path, "/v1/ca")),
+                          "%s", path);
         if (route->method == HTTP_GET) {
             ck_assert_msg(route->where != ON_LEADER, "%s refuses ?stale", path);
             continue;
