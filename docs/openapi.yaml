@@ -448,6 +448,7 @@ paths:
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
       requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
         required: true
         content:
           application/json:
@@ -565,6 +566,7 @@ paths:
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
         required: true
         content:
           application/json:
@@ -608,6 +610,7 @@ paths:
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
         required: true
         content:
           application/json:
@@ -966,6 +969,7 @@ paths:
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/stable_ms"}
       requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
         required: true
         content:
           application/json:
@@ -1292,6 +1296,7 @@ paths:
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
         required: true
         content:
           application/json:
@@ -2039,6 +2044,7 @@ paths:
         - {"$ref": "#/components/parameters/wait"}
         - {"$ref": "#/components/parameters/timeout_ms"}
       requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
         required: true
         content:
           application/json:

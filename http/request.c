@@ -99,6 +99,13 @@ static bool is_type(const char *header, const char *type)
     return size == strlen(type) && g_ascii_strncasecmp(header, type, size) == 0;
 }
 
+/* RFC 9512 lists the other two as deprecated names that are still in use. */
+static bool is_yaml(const char *type)
+{
+    return type != NULL && (is_type(type, "application/yaml") ||
+                            is_type(type, "application/x-yaml") || is_type(type, "text/yaml"));
+}
+
 static bool check_body_headers(struct request *request, struct fault *fault)
 {
     const char *length = request_header(request, "Content-Length");
@@ -111,9 +118,12 @@ static bool check_body_headers(struct request *request, struct fault *fault)
         return fault_set(fault, FAULT_TOO_LARGE, "",
                          "the request body exceeds the limit of %zu bytes", request->body_max);
     }
-    if (type != NULL && !is_type(type, "application/json") && !is_type(type, CURL_DEFAULT_TYPE)) {
+    if (type != NULL && !is_type(type, "application/json") && !is_type(type, CURL_DEFAULT_TYPE) &&
+        !(request->route->takes_yaml && is_yaml(type))) {
         return fault_set(fault, FAULT_UNSUPPORTED, "",
-                         "the content type must be application/json, not '%s'", type);
+                         "the content type must be application/json (or application/yaml for a "
+                         "manifest or spec), not '%s'",
+                         type);
     }
     return true;
 }
@@ -384,6 +394,31 @@ cJSON *request_parse_body(struct request *request)
                              request->body == NULL ? 0 : request->body->len, &fault);
     if (body == NULL) response_fault(request, &fault);
     return body;
+}
+
+cJSON *request_read_document(struct request *request, const struct reader_shape *shape,
+                             GArray *mistakes)
+{
+    const char *text = request->body == NULL ? "" : request->body->str;
+    const char *type = request_header(request, "Content-Type");
+    cJSON *body = document_read(text, request->body == NULL ? 0 : request->body->len, is_yaml(type),
+                                shape, mistakes);
+    if (body == NULL && type != NULL && is_type(type, CURL_DEFAULT_TYPE) && *text != '{') {
+        struct fault *fault = &g_array_index(mistakes, struct mistake, 0).fault;
+        g_strlcat(fault->detail, "; for YAML, send 'Content-Type: application/yaml'",
+                  sizeof fault->detail);
+    }
+    return body;
+}
+
+bool request_read_spec(struct request *request, const ProtobufCMessageDescriptor *type,
+                       mistakes_check *check, void *data)
+{
+    g_autoptr(GArray) mistakes = mistakes_new();
+    g_autoptr(cJSON) body =
+        request_read_document(request, &(struct reader_shape){.messages = {type}}, mistakes);
+    return (body != NULL && mistakes_find(mistakes, body, check, data)) ||
+           response_mistakes(request, mistakes);
 }
 
 uint64_t request_age_ms(const struct request *request)

@@ -11,6 +11,7 @@
 #include "http/routes.h"
 #include "http/target.h"
 #include "lib/model/fault.h"
+#include "lib/model/manifest/documents.h"
 #include "lib/tls/identity.h"
 #include <cjson/cJSON.h>
 #include <glib.h>
@@ -133,6 +134,15 @@ void *request_decode_tolerant(struct request *request, const ProtobufCMessageDes
 /* The body as a tree for cJSON_Delete; a missing body is an error. NULL after responding with a
  * problem. */
 cJSON *request_parse_body(struct request *request);
+
+/* Calls document_read for the body, which is JSON or YAML; a missing body is an error. */
+cJSON *request_read_document(struct request *request, const struct reader_shape *shape,
+                             GArray *mistakes);
+
+/* Reads the body as a spec of `type`, and validates it with `check`, which may be called repeatedly
+ * (see mistakes_find). Returns false after responding with all errors. */
+bool request_read_spec(struct request *request, const ProtobufCMessageDescriptor *type,
+                       mistakes_check *check, void *data);
 
 /* Since its first line was read. */
 uint64_t request_age_ms(const struct request *request);

@@ -205,6 +205,18 @@ bool response_fault(struct request *request, const struct fault *fault)
     return false;
 }
 
+bool response_mistakes(struct request *request, const GArray *mistakes)
+{
+    g_autoptr(cJSON) errors = cJSON_CreateArray();
+    for (guint i = 0; i < mistakes->len; i++)
+        cJSON_AddItemToArray(errors, mistake_to_json(&g_array_index(mistakes, struct mistake, i)));
+    g_autofree char *text = cJSON_PrintUnformatted(errors);
+    Brood__Problem problem = problem_from_fault(&g_array_index(mistakes, struct mistake, 0).fault);
+    problem.errors = JSON_VALUE(text, strlen(text));
+    response_problem_document(request, problem);
+    return false;
+}
+
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...)
 {

@@ -42,6 +42,8 @@ void response_problem_document(struct request *request, Brood__Problem problem);
 /* fault_set and response_fault in one. */
 bool response_problem(struct request *request, enum fault_code code, const char *field,
                       const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* Responds with the first of `mistakes` (mistakes.h), lists all in "errors", and returns false. */
+bool response_mistakes(struct request *request, const GArray *mistakes);
 
 /* Adds the headers that every response has; for callers of request_respond. */
 void response_add_headers(struct request *request, struct MHD_Response *response);

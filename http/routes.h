@@ -66,6 +66,7 @@ struct route {
     bool servers_too;     /* a server may call it without the right */
     bool readers_may_try; /* with ?dry_run, `read` is enough: see access_dry_run */
     bool delivers;        /* its body is a message for a child, and its problems have `delivered` */
+    bool takes_yaml;      /* the body is a manifest or spec: see request_read_document */
     enum route_where where;
     bool leader_knows_more; /* needs the leader's own data, so ?consistent is forwarded too */
     bool describes_server;  /* its ?stale response is meaningful even without a state */

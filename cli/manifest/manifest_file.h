@@ -6,24 +6,19 @@
 #include <glib.h>
 #include <stdbool.h>
 
-/* Adds a document to the array `manifests`, and takes ownership of it. A manifest is added as it
- * is; loose children are gathered in one manifest without settings. Lists of either, and services
- * and children as the API shows them, are accepted too. */
-bool manifests_add(cJSON *manifests, cJSON *document, GError **error);
+/* Each file has its own range of line numbers, so json_line also identifies a value's file. */
+struct manifest_file {
+    int first_line, last_line;
+    char name[];
+};
 
-/* Reads a file ("-" is standard input), or a directory's .json, .yaml and .yml files in name order.
- * `files` maps each manifest and loose child (a borrowed cJSON) to its file's name (for g_free). An
- * empty file is refused: it must never act as an order to prune. */
-bool manifests_read(cJSON *manifests, GHashTable *files, const char *path, GError **error);
+/* Reads a file ("-" is standard input), or a directory's .json, .yaml and .yml files in name order,
+ * with manifests_add. Appends a struct manifest_file (for g_free) to `files` for each. An empty
+ * file is refused: it must never act as an order to prune. */
+bool manifests_read(cJSON *manifests, GPtrArray *files, const char *path, GError **error);
 
-/* Once all is read: manifests of the same supervisor become one, and a child without a manifest
- * goes into that of its supervisor, where there is one. They then share their settings.
- * Manifests with different values of `update` stay apart. False: they contradict each other. */
-bool manifests_join(cJSON *manifests, GHashTable *files, GError **error);
-
-/* Pure. Locates what a server refused: "shop.yaml: child 'web'" if `*field` (a JSON Pointer, or
- * NULL) points into a child, and `*field` then becomes relative to that child; otherwise the
- * manifest's files. Newly allocated. */
-char *manifest_place(const cJSON *manifest, GHashTable *files, const char **field);
+/* Returns the borrowed name of the file that has `*line`, a result of json_line, and makes the line
+ * relative to that file. Returns NULL for line 0. */
+const char *manifest_file_at(const GPtrArray *files, int *line);
 
 #endif

@@ -4,6 +4,7 @@
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
 #include "cli/secret_input.h"
+#include "lib/model/manifest/documents.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/manifest_vars.h"
 #include <string.h>
@@ -65,68 +66,94 @@ bool manifest_set_is_given(void)
 void manifest_set_clear(struct manifest_set *set)
 {
     g_clear_pointer(&set->manifests, cJSON_Delete);
-    g_clear_pointer(&set->files, g_hash_table_unref);
+    g_clear_pointer(&set->files, g_ptr_array_unref);
 }
 
 /* ---------------------------------------------------------------- errors */
 
-/* The manifest into which a field of the body points, or NULL. Makes `*field` relative to it. */
-static const cJSON *manifest_at(const struct manifest_set *set, const char **field)
+/* Removes the position of the manifest and of the child, which mean nothing in a set of files. */
+static void shorten_field(char *field)
 {
-    static const char list[] = "/manifests/";
-    if (set->manifests->child->next == NULL) return set->manifests->child;
-    if (*field == NULL || !g_str_has_prefix(*field, list)) return NULL;
-    char *end = NULL;
-    guint64 position = g_ascii_strtoull(*field + strlen(list), &end, 10);
-    *field = end;
-    return cJSON_GetArrayItem(set->manifests, (int)MIN(position, G_MAXINT));
+    static const char *const lists[] = {"/manifests/", "/children/"};
+    for (size_t i = 0; i < G_N_ELEMENTS(lists); i++) {
+        if (!g_str_has_prefix(field, lists[i])) continue;
+        const char *rest = strchrnul(field + strlen(lists[i]), '/');
+        memmove(field, rest, strlen(rest) + 1);
+    }
 }
 
-/* Prints the error, with its file if a manifest caused it. `manifest` is NULL if the error
- * refers to the whole body. */
-static int refuse(const struct manifest_set *set, const cJSON *manifest,
+/* Prints a line for each mistake, and adds them to `problem` for -o json. Returns `exit_code`. */
+static int report_mistakes(const struct manifest_set *set, GArray *mistakes, cJSON *problem,
+                           int exit_code)
+{
+    cJSON *errors = json_put(problem, "errors", cJSON_CreateArray());
+    g_autoptr(GString) text = g_string_new(NULL);
+    for (guint i = 0; i < mistakes->len; i++) {
+        struct mistake *mistake = &g_array_index(mistakes, struct mistake, i);
+        const char *file = manifest_file_at(set->files, &mistake->line);
+        char *field = mistake->fault.field;
+        shorten_field(field);
+        cJSON *item = mistake_to_json(mistake);
+        cJSON_AddItemToArray(errors, item);
+        cJSON_AddStringToObject(item, "file", file ?: "");
+        if (i > 0) g_string_append(text, "\nbrood: ");
+        if (file != NULL) g_string_append_printf(text, "%s:%d: ", file, mistake->line);
+        if (*mistake->child != '\0') g_string_append_printf(text, "child '%s': ", mistake->child);
+        g_string_append_printf(text, "%s (%s%s%s)", mistake->fault.detail,
+                               json_string_or_empty(problem, "code"), *field ? ", field " : "",
+                               field);
+    }
+    if (mistakes->len == MISTAKES_MAX) g_string_append(text, "\nbrood: there may be more errors");
+    command_note_problem(problem);
+    return command_fail(exit_code, "%s", text->str);
+}
+
+/* Reports a server's refusal of `body`, with the file and line if a manifest caused it. */
+static int refuse(const struct manifest_set *set, const cJSON *body,
                   const struct api_response *response)
 {
     bool blamed = response->status == 400 || response->status == 404 || response->status == 409 ||
                   response->status == 413;
-    const char *field = json_string(response->json, "field");
-    if (manifest == NULL) manifest = manifest_at(set, &field);
-    if (!blamed || manifest == NULL) return api_fail(response);
-    g_autofree char *place = manifest_place(manifest, set->files, &field);
-    g_autofree char *message = api_problem_message(response, field);
-    cJSON_AddStringToObject(response->json, "place", place);
-    command_note_problem(response->json);
-    return command_fail(response->exit_code, "%s: %s", place, message);
+    if (!blamed || json_string(response->json, "detail") == NULL) return api_fail(response);
+    g_autoptr(GArray) mistakes = mistakes_new();
+    const cJSON *first = cJSON_GetArrayItem(json_member(response->json, "errors"), 0);
+    for (const cJSON *item = first ?: response->json; item != NULL; item = item->next) {
+        struct fault fault;
+        fault_set(&fault, FAULT_INVALID, json_string_or_empty(item, "field"), "%s",
+                  json_string_or_empty(item, "detail"));
+        mistakes_add(mistakes, body, &fault);
+    }
+    return report_mistakes(set, mistakes, response->json, response->exit_code);
 }
 
-/* Reports a locally detected error in the same form as a server's. */
-static int refuse_here(const struct manifest_set *set, const cJSON *manifest,
-                       const struct fault *fault)
+/* Reports locally detected errors in the same form as a server's. */
+static int refuse_here(const struct manifest_set *set, GArray *mistakes)
 {
+    const struct fault *fault = &g_array_index(mistakes, struct mistake, 0).fault;
     const char *code = fault_code_name(fault->code);
-    g_auto(api_response) response = {
-        .status = 400, .exit_code = exit_code_of_problem(code, 400), .json = cJSON_CreateObject()};
-    cJSON_AddStringToObject(response.json, "detail", fault->detail);
-    cJSON_AddStringToObject(response.json, "code", code);
-    cJSON_AddStringToObject(response.json, "field", fault->field);
-    return refuse(set, manifest, &response);
+    g_autoptr(cJSON) problem = cJSON_CreateObject();
+    cJSON_AddStringToObject(problem, "detail", fault->detail);
+    cJSON_AddStringToObject(problem, "code", code);
+    cJSON_AddStringToObject(problem, "field", fault->field);
+    return report_mistakes(set, mistakes, problem, exit_code_of_problem(code, 400));
 }
 
 /* ---------------------------------------------------------------- reading */
 
 /* A variable that one file declares applies to all files. */
-static int fill_in(const struct manifest_set *set)
+static int fill_in(const struct manifest_set *set, GArray *mistakes)
 {
     g_autoptr(cJSON) vars = cJSON_CreateObject();
     struct fault fault;
     JSON_EACH (manifest, set->manifests) {
-        if (!manifest_vars_declare(vars, manifest, &fault))
-            return refuse_here(set, manifest, &fault);
+        if (manifest_vars_declare(vars, manifest, &fault)) continue;
+        mistakes_add(mistakes, manifest, &fault);
+        return refuse_here(set, mistakes);
     }
     if (!manifest_vars_set(vars, options.vars, &fault))
         return command_fail(EXIT_USAGE, "%s", fault.detail);
     JSON_EACH (manifest, set->manifests)
-        if (!manifest_vars_fill(vars, manifest, &fault)) return refuse_here(set, manifest, &fault);
+        manifest_vars_fill(vars, manifest, mistakes);
     return EXIT_DONE;
 }
 
@@ -135,8 +162,7 @@ static bool read_secrets(const struct manifest_set *set, bool offline, GError **
 {
     JSON_EACH (manifest, set->manifests) {
         JSON_EACH (child, json_member(manifest, "children")) {
-            const char *file = g_hash_table_lookup(set->files, child);
-            if (file == NULL) file = g_hash_table_lookup(set->files, manifest);
+            const char *file = manifest_file_at(set->files, &(int){json_line(child)});
             if (spec_read_secrets(child, offline ? NULL : file, error)) continue;
             g_prefix_error(error, "%s: ", file);
             return false;
@@ -180,26 +206,25 @@ static int add_options(struct manifest_set *set)
 cJSON *manifest_set_body(const struct manifest_set *set)
 {
     const cJSON *first = set->manifests->child;
-    if (first->next == NULL) return cJSON_CreateObjectReference(first->child);
+    if (first->next == NULL) return cJSON_Duplicate(first, true);
     cJSON *body = cJSON_CreateObject();
-    cJSON_AddItemReferenceToObject(body, "manifests", set->manifests);
+    json_put(body, "manifests", cJSON_Duplicate(set->manifests, true));
     return body;
 }
 
-static int check_all(const struct manifest_set *set)
+static bool check_body(const cJSON *body, void *unused, struct fault *fault)
 {
-    g_autoptr(cJSON) body = manifest_set_body(set);
+    (void)unused;
     struct manifest manifest;
-    struct fault fault;
-    if (!manifest_from_json(body, &manifest, &fault)) return refuse_here(set, NULL, &fault);
+    if (!manifest_from_json(body, &manifest, fault)) return false;
     manifest_clear(&manifest);
-    return EXIT_DONE;
+    return true;
 }
 
 int manifest_set_read(struct manifest_set *set, bool offline)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
-                                 .files = g_hash_table_new_full(NULL, NULL, NULL, g_free)};
+                                 .files = g_ptr_array_new_with_free_func(g_free)};
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
@@ -209,13 +234,19 @@ int manifest_set_read(struct manifest_set *set, bool offline)
             return command_fail(EXIT_USAGE, "%s", error->message);
         if (g_file_test(*file, G_FILE_TEST_IS_DIR)) set->may_be_partial = false;
     }
-    int exit_code = fill_in(set);
+    g_autoptr(GArray) mistakes = mistakes_new();
+    int exit_code = fill_in(set, mistakes);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (!read_secrets(set, offline, &error) || !manifests_join(set->manifests, set->files, &error))
+    JSON_EACH (manifest, set->manifests)
+        reader_convert(manifest, &reader_manifest, mistakes);
+    if (!read_secrets(set, offline || mistakes->len > 0, &error) ||
+        (!manifests_join(set->manifests, &error) && mistakes->len == 0))
         return command_fail(EXIT_USAGE, "%s", error->message);
     if (set->manifests->child == NULL) return command_fail(EXIT_USAGE, "the manifest is empty");
     exit_code = add_options(set);
-    return exit_code == EXIT_DONE ? check_all(set) : exit_code;
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autoptr(cJSON) body = manifest_set_body(set);
+    return mistakes_find(mistakes, body, check_body, NULL) ? EXIT_DONE : refuse_here(set, mistakes);
 }
 
 /* ---------------------------------------------------------------- posting */
@@ -251,9 +282,10 @@ static int check_pruning(const struct manifest_set *set, const cJSON *manifest, 
             cJSON_AddItemToArray(names, cJSON_CreateString(json_string_or_empty(step, "name")));
     }
     if (names->child == NULL) return EXIT_DONE;
-    const char *field = NULL, *cluster = json_string_or_empty(result, "cluster_name");
-    g_autofree char *place = manifest_place(manifest, set->files, &field),
-                    *list = words_text(names);
+    const char *cluster = json_string_or_empty(result, "cluster_name");
+    const char *place =
+        manifest_file_at(set->files, &(int){json_line(json_member(manifest, "prune"))});
+    g_autofree char *list = words_text(names);
     return command_fail(
         EXIT_CONFLICT,
         "%s: 'prune' would remove %s%s%s, which another manifest with the owner '%s' may still "
@@ -271,7 +303,7 @@ static int post(const struct manifest_set *set, struct api *api, const char *pat
     struct api_request request = {
         .method = "POST", .path = path, .body = body, .retries_conflict = retries_conflict};
     g_auto(api_response) response = {0};
-    if (!api_send(api, &request, &response)) return refuse(set, NULL, &response);
+    if (!api_send(api, &request, &response)) return refuse(set, json, &response);
     *report = g_steal_pointer(&response.json);
     return EXIT_DONE;
 }

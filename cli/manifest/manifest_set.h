@@ -11,8 +11,8 @@ extern const struct cli_option manifest_set_options[];
 bool manifest_set_is_given(void);
 
 struct manifest_set {
-    cJSON *manifests;  /* an array */
-    GHashTable *files; /* see manifests_read */
+    cJSON *manifests; /* an array */
+    GPtrArray *files; /* see manifests_read */
     /* It may be only a part of an owner's files: no directory was given, and no --prune. */
     bool may_be_partial;
 };
@@ -24,7 +24,7 @@ void manifest_set_clear(struct manifest_set *set);
  * `offline`: it will not be posted, so the sources of secrets are not read. */
 int manifest_set_read(struct manifest_set *set, bool offline);
 
-/* The body for POST /v1/apply, for cJSON_Delete. It borrows from the set. */
+/* The body for POST /v1/apply, for cJSON_Delete. */
 cJSON *manifest_set_body(const struct manifest_set *set);
 
 /* Posts the manifests as one release, and returns the exit code. On success, `*report` is the

@@ -213,37 +213,47 @@ bool children_check_time_zone(const Brood__ChildSpec *spec, const char *at, stru
     return fault_set(fault, FAULT_INVALID, field, "%s", error->message);
 }
 
+struct spec_reading {
+    const char *name, *supervisor, *like; /* from the request's target; each may be NULL */
+    Brood__ChildSpec **spec;
+};
+
+static bool read_spec(const cJSON *body, void *data, struct fault *fault)
+{
+    const struct spec_reading *reading = data;
+    const char *name = reading->name, *supervisor = reading->supervisor;
+    message_free(*reading->spec);
+    Brood__ChildSpec *spec = *reading->spec =
+        (void *)json_decode(&brood__child_spec__descriptor, body, "", fault);
+
+    if (spec == NULL) return false;
+    if (name != NULL && spec->name == NULL) spec->name = g_strdup(name);
+    if (name != NULL && strcmp(spec->name, name) != 0)
+        return fault_set(fault, FAULT_INVALID, "/name",
+                         "the name in the body must match '%s' in the path", name);
+    /* It may refer to what it inherits, so the state machine validates the rest. */
+    if (reading->like != NULL)
+        return name_check(spec->name, "/name", fault) &&
+               name_check(reading->like, "/like", fault) && spec_check_secrets(spec, fault);
+    if (!spec_check(spec, "", fault) || !children_check_time_zone(spec, "", fault) ||
+        !check_supervisor(spec, supervisor, fault))
+        return false;
+    /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap. */
+    if (supervisor != NULL && spec->supervisor == brood__child_spec__supervisor__default_value)
+        spec->supervisor = g_strdup(supervisor);
+    spec_canonicalise(spec);
+    return true;
+}
+
 /* The body as a valid, canonical spec. `name` and `supervisor` are what the path says, or NULL.
  * Returns NULL after responding with a problem. */
 static Brood__ChildSpec *decode_spec(struct request *request, const char *name,
                                      const char *supervisor)
 {
-    struct fault fault = {.code = FAULT_NONE};
-    message_autofree Brood__ChildSpec *spec =
-        request_decode(request, &brood__child_spec__descriptor);
-
-    if (spec == NULL) return NULL;
-    if (name != NULL && spec->name == NULL) spec->name = g_strdup(name);
-    if (name != NULL && strcmp(spec->name, name) != 0) {
-        fault_set(&fault, FAULT_INVALID, "/name",
-                  "the name in the body must match '%s' in the path", name);
-    } else if (request_parameter(request, "like") != NULL) {
-        /* It may refer to what it inherits, so the state machine validates the rest. */
-        if (name_check(spec->name, "/name", &fault) &&
-            name_check(request_parameter(request, "like"), "/like", &fault) &&
-            spec_check_secrets(spec, &fault))
-            return g_steal_pointer(&spec);
-    } else if (spec_check(spec, "", &fault) && children_check_time_zone(spec, "", &fault) &&
-               check_supervisor(spec, supervisor, &fault)) {
-        /* protobuf-c marks an unset string by the pointer to its default, which is not on the heap.
-         */
-        if (supervisor != NULL && spec->supervisor == brood__child_spec__supervisor__default_value)
-            spec->supervisor = g_strdup(supervisor);
-        spec_canonicalise(spec);
-        return g_steal_pointer(&spec);
-    }
-    response_fault(request, &fault);
-    return NULL;
+    message_autofree Brood__ChildSpec *spec = NULL;
+    struct spec_reading reading = {name, supervisor, request_parameter(request, "like"), &spec};
+    bool good = request_read_spec(request, &brood__child_spec__descriptor, read_spec, &reading);
+    return good ? g_steal_pointer(&spec) : NULL;
 }
 
 /* A run is begun by a POST, so that an Idempotency-Key keeps a repeated request from running the

@@ -145,23 +145,31 @@ static cJSON *wrap_entry(struct request *request, cJSON *entry)
     return g_steal_pointer(&manifest);
 }
 
+static bool check_body(const cJSON *body, void *manifest, struct fault *fault)
+{
+    manifest_clear(manifest);
+    return manifest_from_json(body, manifest, fault) && check_time_zones(manifest, fault);
+}
+
 static bool read_manifest(struct request *request, struct manifest *manifest)
 {
-    struct fault fault = {.code = FAULT_NONE};
-    cJSON *body = request_parse_body(request);
-    bool is_entry = request->method == HTTP_PUT ||
-                    (json_member(body, "command") != NULL && json_member(body, "children") == NULL);
-    if (body != NULL && is_entry) body = wrap_entry(request, body);
+    g_autoptr(GArray) mistakes = mistakes_new();
+    const struct reader_shape *shape = request->method == HTTP_PUT ? &reader_entry : NULL;
+    g_autoptr(cJSON) body = request_read_document(request, shape, mistakes);
+    *manifest = (struct manifest){0};
+    if (body == NULL) return response_mistakes(request, mistakes);
+    bool is_entry = (shape ?: document_shape(body)) == &reader_entry;
+    if (is_entry) body = wrap_entry(request, body);
     if (body == NULL) return false;
-    bool read = manifest_from_json(body, manifest, &fault);
-
-    cJSON_Delete(body);
-    if (read && check_time_zones(manifest, &fault)) return true;
-    if (read) manifest_clear(manifest);
+    if (mistakes_find(mistakes, body, check_body, manifest)) return true;
+    manifest_clear(manifest);
     static const char wrapper[] = "/children/0";
-    if (is_entry && g_str_has_prefix(fault.field, wrapper))
-        memmove(fault.field, fault.field + strlen(wrapper), sizeof fault.field - strlen(wrapper));
-    return response_fault(request, &fault);
+    for (guint i = 0; is_entry && i < mistakes->len; i++) {
+        char *field = g_array_index(mistakes, struct mistake, i).fault.field;
+        if (g_str_has_prefix(field, wrapper))
+            memmove(field, field + strlen(wrapper), strlen(field) - strlen(wrapper) + 1);
+    }
+    return response_mistakes(request, mistakes);
 }
 
 void manifests_apply(struct request *request)

@@ -6,6 +6,7 @@
 #include "http/response.h"
 #include "http/waiting.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/sibling_order.h"
@@ -71,27 +72,32 @@ static void put_done(struct request *request, struct apply_result *result)
     else respond_result(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, result);
 }
 
+struct spec_reading {
+    const char *name; /* in the path */
+    Brood__SupervisorSpec **spec;
+};
+
+static bool read_spec(const cJSON *body, void *data, struct fault *fault)
+{
+    const struct spec_reading *reading = data;
+    message_free(*reading->spec);
+    Brood__SupervisorSpec *spec = *reading->spec =
+        (void *)json_decode(&brood__supervisor_spec__descriptor, body, "", fault);
+    if (spec == NULL) return false;
+    if (spec->name == NULL) spec->name = g_strdup(reading->name);
+    if (strcmp(spec->name, reading->name) == 0) return supervisor_check(spec, "", fault);
+    return fault_set(fault, FAULT_INVALID, "/name",
+                     "the name in the body must match '%s' in the path", reading->name);
+}
+
 void supervisors_put(struct request *request)
 {
     Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
-    struct fault fault = {.code = FAULT_NONE};
-    const char *name = request->arguments[0];
+    struct spec_reading reading = {request->arguments[0], &put.spec};
 
-    if (!request_condition(request, &put.condition)) return;
-    /* A lost body must not be treated as {}, which would reset every setting. */
-    g_autoptr(cJSON) body = request_parse_body(request);
-    if (body == NULL) return;
-    put.spec = request_decode(request, &brood__supervisor_spec__descriptor);
-    if (put.spec == NULL) return;
-    if (put.spec->name == NULL) put.spec->name = g_strdup(name);
-    if (strcmp(put.spec->name, name) != 0) {
-        response_problem(request, FAULT_INVALID, "/name",
-                         "the name in the body must match '%s' in the path", name);
-    } else if (!supervisor_check(put.spec, "", &fault)) {
-        response_fault(request, &fault);
-    } else {
+    if (request_condition(request, &put.condition) &&
+        request_read_spec(request, &brood__supervisor_spec__descriptor, read_spec, &reading))
         request_write(request, COMMAND(PUT_SUPERVISOR, .put_supervisor = &put), put_done);
-    }
     message_free(put.spec);
 }
 

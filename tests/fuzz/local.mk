@@ -9,6 +9,12 @@ tests_fuzz_fuzz_json_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_CORPUS=\"json\"
 tests_fuzz_fuzz_json_LDADD = $(MODEL_LIBS)
 tests_fuzz_fuzz_json_DEPENDENCIES = lib/model/libmodel.a
 
+check_PROGRAMS += tests/fuzz/fuzz_manifest
+tests_fuzz_fuzz_manifest_SOURCES = tests/fuzz/fuzz_manifest.c $(FUZZ_DRIVER)
+tests_fuzz_fuzz_manifest_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_CORPUS=\"manifest\" -DFUZZ_ITERATIONS=5000
+tests_fuzz_fuzz_manifest_LDADD = $(MODEL_LIBS)
+tests_fuzz_fuzz_manifest_DEPENDENCIES = lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_token
 tests_fuzz_fuzz_token_SOURCES = tests/fuzz/fuzz_token.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_token_LDADD = $(MODEL_LIBS)

@@ -20,6 +20,9 @@
  * NULL with `fault` set (FAULT_INVALID; field "" or where it is known). */
 cJSON *json_parse(const char *text, size_t size, struct fault *fault);
 
+/* The same, and calls json_set_source for every value. Lines count from `first_line`. */
+cJSON *json_parse_source(const char *text, size_t size, int first_line, struct fault *fault);
+
 /* Checks only the grammar of RFC 8259, for a value that is passed on as text: it may have any
  * depth, repeated keys, U+0000, and numbers of any length. `fault` may be NULL. */
 bool json_check(const char *text, size_t size, struct fault *fault);

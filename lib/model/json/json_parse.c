@@ -246,6 +246,32 @@ cJSON *json_parse(const char *text, size_t size, struct fault *fault)
     return walk(tree, &start, fault) ? g_steal_pointer(&tree) : NULL;
 }
 
+static void skip_to_value(struct scan *scan, int *line)
+{
+    for (; strchr(" \t\r\n,:]}", scan_peek(scan)) != NULL; scan->position++)
+        *line += scan_peek(scan) == '\n';
+}
+
+/* Walks the tree and its text, which is valid, side by side. */
+static void note_source(struct scan *scan, cJSON *value, int *line)
+{
+    skip_to_value(scan, line);
+    if (value->string != NULL && scan_string(scan)) skip_to_value(scan, line);
+    size_t start = scan->position;
+    if (cJSON_IsObject(value) || cJSON_IsArray(value)) scan->position++;
+    else scan_scalar(scan);
+    json_set_source(value, *line, scan->text + start, scan->position - start);
+    JSON_EACH (item, value)
+        note_source(scan, item, line);
+}
+
+cJSON *json_parse_source(const char *text, size_t size, int first_line, struct fault *fault)
+{
+    cJSON *tree = json_parse(text, size, fault);
+    if (tree != NULL) note_source(&(struct scan){.text = text, .size = size}, tree, &first_line);
+    return tree;
+}
+
 static ProtobufCMessage *decode_text(const ProtobufCMessageDescriptor *type, const char *text,
                                      size_t size, bool tolerant, struct fault *fault)
 {

@@ -70,3 +70,32 @@ cJSON *json_put_at(cJSON *object, const char *path, cJSON *value)
     if (!cJSON_IsObject(inner)) inner = json_put(object, key, cJSON_CreateObject());
     return json_put_at(inner, dot + 1, value);
 }
+
+static bool is_unquoted(const cJSON *value)
+{
+    return cJSON_IsNumber(value) || cJSON_IsBool(value);
+}
+
+void json_set_source(cJSON *value, int line, const char *text, size_t size)
+{
+    value->valueint = line;
+    if (is_unquoted(value) && value->valuestring == NULL)
+        value->valuestring = g_strndup(text, size);
+}
+
+int json_line(const cJSON *value)
+{
+    return value == NULL || (is_unquoted(value) && value->valuestring == NULL) ? 0
+                                                                               : value->valueint;
+}
+
+const char *json_source_text(const cJSON *value)
+{
+    return is_unquoted(value) || cJSON_IsString(value) ? value->valuestring : NULL;
+}
+
+void json_set_type(cJSON *value, int type)
+{
+    value->valueint = json_line(value);
+    value->type = type;
+}

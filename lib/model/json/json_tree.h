@@ -39,4 +39,15 @@ cJSON *json_put(cJSON *object, const char *key, cJSON *value);
 /* The same for keys joined by dots. Creates the objects on the way that are missing. */
 cJSON *json_put_at(cJSON *object, const char *path, cJSON *value);
 
+/* Records where a value was written. `text` is the source of a number or a boolean, which is
+ * copied; it is ignored for other types. Both survive cJSON_Duplicate, because they are kept in
+ * `valueint` and `valuestring`. Do not read `valueint` in such a tree. */
+void json_set_source(cJSON *value, int line, const char *text, size_t size);
+/* The recorded line, or 0. */
+int json_line(const cJSON *value);
+/* A string, or the recorded text of a number or a boolean. NULL for anything else. */
+const char *json_source_text(const cJSON *value);
+/* Changes the type of a value in place, and keeps its line and text. */
+void json_set_type(cJSON *value, int type);
+
 #endif

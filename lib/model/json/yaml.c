@@ -6,8 +6,9 @@
 #include <yaml.h>
 
 #define DEPTH_MAX 32
-#define NODES_MAX 1000000             /* nested aliases would otherwise grow exponentially */
-#define BYTES_MAX (64u * 1024 * 1024) /* of all strings, for the same reason */
+#define ANCHORS_MAX 1000
+#define NODES_MAX 250000              /* nested aliases would otherwise grow exponentially */
+#define BYTES_MAX (16u * 1024 * 1024) /* of all strings, for the same reason */
 
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(yaml_parser_t, yaml_parser_delete)
 
@@ -15,7 +16,7 @@ struct reader {
     yaml_document_t *document;
     size_t size; /* of the stream; the bounds are on what aliases add to it */
     size_t nodes, bytes;
-    bool merges;
+    int first_line; /* 0 if the source of values is not recorded */
     yaml_plain_function *plain;
     void *data;
     GError **error;
@@ -99,38 +100,47 @@ static cJSON *sequence_read(struct reader *reader, const yaml_node_t *node, unsi
     return g_steal_pointer(&array);
 }
 
-/* Replaces "<<" by the members of its map, or maps, whose keys are not `seen` yet. */
-static void merge(cJSON *object, GHashTable *seen)
+/* Returns `value`, which may be NULL. */
+static cJSON *with_source(const struct reader *reader, const yaml_node_t *node, cJSON *value)
 {
-    g_autoptr(cJSON) merged = cJSON_DetachItemFromObjectCaseSensitive(object, "<<");
-    for (cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
-        for (cJSON *item = cJSON_IsObject(map) ? map->child : NULL; item; item = item->next)
+    const char *text = node->type == YAML_SCALAR_NODE ? (const char *)node->data.scalar.value : "";
+    if (value != NULL && reader->first_line > 0)
+        json_set_source(value, reader->first_line + (int)node->start_mark.line, text, strlen(text));
+    return value;
+}
+
+/* Adds the members of `merged`, a map or a list of maps, whose keys are not `seen` yet. */
+static bool merge(cJSON *object, const cJSON *merged, GHashTable *seen)
+{
+    for (const cJSON *map = cJSON_IsArray(merged) ? merged->child : merged; map; map = map->next) {
+        if (!cJSON_IsObject(map)) return false;
+        JSON_EACH (item, map)
             if (g_hash_table_add(seen, item->string))
                 cJSON_AddItemToObject(object, item->string, cJSON_Duplicate(item, true));
     }
+    return true;
 }
 
 static cJSON *mapping_read(struct reader *reader, const yaml_node_t *node, unsigned depth)
 {
-    g_autoptr(cJSON) object = cJSON_CreateObject();
+    g_autoptr(cJSON) object = cJSON_CreateObject(), merged = NULL;
     g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
     for (yaml_node_pair_t *pair = node->data.mapping.pairs.start;
          pair < node->data.mapping.pairs.top; pair++) {
         const yaml_node_t *key = yaml_document_get_node(reader->document, pair->key);
-        const char *name =
-            key->type == YAML_SCALAR_NODE ? (const char *)key->data.scalar.value : NULL;
-        const char *wrong = name == NULL ? "a key must be a string"
-                            : !reader->merges && strcmp(name, "<<") == 0
-                                ? "merge keys (<<) are not supported"
-                            : !g_hash_table_add(seen, (gpointer)name) ? "duplicate key"
-                                                                      : NULL;
-        cJSON *value =
-            wrong == NULL ? node_read(reader, pair->value, depth + 1) : refuse(reader, key, wrong);
+        char *name = key->type == YAML_SCALAR_NODE ? (char *)key->data.scalar.value : NULL;
+        if (name == NULL || strlen(name) != key->data.scalar.length)
+            return refuse(reader, key, "a key must be a string without NUL bytes");
+        if (!g_hash_table_add(seen, name)) return refuse(reader, key, "duplicate key");
+        cJSON *value = with_source(reader, key, node_read(reader, pair->value, depth + 1));
         if (value == NULL) return NULL;
         reader->bytes += strlen(name);
-        cJSON_AddItemToObject(object, name, value);
+        if (strcmp(name, "<<") == 0 && key->data.scalar.style == YAML_PLAIN_SCALAR_STYLE)
+            merged = value;
+        else cJSON_AddItemToObject(object, name, value);
     }
-    if (g_hash_table_contains(seen, "<<")) merge(object, seen);
+    if (!merge(object, merged, seen))
+        return refuse(reader, node, "a merge key (<<) requires a map or a list of maps");
     return g_steal_pointer(&object);
 }
 
@@ -144,12 +154,12 @@ static cJSON *node_read(struct reader *reader, int index, unsigned depth)
                                                                : YAML_MAP_TAG;
     if (node->tag == NULL || strcmp((const char *)node->tag, plain_tag) != 0)
         return refuse(reader, node, "tags are not supported");
-    if (++reader->nodes > reader->size + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
+    if (++reader->nodes > reader->size / 2 + NODES_MAX || reader->bytes > reader->size + BYTES_MAX)
         return refuse(reader, node, "the document is too large after expanding aliases");
     switch (node->type) {
-    case YAML_SCALAR_NODE: return scalar_read(reader, node);
-    case YAML_SEQUENCE_NODE: return sequence_read(reader, node, depth);
-    case YAML_MAPPING_NODE: return mapping_read(reader, node, depth);
+    case YAML_SCALAR_NODE: return with_source(reader, node, scalar_read(reader, node));
+    case YAML_SEQUENCE_NODE: return with_source(reader, node, sequence_read(reader, node, depth));
+    case YAML_MAPPING_NODE: return with_source(reader, node, mapping_read(reader, node, depth));
     case YAML_NO_NODE: break;
     }
     return refuse(reader, node, "unsupported YAML node");
@@ -162,29 +172,32 @@ static bool is_empty(yaml_document_t *document)
            root->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
 }
 
-/* Scans the events first, so that no time is spent on loading a document that is too deep. After
+/* Scans the tokens first, so that no time is spent on loading a document beyond the limits. After
  * loading, `!!str 010` looks like `010`, which matters to a reader with a function for plain
  * scalars. */
-static bool check_events(const char *text, const struct reader *reader)
+static bool check_tokens(const char *text, const struct reader *reader)
 {
     g_auto(yaml_parser_t) parser = {0};
-    yaml_event_t event;
+    yaml_token_t token;
     const char *wrong = NULL;
-    int depth = 0;
+    int depth = 0, anchors = 0;
     if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, reader->size);
-    while (wrong == NULL && yaml_parser_parse(&parser, &event) && event.type != YAML_NO_EVENT) {
-        depth += event.type == YAML_SEQUENCE_START_EVENT || event.type == YAML_MAPPING_START_EVENT;
-        depth -= event.type == YAML_SEQUENCE_END_EVENT || event.type == YAML_MAPPING_END_EVENT;
+    while (wrong == NULL && yaml_parser_scan(&parser, &token) && token.type != YAML_NO_TOKEN) {
+        yaml_token_type_t type = token.type;
+        depth += type == YAML_FLOW_SEQUENCE_START_TOKEN || type == YAML_FLOW_MAPPING_START_TOKEN ||
+                 type == YAML_BLOCK_SEQUENCE_START_TOKEN || type == YAML_BLOCK_MAPPING_START_TOKEN;
+        depth -= depth > 0 && (type == YAML_FLOW_SEQUENCE_END_TOKEN ||
+                               type == YAML_FLOW_MAPPING_END_TOKEN || type == YAML_BLOCK_END_TOKEN);
         if (depth > DEPTH_MAX) wrong = "nested too deeply";
-        if (reader->plain != NULL && event.type == YAML_SCALAR_EVENT &&
-            event.data.scalar.tag != NULL)
+        if (type == YAML_ANCHOR_TOKEN && ++anchors > ANCHORS_MAX)
+            wrong = "more than " G_STRINGIFY(ANCHORS_MAX) " anchors";
+        if (type == YAML_TAG_DIRECTIVE_TOKEN || (type == YAML_TAG_TOKEN && reader->plain != NULL))
             wrong = "tags are not supported";
-        if (wrong != NULL) {
-            error_set(reader->error, ERROR_INVALID, "line %zu: %s", event.start_mark.line + 1,
+        if (wrong != NULL)
+            error_set(reader->error, ERROR_INVALID, "line %zu: %s", token.start_mark.line + 1,
                       wrong);
-        }
-        yaml_event_delete(&event);
+        yaml_token_delete(&token);
     }
     return wrong == NULL;
 }
@@ -192,7 +205,7 @@ static bool check_events(const char *text, const struct reader *reader)
 static cJSON *parse(const char *text, size_t size, struct reader reader)
 {
     reader.size = size;
-    if (!check_events(text, &reader)) return NULL;
+    if (!check_tokens(text, &reader)) return NULL;
     g_auto(yaml_parser_t) parser = {0};
     if (!yaml_parser_initialize(&parser)) g_error("cannot start the YAML parser: out of memory");
     yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
@@ -216,9 +229,14 @@ cJSON *yaml_parse(const char *text, size_t size, GError **error)
     return parse(text, size, (struct reader){.error = error});
 }
 
+cJSON *yaml_parse_source(const char *text, size_t size, int first_line, GError **error)
+{
+    return parse(text, size, (struct reader){.first_line = first_line, .error = error});
+}
+
 cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error)
 {
-    struct reader reader = {.merges = true, .plain = plain, .data = data, .error = error};
+    struct reader reader = {.plain = plain, .data = data, .error = error};
     return parse(text, strlen(text), reader);
 }
 

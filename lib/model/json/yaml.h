@@ -1,7 +1,7 @@
 /* yaml.h — YAML ↔ JSON. Pure.
  * Plain scalars are read as YAML 1.2's core schema does: null, true, false, numbers; "yes", "on"
  * and 012 stay what they look like. Quoted ones are strings. Anchors and aliases are followed
- * within limits; merge keys and tags other than the core ones are refused. */
+ * within limits, and so are merge keys. Tags other than the core ones are refused. */
 #ifndef BROOD_MODEL_JSON_YAML_H
 #define BROOD_MODEL_JSON_YAML_H
 
@@ -14,7 +14,11 @@
  * that names the line. */
 cJSON *yaml_parse(const char *text, size_t size, GError **error);
 
-/* The same for the files of other programs, which have merge keys, and may give unquoted scalars a
+/* The same, and calls json_set_source for every value. Lines count from `first_line`, which is
+ * positive. A member has the line of its key. */
+cJSON *yaml_parse_source(const char *text, size_t size, int first_line, GError **error);
+
+/* Like yaml_parse, for the files of other programs, which may give unquoted scalars a
  * meaning of their own: `plain` returns a new value for each. It may be NULL. */
 typedef cJSON *yaml_plain_function(const char *text, void *data);
 cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error);

@@ -4,7 +4,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
-#include "lib/model/nearest.h"
+#include "lib/model/manifest/reader.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/spec.h"
 
@@ -31,17 +31,7 @@ struct reading {
     bool adopt;
 };
 
-static const char *const own_keys[] = {"supervisor", "prune", "adopt", "children", NULL};
-
-static const char *const entry_keys[] = {"count",  "after",         "start_first",
-                                         "update", "initial_state", NULL};
-
-static const char *const list_keys[] = {"manifests", "prune", "adopt", NULL};
-
-/* A manifest also accepts every field of these messages, except the name. */
-static const ProtobufCMessageDescriptor *const parts[] = {&brood__supervisor_spec__descriptor,
-                                                          &brood__release__descriptor};
-
+/* A manifest accepts every field of its messages, except the name. */
 static bool is_of(const ProtobufCMessageDescriptor *part, const char *key)
 {
     return strcmp(key, "name") != 0 &&
@@ -58,22 +48,6 @@ static cJSON *members_of(const ProtobufCMessageDescriptor *part, const cJSON *ob
     return members;
 }
 
-static bool refuse_unknown(const char *key, const struct json_path *path, struct fault *fault)
-{
-    struct nearest nearest = {.word = key};
-    for (size_t part = 0; part < G_N_ELEMENTS(parts); part++)
-        for (unsigned i = 0; i < parts[part]->n_fields; i++)
-            if (is_of(parts[part], parts[part]->fields[i].name))
-                nearest_consider(&nearest, parts[part]->fields[i].name);
-    for (size_t i = 0; own_keys[i] != NULL; i++)
-        nearest_consider(&nearest, own_keys[i]);
-    if (nearest.known == NULL)
-        return json_path_refuse_key(path, key, fault, "unknown field '%.64s' in the manifest", key);
-    return json_path_refuse_key(path, key, fault,
-                                "unknown field '%.64s' in the manifest; did you mean '%s'?", key,
-                                nearest.known);
-}
-
 static const cJSON *member(const cJSON *object, const char *key)
 {
     const cJSON *item = json_member(object, key);
@@ -86,9 +60,11 @@ static bool check_keys(const cJSON *object, const struct json_path *path, struct
         return json_path_refuse(path, fault, "a manifest must be an object, not %s",
                                 json_kind(object));
     for (const cJSON *item = object->child; item != NULL; item = item->next)
-        if (!g_strv_contains(own_keys, item->string) && !is_of(parts[0], item->string) &&
-            !is_of(parts[1], item->string))
-            return refuse_unknown(item->string, path, fault);
+        if (!g_strv_contains(reader_manifest.others, item->string) &&
+            !is_of(reader_manifest.messages[0], item->string) &&
+            !is_of(reader_manifest.messages[1], item->string))
+            return json_path_refuse_key(path, item->string, fault,
+                                        "unknown field '%.64s' in the manifest", item->string);
     return true;
 }
 
@@ -312,7 +288,7 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
     struct json_path start = json_path_start("/children");
     struct json_path path = json_path_index(&start, position);
     Brood__ChildSpec *spec = (Brood__ChildSpec *)json_decode_besides(
-        &brood__child_spec__descriptor, object, &path, entry_keys, fault);
+        &brood__child_spec__descriptor, object, &path, reader_entry.others, fault);
     if (spec == NULL) return false;
     g_ptr_array_add(reading->children, spec);
     char at[32];
@@ -414,8 +390,8 @@ static bool read_list(struct reading *reading, const cJSON *object)
 {
     struct fault *fault = reading->fault;
     struct json_path path = json_path_start("");
-    Brood__Release *common = (Brood__Release *)json_decode_besides(&brood__release__descriptor,
-                                                                   object, &path, list_keys, fault);
+    Brood__Release *common = (Brood__Release *)json_decode_besides(
+        &brood__release__descriptor, object, &path, reader_manifests.others, fault);
     if (common == NULL) return false;
     g_ptr_array_add(reading->releases, common);
     reading->common = common;

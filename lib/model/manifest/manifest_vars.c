@@ -2,23 +2,21 @@
 #include "lib/model/json/json_path.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/reader.h"
 #include "lib/model/nearest.h"
-#include "lib/model/schema/storage.pb-c.h"
 #include "lib/model/spec/expansion.h"
 #include <string.h>
 
+#define VARS_MAX 1000
 #define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"
 
 /* ---------------------------------------------------------------- names and values */
 
-/* 1.10 would become "1.1", so a number with a fraction must be quoted. NULL: invalid default. */
+/* Returns NULL if `value` is not a scalar. */
 static cJSON *default_of(const cJSON *value)
 {
     if (value == NULL || cJSON_IsNull(value)) return cJSON_CreateNull();
-    if (cJSON_IsString(value)) return cJSON_CreateString(value->valuestring);
-    g_autofree char *text = cJSON_PrintUnformatted(value);
-    bool whole = strspn(text, "-" G_CSET_DIGITS) == strlen(text);
-    return whole || cJSON_IsBool(value) ? cJSON_CreateString(text) : NULL;
+    return json_source_text(value) != NULL ? cJSON_CreateString(value->valuestring) : NULL;
 }
 
 static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
@@ -33,7 +31,9 @@ static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
     g_autoptr(cJSON) initial = default_of(value);
     const cJSON *known = json_member(vars, name);
     if (initial == NULL)
-        return json_path_refuse(at, fault, "the default value of '%s' must be in quotes", name);
+        return json_path_refuse(at, fault, "the default value of '%s' must be a string", name);
+    if (known == NULL && cJSON_GetArraySize(vars) == VARS_MAX)
+        return json_path_refuse(at, fault, "more than %d variables are declared", VARS_MAX);
     if (known == NULL) return cJSON_AddItemToObject(vars, name, g_steal_pointer(&initial));
     return cJSON_Compare(known, initial, true) ||
            json_path_refuse(at, fault, "'%s' is declared elsewhere with a different default", name);
@@ -42,7 +42,7 @@ static bool declare_one(cJSON *vars, const char *name, const cJSON *value,
 static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *parent,
                         struct fault *fault)
 {
-    g_autoptr(cJSON) declared = cJSON_DetachItemFromObjectCaseSensitive(object, "vars");
+    cJSON *declared = json_member(object, "vars");
     struct json_path at = json_path_key(parent, "vars");
     bool has_defaults = cJSON_IsObject(declared);
     if (declared != NULL && !has_defaults && !cJSON_IsArray(declared))
@@ -52,6 +52,7 @@ static bool declare_all(cJSON *vars, cJSON *object, const struct json_path *pare
         const char *name = has_defaults ? item->string : cJSON_GetStringValue(item);
         if (!declare_one(vars, name, has_defaults ? item : NULL, &at, fault)) return false;
     }
+    cJSON_Delete(cJSON_DetachItemViaPointer(object, declared));
     return true;
 }
 
@@ -111,8 +112,10 @@ bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *faul
 static const ProtobufCMessageDescriptor *scope_of(const cJSON *value,
                                                   const ProtobufCMessageDescriptor *outer)
 {
-    if (outer == NULL)
-        return cJSON_IsArray(json_member(value, "command")) ? &brood__child_spec__descriptor : NULL;
+    if (outer == NULL) {
+        bool is_spec = (json_member(value, "command") ?: json_member(value, "name")) != NULL;
+        return is_spec ? &brood__child_spec__descriptor : NULL;
+    }
     if (value->string == NULL) return outer;
     if (expansion_of(outer, value->string) == EXPANDS_FREE_TEXT) return NULL;
     const ProtobufCFieldDescriptor *field =
@@ -123,7 +126,8 @@ static const ProtobufCMessageDescriptor *scope_of(const cJSON *value,
 /* ---------------------------------------------------------------- filling in */
 
 struct filling {
-    const cJSON *vars;
+    const cJSON *vars, *manifest;
+    GArray *mistakes;
     size_t added_bytes;
     struct fault *fault;
 };
@@ -136,6 +140,9 @@ static bool refuse_unfilled(const struct filling *filling, const char *name,
     g_autofree char *hint = suggestion(filling->vars, name);
     const char *why = g_str_has_prefix(name, "BROOD_")
                           ? "brood does not set it for this field; write $${ for a literal ${"
+                      : strstr(name, ":-") != NULL
+                          ? "write ${NAME} and declare its default as 'vars: {NAME: DEFAULT}', or "
+                            "write $${ instead of ${ to leave it for a shell to expand"
                           : "declare it under 'vars', or write $${ instead of ${ to leave it for a "
                             "shell to expand";
     return json_path_refuse(at, filling->fault, "undefined variable ${%.64s}: %s%s", name, why,
@@ -170,65 +177,45 @@ static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
     return true;
 }
 
-/* The schema's field for the member `key` of an object of `type`; NULL: there is none. */
-static const ProtobufCFieldDescriptor *field_of(const ProtobufCMessageDescriptor *type,
-                                                const char *key)
-{
-    if (type == NULL) return NULL;
-    const ProtobufCFieldDescriptor *field = protobuf_c_message_descriptor_get_field_by_name(
-        type, g_str_has_suffix(type->short_name, "Entry") ? "value" : key);
-    if (field == NULL && type == &brood__child_spec__descriptor && strcmp(key, "update") == 0)
-        return field_of(&brood__release__descriptor, key);
-    if (field != NULL || type != &brood__apply_manifest__descriptor) return field;
-    if (strcmp(key, "adopt") == 0) return field_of(&brood__entry_rule__descriptor, key);
-    if (strcmp(key, "prune") == 0) return field_of(&brood__apply_manifest__part__descriptor, key);
-    field = field_of(&brood__release__descriptor, key);
-    return field != NULL ? field : field_of(&brood__supervisor_spec__descriptor, key);
-}
-
-/* What is neither a number nor a boolean stays a string, for the schema to refuse. */
 static void unquote(cJSON *string)
 {
     g_autoptr(cJSON) parsed = cJSON_ParseWithOpts(string->valuestring, NULL, true);
     if (!cJSON_IsNumber(parsed) && !cJSON_IsBool(parsed)) return;
-    string->type = parsed->type;
-    cJSON_SetNumberHelper(string, parsed->valuedouble);
+    json_set_type(string, parsed->type);
+    string->valuedouble = parsed->valuedouble;
 }
 
-/* `type`: of the object, or of the list's objects; may be NULL. `textual`: it is to stay a string.
- */
-static bool fill_value(struct filling *filling, cJSON *value,
-                       const ProtobufCMessageDescriptor *type, bool textual,
+/* `in_secrets`: the values and the sources of secrets are always text. */
+static void fill_value(struct filling *filling, cJSON *value, bool in_secrets,
                        const ProtobufCMessageDescriptor *scope, const struct json_path *at)
 {
+    if (filling->mistakes->len == MISTAKES_MAX) return;
+    /* An extension of a manifest or entry is filled in where an alias uses it. */
+    if (at->parent == NULL || at->key == NULL) reader_drop_extensions(value);
     scope = scope_of(value, scope);
     if (cJSON_IsString(value) && strstr(value->valuestring, "${") != NULL) {
-        if (!fill_string(filling, value, scope != NULL, at)) return false;
-        if (!textual) unquote(value);
+        if (!fill_string(filling, value, scope != NULL, at)) {
+            mistakes_add(filling->mistakes, filling->manifest, filling->fault);
+            json_set_type(value, cJSON_Invalid);
+        } else if (!in_secrets) {
+            unquote(value);
+        }
     }
     size_t position = 0;
-    for (cJSON *item = value->child; item != NULL; item = item->next) {
-        struct json_path inner = json_path_index(at, position++);
-        const ProtobufCMessageDescriptor *inner_type = type;
-        if (cJSON_IsObject(value)) {
-            const ProtobufCFieldDescriptor *field = field_of(type, item->string);
-            inner = json_path_key(at, item->string);
-            inner_type =
-                field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE ? field->descriptor : NULL;
-            textual = field != NULL ? field->type == PROTOBUF_C_TYPE_STRING
-                                    : strcmp(item->string, "count") != 0 &&
-                                          strcmp(item->string, "start_first") != 0;
-        }
-        if (!fill_value(filling, item, inner_type, textual, scope, &inner)) return false;
+    JSON_EACH (item, value) {
+        struct json_path inner = cJSON_IsObject(value) ? json_path_key(at, item->string)
+                                                       : json_path_index(at, position++);
+        fill_value(filling, item, in_secrets || g_strcmp0(at->key, "secrets") == 0, scope, &inner);
     }
-    return true;
 }
 
-bool manifest_vars_fill(const cJSON *vars, cJSON *manifest, struct fault *fault)
+void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *mistakes)
 {
-    struct filling filling = {.vars = vars, .fault = fault};
+    struct fault fault;
+    struct filling filling = {
+        .vars = vars, .manifest = manifest, .mistakes = mistakes, .fault = &fault};
     struct json_path root = json_path_start("");
-    return fill_value(&filling, manifest, &brood__apply_manifest__descriptor, true, NULL, &root);
+    fill_value(&filling, manifest, false, NULL, &root);
 }
 
 static void escape_value(cJSON *value, const ProtobufCMessageDescriptor *scope)

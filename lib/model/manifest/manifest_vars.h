@@ -5,8 +5,7 @@
 #ifndef BROOD_MODEL_MANIFEST_MANIFEST_VARS_H
 #define BROOD_MODEL_MANIFEST_MANIFEST_VARS_H
 
-#include "lib/model/fault.h"
-#include <cjson/cJSON.h>
+#include "lib/model/manifest/mistakes.h"
 
 /* Moves the declarations ("vars") of a manifest and of its children into the object `vars`: name →
  * its default as a string, or null. */
@@ -16,9 +15,10 @@ bool manifest_vars_declare(cJSON *vars, cJSON *manifest, struct fault *fault);
  * value afterwards. */
 bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *fault);
 
-/* Fills in all strings of a manifest. Where the schema has a number or a boolean, the result is
- * one. Refuses a ${…} that neither `vars` nor the agent fills in. */
-bool manifest_vars_fill(const cJSON *vars, cJSON *manifest, struct fault *fault);
+/* Fills in all strings of a manifest or spec. A result is treated like an unquoted scalar, which
+ * reader_convert turns into text where the schema has text. Each ${…} that neither `vars` nor the
+ * agent fills in is added to `mistakes`. */
+void manifest_vars_fill(const cJSON *vars, cJSON *manifest, GArray *mistakes);
 
 /* Changes a spec, a manifest or a list of them so that manifest_vars_fill restores the original. */
 void manifest_vars_escape(cJSON *document);

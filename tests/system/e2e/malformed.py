@@ -76,12 +76,14 @@ def out_of_bounds(schema):
     return [make(schema[key]) for key, make in beyond.items() if key in schema]
 
 
-def bad_bodies(top, example):
-    """Yields (JSON Pointer of the fault, body)."""
+def bad_bodies(top, example, readable=False):
+    """Yields (JSON Pointer of the fault, body). In the readable form, any scalar can be text."""
     # Of fields and enum values that a later release may send.
     tolerant = top.get("additionalProperties") is True
     for pointer, schema, value, whole in places(top, example):
         wrong = [True, []] if "x-one-of" in schema else OTHER_TYPES.get(schema.get("type"), [])
+        if readable and schema.get("type") == "string":
+            wrong = [["x"], {}]
         for bad in wrong + ([] if tolerant and "enum" in schema else out_of_bounds(schema)):
             yield pointer, whole(bad)
         for name in schema.get("required", []):
@@ -114,8 +116,11 @@ def requests(operation):
         for bad in out_of_bounds(parameter["schema"]):
             yield operation.request(headers={name: bad}), (400,), ""
     if operation.type == JSON:
-        yield operation.request(headers={"Content-Type": "application/yaml"}), (415,), ""
-        for pointer, body in bad_bodies(operation.media["schema"], operation.example):
+        other = "text/plain" if operation.takes_yaml else "application/yaml"
+        yield operation.request(headers={"Content-Type": other}), (415,), ""
+        for pointer, body in bad_bodies(
+            operation.media["schema"], operation.example, operation.takes_yaml
+        ):
             yield operation.request(json.dumps(body)), (400,), pointer
     elif operation.type is None and operation.method != "GET":
         yield operation.request({"dry_run": True}), (400,), ""

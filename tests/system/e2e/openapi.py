@@ -90,6 +90,7 @@ class Operation:
         self.type, self.media = next(
             iter(described.get("requestBody", {}).get("content", {None: {}}).items())
         )
+        self.takes_yaml = "yaml" in described.get("requestBody", {}).get("description", "")
         self.public = described.get("security") == []
         self.usual_headers = {"Content-Type": self.type}
         self.example = self.media.get("example")

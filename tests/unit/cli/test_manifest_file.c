@@ -1,6 +1,7 @@
 /* Manifests from files and folders. */
 #include "cli/manifest/manifest_file.h"
 #include "lib/base/files/folder.h"
+#include "lib/model/manifest/documents.h"
 #include "tests/unit/cli/suites.h"
 #include <glib/gstdio.h>
 #include <string.h>
@@ -29,10 +30,10 @@ static void expect_manifests(const char *name, const char *json)
 {
     g_autofree char *path = name == NULL ? g_strdup(folder) : g_build_filename(folder, name, NULL);
     g_autoptr(GError) error = NULL;
-    g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
+    g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func(g_free);
     cJSON *manifests = cJSON_CreateArray();
     bool good = manifests_read(manifests, files, path, &error);
-    good = good && manifests_join(manifests, files, &error);
+    good = good && manifests_join(manifests, &error);
     char *text = good ? cJSON_PrintUnformatted(manifests) : g_strdup(error->message);
     if (good) ck_assert_str_eq(text, json);
     else ck_assert_msg(strstr(text, json) != NULL, "%s", text);
@@ -94,38 +95,6 @@ START_TEST(manifests_of_the_same_supervisor_are_merged)
 }
 END_TEST
 
-static void expect_place(const cJSON *manifest, GHashTable *files, const char *field,
-                         const char *place, const char *rest)
-{
-    g_autofree char *text = manifest_place(manifest, files, &field);
-    g_auto(GStrv) parts = g_strsplit(text, folder, -1); /* the files' names without their folder */
-    g_autofree char *bare = g_strjoinv("", parts);
-    ck_assert_str_eq(bare, place);
-    ck_assert_str_eq(field, rest);
-}
-
-START_TEST(a_rejected_field_is_traced_to_its_source_file)
-{
-    g_autoptr(GHashTable) files = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-    cJSON *manifests = cJSON_CreateArray();
-    write_file("a.yaml", "name: a\n");
-    write_file("b.yaml", "- name: b\n- command: [x]\n");
-    write_file("c.yaml", "supervisor: shop\nchildren:\n  - name: c\n");
-    write_file("d.yaml", "name: d\nsupervisor: shop\n");
-    ck_assert(manifests_read(manifests, files, folder, NULL));
-    ck_assert(manifests_join(manifests, files, NULL));
-    const cJSON *loose = manifests->child, *shop = loose->next;
-    expect_place(loose, files, "/children/0/command", "/a.yaml: child 'a'", "/command");
-    expect_place(loose, files, "/children/2/name", "/b.yaml: child 2", "/name");
-    expect_place(loose, files, "/children/3/name", "/a.yaml, /b.yaml", "/children/3/name");
-    expect_place(loose, files, "/prune", "/a.yaml, /b.yaml", "/prune");
-    expect_place(shop, files, "/children/0", "/c.yaml: child 'c'", "");
-    expect_place(shop, files, "/children/1/cwd", "/d.yaml: child 'd'", "/cwd");
-    expect_place(shop, files, "/strategy", "/c.yaml, /d.yaml", "/strategy");
-    cJSON_Delete(manifests);
-}
-END_TEST
-
 START_TEST(unreadable_manifests_are_refused_with_their_file)
 {
     expect_manifests(NULL, "contains no .json");
@@ -166,7 +135,6 @@ Suite *manifest_file_suite(void)
     tcase_add_test(all, a_folder_is_read_in_the_order_of_its_names);
     tcase_add_test(all, a_child_joins_the_manifest_of_its_supervisor);
     tcase_add_test(all, manifests_of_the_same_supervisor_are_merged);
-    tcase_add_test(all, a_rejected_field_is_traced_to_its_source_file);
     tcase_add_test(all, unreadable_manifests_are_refused_with_their_file);
     tcase_add_test(all, a_file_that_holds_nothing_is_refused_in_every_format);
     suite_add_tcase(suite, all);

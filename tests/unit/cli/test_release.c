@@ -1,7 +1,9 @@
 /* A release from the command line: variables, the plan as text, and what a rollout's end means. */
 #include "cli/manifest/plan_text.h"
 #include "cli/wait/rollout_wait.h"
+#include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest_vars.h"
+#include "lib/model/manifest/reader.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 
@@ -9,7 +11,7 @@
 static cJSON *parse(const char *text)
 {
     g_autofree char *quoted = g_strdelimit(g_strdup(text), "'", '"');
-    cJSON *json = cJSON_Parse(quoted);
+    cJSON *json = json_parse_source(quoted, strlen(quoted), 1, NULL);
     ck_assert_msg(json != NULL, "no JSON: %s", text);
     return json;
 }
@@ -28,7 +30,7 @@ static const struct {
     {"['v']", NULL, "", "'v' has no value"},
     {"['v']", "v", "", "NAME=VALUE"},
     {"['release']", "relaese=1", "", "declares 'relaese' under 'vars'; did you mean 'release'?"},
-    {"{'v':1.10}", NULL, "", "/vars: the default value of 'v' must be in quotes"},
+    {"{'v':[]}", NULL, "", "/vars: the default value of 'v' must be a string"},
     {"{'v':1}", NULL, "'vars':{'v':2}", "a different default"},
     {"['BROOD_NAME']", NULL, "", "/vars: a variable name"},
     {"'v'", NULL, "", "/vars: 'vars' must be a list of names"},
@@ -48,8 +50,12 @@ START_TEST(a_variable_is_filled_in_or_named_in_an_error)
     char *assignments[] = {(char *)fillings[_i].assignment, NULL};
     struct fault fault;
     bool good = manifest_vars_declare(vars, manifest, &fault) &&
-                manifest_vars_set(vars, assignments, &fault) &&
-                manifest_vars_fill(vars, manifest, &fault);
+                manifest_vars_set(vars, assignments, &fault);
+    g_autoptr(GArray) mistakes = mistakes_new();
+    if (good) manifest_vars_fill(vars, manifest, mistakes);
+    if (good) reader_convert(manifest, &reader_manifest, mistakes);
+    if (mistakes->len > 0) fault = g_array_index(mistakes, struct mistake, 0).fault;
+    good = good && mistakes->len == 0;
     g_autofree char *outcome = good ? cJSON_PrintUnformatted(manifest)
                                     : g_strconcat(fault.field, ": ", fault.detail, NULL);
     ck_assert_msg(strstr(outcome, fillings[_i].outcome) != NULL, "%s: %s", text, outcome);
@@ -70,7 +76,9 @@ START_TEST(escaped_text_survives_variable_expansion)
         cJSON_AddItemToArray(cJSON_AddArrayToObject(spec, "command"), word);
         cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(manifest, "children"), spec);
         manifest_vars_escape(manifest);
-        if (!manifest_vars_fill(vars, manifest, NULL) || strcmp(word->valuestring, text->str) != 0)
+        g_autoptr(GArray) mistakes = mistakes_new();
+        manifest_vars_fill(vars, manifest, mistakes);
+        if (mistakes->len > 0 || strcmp(word->valuestring, text->str) != 0)
             ck_abort_msg("%s has become %s", text->str, word->valuestring);
     }
 }

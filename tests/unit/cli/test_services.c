@@ -1,9 +1,9 @@
 /* Services on the command line: manifests, plans and progress. */
-#include "cli/manifest/manifest_file.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/rollout_wait.h"
 #include "lib/model/advice.h"
+#include "lib/model/manifest/documents.h"
 #include "tests/unit/cli/suites.h"
 #include <string.h>
 

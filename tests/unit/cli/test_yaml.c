@@ -76,7 +76,8 @@ START_TEST(unsupported_yaml_is_rejected_with_its_line_number)
     expect_refused("a: 1\na: 2\n", "line 2: duplicate key");
     expect_refused("a: !!int \"5\"", "line 1: tags");
     expect_refused("a: !mine {}", "tags");
-    expect_refused("base: &b {x: 1}\na:\n  <<: *b\n", "line 3: merge keys");
+    expect_refused("a:\n  <<: 1\n", "line 2: a merge key");
+    expect_refused("%TAG !a! b\n---\na: 1\n", "line 1: tags");
     expect_refused("[a, b", "line");
     expect_refused("? [a]\n: 1\n", "a key must be a string");
     expect_refused("a: \"\\0\"", "NUL byte");
@@ -104,6 +105,10 @@ START_TEST(deep_nesting_and_aliases_of_aliases_are_bounded)
         g_string_append(nested, "]\n");
     }
     expect_refused(nested->str, "too large");
+    g_string_truncate(nested, 0);
+    for (int i = 0; i <= 1000; i++)
+        g_string_append_printf(nested, "- &a%d x\n", i);
+    expect_refused(nested->str, "line 1001: more than 1000 anchors");
     g_string_free(nested, TRUE);
 }
 END_TEST

@@ -245,7 +245,7 @@ def test_an_exit_by_a_success_signal_completes_the_child(cluster):
         child = cluster.wait_state(name, state)
         expect_equal(child["last_exit"]["signal"], "SIGTERM", f"last exit of {name}")
         expect(not process_alive(pid), f"the first process of {name} lives on")
-    refused = cluster.run("run", "wrong", "--success-signal", "TERM", "--", "/bin/true")
+    refused = cluster.run("run", "wrong", "--success-signal", "NONE", "--", "/bin/true")
     expect("/success_signals/0" in refused.stderr, f"a signal that is none: {refused.stderr}")
 
 

@@ -267,10 +267,10 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
             b=manifest("two", "y"),
             c=dict(manifest("three"), children=[bad]),
         ),
-        "c.json: child 'bad'",
+        "c.json:1: child 'bad'",
         "field /command",
     )
-    refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json: child 'bad'")
+    refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json:1: child 'bad'")
     expect_equal(
         (cluster.children(), len(cluster.api("GET", "/v1/supervisors")["items"])),
         ([], 1),

@@ -404,8 +404,8 @@ def check_without_a_cluster(cluster):
             check(cluster, code, command, "-o", "json", "-f", "-", stdin="name: a\ncommand: []")
         )
         expect_equal(
-            [problem[key] for key in ("code", "place", "exit_code")],
-            ["invalid", "standard input: child 'a'", code],
+            [problem["code"], problem["errors"][0]["file"], problem["exit_code"]],
+            ["invalid", "standard input", code],
             "the error as JSON",
         )
     says(cluster, DONE, "10  The rollout was rolled back", "--help")
