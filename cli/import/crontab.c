@@ -44,6 +44,25 @@ static const char *read_until_percent(struct import *import, const char **text, 
     return text_keep(import, g_string_free(part, FALSE));
 }
 
+/* Whether the script has the operator `&` with no `wait` after it. Only some shells read `&>` as a
+ * redirection: Debian's /bin/sh starts the command in the background. */
+static bool leaves_background_process(const char *shell, const char *script)
+{
+    const char *pairs = text_among(path_name(shell), "bash zsh") ? "&& >& <& |& &>" : "&& >& <&";
+    const char *last = NULL;
+    char quote = '\0';
+    for (const char *at = script; *at != '\0'; at++) {
+        bool is_escape = *at == '\\' && at[1] != '\0' && quote != '\'';
+        if (is_escape || text_among((char[]){at[0], at[1], '\0'}, pairs)) at++;
+        else if (*at == quote) quote = '\0';
+        else if (quote != '\0') continue;
+        else if (*at == '"' || *at == '\'') quote = *at;
+        else if (g_ascii_isspace(*at) && at[1] == '#') break;
+        else if (*at == '&') last = at;
+    }
+    return last != NULL && !text_matches(last, "[&;]\\s*wait(?![\\w.-])");
+}
+
 /* The first `%` ends the command. The rest is its input, in which each `%` ends a line. */
 static void convert_command(struct draft *child, const char *shell, const char *text,
                             const char *place)
@@ -63,7 +82,7 @@ static void convert_command(struct draft *child, const char *shell, const char *
                    "rest of the line as standard input");
     }
     draft_set(child, "command", command, place);
-    if (text_matches(script, "&\\s*$"))
+    if (leaves_background_process(shell, script))
         draft_lose(
             child, LOSS_LOST, "&",
             "background processes are stopped soon after the job exits, and the run fails; run "
@@ -202,6 +221,14 @@ static bool is_entry(struct import *import, const char *line)
     return *line != '\0' && *line != '#' && match_assignment(import, line) == NULL;
 }
 
+/* Returns why Debian's cron ignores the whole file that has this line, or NULL. */
+static const char *find_fatal_syntax(const char *line, bool has_newline)
+{
+    if (*line == '\0' || *line == '#') return NULL;
+    if (text_matches(line, "^[^\\s=]+\\s*=$")) return "an empty value needs quotes";
+    return has_newline ? NULL : "its last line has no newline";
+}
+
 void crontab_read(struct import *import, const char *text)
 {
     const char *file = path_name(import->path), *given = import->options->name;
@@ -233,7 +260,17 @@ void crontab_read(struct import *import, const char *text)
         const char **assignment = *line == '#' ? NULL : match_assignment(import, line);
         if (assignment != NULL && strcmp(assignment[1], "LOGNAME") != 0) /* cron sets that */
             map_set(crontab.variables, assignment[1], assignment[2]);
-        if (!is_entry(import, line)) continue;
-        read_entry(&crontab, line, text_format(import, "%s:%u", file, number));
+        const char *fatal =
+            find_fatal_syntax(line, item->next != NULL || g_str_has_suffix(text, "\n"));
+        if (fatal == NULL && !is_entry(import, line)) continue;
+        const char *place = text_format(import, "%s:%u", file, number);
+        if (fatal != NULL)
+            import_lose(
+                import, place,
+                text_format(
+                    import,
+                    "Debian's cron ignores this file, because %s; check that its jobs should run",
+                    fatal));
+        if (is_entry(import, line)) read_entry(&crontab, line, place);
     }
 }

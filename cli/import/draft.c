@@ -32,6 +32,8 @@ struct draft *draft_new(struct import *import, const char *name)
                             .spec = map_new(import),
                             .reasons = map_new(import),
                             .after = list_new(import),
+                            .wants = list_new(import),
+                            .wanted_by = list_new(import),
                             .before = list_new(import)};
     draft_set_text(child, "name", child->name,
                    text_format(import, "from %s (%s)", child->path, child->format));

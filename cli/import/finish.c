@@ -182,6 +182,32 @@ static void invert_before(const struct order *order, struct draft *child)
     }
 }
 
+/* No child starts another. Nothing is lost only if the manifest starts `wanted` anyway, and as
+ * often as `child` did. `wanted` is NULL if the service `name` is not imported. */
+static void judge_wanted(struct draft *child, const struct draft *wanted, const char *name)
+{
+    if (wanted == NULL)
+        draft_lose(child, LOSS_LOST, "Wants",
+                   "brood does not start %s with this child; import it too, or start it separately",
+                   name);
+    else if (wanted->is_job && (json_member(child->spec, "schedule") != NULL ||
+                                json_member(wanted->spec, "schedule") != NULL))
+        draft_lose(
+            child, LOSS_LOST, "Wants",
+            "%s no longer runs at each start of this child; move its command to hooks.before_start",
+            name);
+}
+
+static void judge_wants(GHashTable *originals, struct draft *child)
+{
+    JSON_EACH (name, child->wants)
+        judge_wanted(child, g_hash_table_lookup(originals, name->valuestring), name->valuestring);
+    JSON_EACH (name, child->wanted_by) {
+        struct draft *other = g_hash_table_lookup(originals, name->valuestring);
+        if (other != NULL) judge_wanted(other, child, child->original);
+    }
+}
+
 static int compare_priorities(const void *a, const void *b)
 {
     const struct draft *const *first = a, *const *second = b;
@@ -199,6 +225,7 @@ static void sort(struct import *import, GHashTable *originals)
         if (child->left_out) continue;
         if (is_temporary_daemon(child)) order.has_temporary_daemon = true;
         invert_before(&order, child);
+        judge_wants(originals, child);
     }
     for (guint i = 0; i < all->len; i++)
         place(&order, all->pdata[i]);

@@ -52,10 +52,12 @@ struct draft {
     const char *original; /* its name at the source, such as "nginx.service" */
     const char *format, *path;
     cJSON *spec;
-    cJSON *reasons;  /* a field, such as "limits.pids" → why it has its value */
-    cJSON *after;    /* the original names of services that start first */
-    cJSON *before;   /* the original names of services that start later */
-    double priority; /* lowest first in the manifest */
+    cJSON *reasons;   /* a field, such as "limits.pids" → why it has its value */
+    cJSON *after;     /* the original names of services that start first */
+    cJSON *before;    /* the original names of services that start later */
+    cJSON *wants;     /* the original names of services that each start of this one starts */
+    cJSON *wanted_by; /* the same relation, declared by the other side */
+    double priority;  /* lowest first in the manifest */
     bool is_job, left_out;
     bool is_omitted; /* left out on purpose, so it is not reported as refused */
 };

@@ -106,6 +106,10 @@ static void convert_command(struct draft *child, const cJSON *app)
     const char *script = json_string(app, "script"), *given = json_string(app, "cwd");
     const char *cwd = path_from(import, import->machine->directory, given ?: ".");
     cJSON *words = list_new(import);
+    if (strcmp(script, "serve") == 0)
+        draft_lose(
+            child, LOSS_REFUSED, "script",
+            "'serve' is the file server inside pm2, not a program; use a web server such as nginx");
     if (strchr(script, ' ') != NULL) {
         words = words_of_script(import, "bash", script);
         if (json_member(app, "args") != NULL)

@@ -545,6 +545,9 @@ static void convert_order(struct unit *unit)
             draft_lose(child, LOSS_LOST, "Requires",
                        "the child runs even if %s is not running; start that unit separately",
                        path_name(link->valuestring));
+        links = text_format(import, "%s/%s.wants", directory->valuestring, unit->name);
+        JSON_EACH (link, file_find(import, links, "*.service"))
+            list_append(child->wants, path_name(link->valuestring));
     }
     JSON_EACH (key, text_split(unit->import, "Conflicts PartOf", " "))
         JSON_EACH (name, unit_words(unit, key->valuestring))
@@ -567,8 +570,8 @@ static void convert_relations(struct unit *unit)
     }
     JSON_EACH (name, unit_words(unit, "Wants"))
         if (!g_str_has_suffix(name->valuestring, ".target"))
-            draft_lose(child, LOSS_NOTE, "Wants", "brood does not start %s with this child",
-                       name->valuestring);
+            list_append(child->wants, name->valuestring);
+    list_extend(child->wanted_by, unit_words(unit, "WantedBy RequiredBy"));
 }
 
 static void judge_unused(struct unit *unit)

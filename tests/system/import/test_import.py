@@ -84,6 +84,15 @@ INPUTS = [
     ("jobs --name root", "0 22-2 * * * true\n", FAILED, "write '0-2,22-23'"),
     ("jobs --name root --strict", "0 0 * * fri-sun true\n", FAILED, "never matches"),
     ("jobs --name root --strict", "@daily true &\n", FAILED, "in the foreground"),
+    ("jobs --name root --strict", "@daily (nohup a &)\n", FAILED, "in the foreground"),
+    ("jobs --name root --strict", "@daily a & wait-for b\n", FAILED, "in the foreground"),
+    ("jobs --name root --strict", "@daily a &>log\n", FAILED, "in the foreground"),
+    ("jobs --name root --strict", "SHELL=/bin/bash\n@daily a &>log\n", DONE, "@daily"),
+    ("jobs --name root --strict", "@daily a & b & wait\n", DONE, "@daily"),
+    ("jobs --name root --strict", "C=''\n@daily a '&' \\& 2>&1 && b # &\n#", DONE, "@daily"),
+    ("jobs --name root --strict", "C=\n@daily a\n", FAILED, "an empty value needs quotes"),
+    ("jobs --name root --strict", "@daily a", FAILED, "has no newline"),
+    ("a.json", '{"apps": [{"script": "serve"}]}', FAILED, "inside pm2"),
     ("a.service --env NOPE", UNIT, USAGE, "'NOPE' is not set"),
     ("a.service --format upstart", UNIT, USAGE, "--format must be one of systemd"),
     ("a.conf", "[program:a]\ncommand=date +%F\n", USAGE, "[program:a] command"),
@@ -368,3 +377,26 @@ def test_only_enabled_services_are_imported(brood, directory, files, links, want
         done = run_import(brood, folder, "-o", "json", directory)
     names = [child["name"] for child in json.loads(done.stdout or "{}").get("children", [])]
     expect(names == wanted, f"imported: {names}\n{done.stderr}")
+
+
+@pytest.mark.parametrize(
+    "wanting, wanted, inputs, code",
+    [
+        ("Wants=b.service", "Type=oneshot", "a.timer b.service", FAILED),
+        ("", "Type=oneshot\n[Install]\nWantedBy=a.service", "a.timer b.service", FAILED),
+        ("Wants=b.service", "Restart=always", "a.timer", FAILED),
+        ("Wants=b.service", "Restart=always", "a.timer b.service", DONE),
+        ("", "Type=oneshot", "a.timer b.service", DONE),
+    ],
+    ids=["job", "wanted-by", "not-imported", "daemon", "unrelated"],
+)
+def test_a_unit_that_is_no_longer_pulled_in_is_lost(brood, wanting, wanted, inputs, code):
+    with tempfile.TemporaryDirectory() as folder:
+        pathlib.Path(folder, "a.timer").write_text(DAILY)
+        pathlib.Path(folder, "a.service").write_text(f"{UNIT}[Unit]\n{wanting}\n")
+        pathlib.Path(folder, "b.service").write_text(f"{UNIT}{wanted}\n")
+        done = run_import(brood, folder, "--strict", *inputs.split())
+    expect(
+        (done.returncode, "lost: a: Wants" in done.stderr) == (code, code == FAILED),
+        f"exit code {done.returncode}: {done.stderr}",
+    )
