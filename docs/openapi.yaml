@@ -2078,6 +2078,7 @@ paths:
         - {"name": "supervisor", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
         - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its supervisor", "schema": {"type": "string"}}
         - {"name": "revision", "in": "query", "description": "With `name`: the spec of this revision", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "format", "in": "query", "description": "With `yaml`, the response is a file as `brood export` writes it, with units and one document for each manifest", "schema": {"type": "string", "enum": ["json", "yaml"]}}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
         - {"$ref": "#/components/parameters/wait_ms"}
@@ -2085,7 +2086,7 @@ paths:
       responses:
         "200":
           description: "The manifests"
-          content: {"application/json": {"schema": {"type": "object", "required": ["manifests"], "properties": {"manifests": {"type": "array", "items": {"type": "object", "additionalProperties": true}}}}}}
+          content: {"application/json": {"schema": {"type": "object", "required": ["manifests"], "properties": {"manifests": {"type": "array", "items": {"type": "object", "additionalProperties": true}}}}}, "application/yaml": {"schema": {"type": "string"}}}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}

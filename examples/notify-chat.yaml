@@ -13,4 +13,4 @@ command:
   - /bin/sh
   - -c
   - BROOD_TOKEN=$NOTIFY_TOKEN exec brood notify --server "$SERVERS" --cacert "$CACERT"
-shutdown_ms: 30000  # time to finish a delivery, and to record it
+shutdown: 30s  # time to finish a delivery, and to record it

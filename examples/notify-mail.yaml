@@ -18,4 +18,4 @@ command:
     exec brood notify --server "$SERVERS" --cacert "$CACERT" -- /bin/sh -c '
       printf "%s\n" "To: $MAIL_TO" "Subject: [brood] $BROOD_NOTIFY_TITLE" "X-Brood-Id: $BROOD_NOTIFY_ID" \
         "MIME-Version: 1.0" "Content-Type: text/plain; charset=utf-8" "" "$BROOD_NOTIFY_TEXT" | sendmail -i -t'
-shutdown_ms: 30000  # time to finish a delivery, and to record it
+shutdown: 30s  # time to finish a delivery, and to record it

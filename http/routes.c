@@ -140,7 +140,7 @@ const struct route routes[] = {
           .body_max = LIMIT_MANIFEST_BYTES, .goal = GOAL_DEPLOYED,
           .parameters = {"if_index", "if_plan", WAIT, "stable_ms", "force"}, .takes_yaml = true),
     ROUTE_AT(HERE_CAUGHT_UP, GET, "/v1/export", READ, EACH, export_get,
-             .parameters = {"supervisor", "name", "revision"}),
+             .parameters = {"supervisor", "name", "revision", "format"}),
     ROUTE(GET, "/v1/deployments", READ, EACH, deployments_list, WATCHES_TOPIC(DEPLOYMENT),
           .parameters = {PAGES, "owner", "supervisor", "state"}),
     ROUTE(GET, "/v1/deployments/{id}", READ, DEPLOYMENT, deployments_get,

@@ -2,11 +2,27 @@
 
 import json
 
-from model import without_links
+from model import SUFFIXES, without_links
 from openapi import collection, plain_value, present
 
 VARIABLE = r"\$\{"  # in a value that `brood apply` fills in
 DEFINITIONS = {"Manifest": "manifest", "ManifestEntry": "spec", "Hook": "hook"}
+TEXT = ["string", "number", "boolean"]  # any scalar is read as text where text is expected
+NUMBER = r"\d+(\.\d*)?"
+DURATION = "".join(f"({NUMBER}{unit})?" for unit in SUFFIXES["ms"])
+# The grammar of lib/model/human.c. Only 0 is a duration without a unit.
+AMOUNTS = {
+    "duration": {
+        "anyOf": [
+            {"type": "string", "minLength": 1, "pattern": f"^(0|{DURATION})$|{VARIABLE}"},
+            {"enum": [0, None]},
+        ]
+    },
+    "size": {
+        "type": ["string", "number", "null"],
+        "pattern": f"^{NUMBER}(B|[KMG](i?B)?)?$|{VARIABLE}",
+    },
+}
 
 
 def reference(name):
@@ -37,6 +53,8 @@ def convert(schema):
     }
     if "pattern" in schema:
         made["pattern"] += f"|{VARIABLE}"
+    if schema["type"] == "string":
+        made["type"] = TEXT
     if schema["type"] in ("integer", "number", "boolean"):
         made.update(type=[schema["type"], "string"], pattern=VARIABLE)
     return or_null(made) if schema.get("nullable") else made
@@ -48,13 +66,26 @@ def value_schema(field):
     if field.message.name in DEFINITIONS:
         return reference(DEFINITIONS[field.message.name])
     schema = object_schema(field.message.fields)
+    if field.message.name == "Schedule":
+        return schema | {"type": ["object", "string"]}
     if field.message.name != "Secret":
         return schema
     sources = [
         object_with(key, {"type": "string"}) | {"additionalProperties": False}
         for key in ("from_env", "from_file")
     ]
-    return {"anyOf": [{"type": ["string", "null"]}, schema, *sources]}
+    return {"anyOf": [{"type": ["string", "number", "null"]}, schema, *sources]}
+
+
+def readable_schema(field):
+    """The schema of `X: 30s` or `X: 512M`, for the field X_ms or X_bytes."""
+    return present(
+        {
+            "description": without_links(field.text),
+            "default": field.default and field.readable(field.default),
+            "allOf": [reference("duration" if "ms" in field.units else "size")],
+        }
+    )
 
 
 def object_schema(fields, also_required=()):
@@ -65,11 +96,14 @@ def object_schema(fields, also_required=()):
         schema = present({"description": without_links(field.text), "default": field.default})
         schema |= collection(field, value_schema(field))
         properties[field.name] = schema if field.name in required else or_null(schema)
+        if field.units:
+            properties[field.readable_name] = readable_schema(field)
     return present(
         {
             "type": "object",
             "required": required,
             "additionalProperties": False,
+            "patternProperties": {"^x-": {}},
             "properties": properties,
         }
     )
@@ -88,6 +122,7 @@ def generate(schema):
             "spec": object_schema(entry, also_required=["name"]),
             "hook": object_schema(schema["Hook"].fields),
             "list": {"type": "array", "items": {"$ref": "#"}},
+            **AMOUNTS,
         },
     }
     return json.dumps(document, indent=2) + "\n"

@@ -1,8 +1,8 @@
 /* export: prints the current specs as manifests for apply. */
 #include "cli/command.h"
 #include "cli/output/show.h"
-#include "lib/model/json/yaml.h"
 #include "lib/model/manifest/manifest_vars.h"
+#include "lib/model/manifest/readable.h"
 #include <stdio.h>
 
 static char *supervisor;
@@ -25,14 +25,15 @@ static int get_manifests(struct api *api, const char *name, cJSON *manifests)
     return EXIT_DONE;
 }
 
-static void print(const cJSON *manifests)
+static void print(cJSON *manifests)
 {
     if (global_options.output == OUTPUT_JSON) {
+        manifest_vars_escape(manifests);
         show_json(manifests);
         return;
     }
     JSON_EACH (manifest, manifests) {
-        g_autofree char *text = yaml_write(manifest);
+        g_autofree char *text = readable_yaml(manifest);
         fputs(text, stdout);
     }
 }
@@ -43,7 +44,6 @@ static int run_export(const struct invocation *call)
     int exit_code = call->count == 0 ? get_manifests(call->api, NULL, manifests) : EXIT_DONE;
     for (char **name = call->arguments; *name != NULL && exit_code == EXIT_DONE; name++)
         exit_code = get_manifests(call->api, *name, manifests);
-    manifest_vars_escape(manifests);
     if (exit_code == EXIT_DONE) print(manifests);
     return exit_code;
 }

@@ -7,9 +7,8 @@
 #include "cli/resource.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/json/yaml.h"
 #include "lib/model/manifest/manifest.h"
-#include "lib/model/manifest/manifest_vars.h"
+#include "lib/model/manifest/readable.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include <stdio.h>
@@ -160,8 +159,7 @@ static int run_history(const struct invocation *call)
         g_autofree char *path = api_list_path("/v1/export", filters);
         if (!api_get(call->api, path, &response)) return api_fail(&response);
         cJSON *manifest = cJSON_GetArrayItem(json_member(response.json, "manifests"), 0);
-        manifest_vars_escape(manifest);
-        g_autofree char *text = yaml_write(manifest);
+        g_autofree char *text = readable_yaml(manifest);
         fputs(text, stdout);
     }
     return EXIT_DONE;

@@ -1,8 +1,8 @@
-/* output.c — manifests and losses as text. The YAML is written by hand, because libyaml writes no
- * comments. */
+/* output.c — manifests and losses as text. */
 #include "cli/import/reader.h"
 #include "lib/base/each.h"
 #include "lib/model/json/yaml.h"
+#include "lib/model/manifest/readable.h"
 
 #define COMMENT_BYTES 160
 
@@ -11,12 +11,6 @@ static const char *const kind_names[] = {[LOSS_REFUSED] = "refused",
                                          [LOSS_UNCONFINED] = "unconfined",
                                          [LOSS_NOTE] = "note"};
 
-/* YAML also ends a line at U+0085, U+2028 and U+2029. */
-static bool is_printable(gunichar c)
-{
-    return g_unichar_isprint(c) && c != 0x2028 && c != 0x2029;
-}
-
 /* Returns a single line that cannot break out of a YAML comment or control a terminal. */
 static const char *printable(struct import *import, const char *text)
 {
@@ -24,81 +18,27 @@ static const char *printable(struct import *import, const char *text)
     GString *line = g_string_new(NULL);
     for (const char *at = valid; *at != '\0'; at = g_utf8_next_char(at))
         g_string_append_unichar(line,
-                                is_printable(g_utf8_get_char(at)) ? g_utf8_get_char(at) : ' ');
+                                yaml_is_printable(g_utf8_get_char(at)) ? g_utf8_get_char(at) : ' ');
     return text_keep(import, g_string_free(line, FALSE));
 }
 
 /* --------------------------------------------------------------- manifests */
 
-static void write_text(GString *yaml, const char *text)
-{
-    if (yaml_is_plain(text) && text[strspn(text, NAME_LETTERS "/.-")] == '\0') {
-        g_string_append(yaml, text);
-        return;
-    }
-    g_string_append_c(yaml, '"');
-    for (const char *at = text; *at != '\0'; at = g_utf8_next_char(at)) {
-        gunichar c = g_utf8_get_char(at);
-        if (c == '"' || c == '\\') g_string_append_c(yaml, '\\');
-        if (is_printable(c)) g_string_append_unichar(yaml, c);
-        else if (c == '\n') g_string_append(yaml, "\\n");
-        else g_string_append_printf(yaml, c > 0xffff ? "\\U%08x" : "\\u%04x", c);
-    }
-    g_string_append_c(yaml, '"');
-}
-
-static void write_flow(GString *yaml, const cJSON *value)
-{
-    bool is_map = cJSON_IsObject(value);
-    if (cJSON_IsString(value)) {
-        write_text(yaml, value->valuestring);
-    } else if (value->child == NULL) {
-        g_autofree char *json = cJSON_PrintUnformatted(value);
-        g_string_append(yaml, json);
-    } else {
-        g_string_append_c(yaml, is_map ? '{' : '[');
-        JSON_EACH (item, value) {
-            if (is_map) g_string_append_printf(yaml, "%s: ", item->string);
-            write_flow(yaml, item);
-            if (item->next != NULL) g_string_append(yaml, ", ");
-        }
-        g_string_append_c(yaml, is_map ? '}' : ']');
-    }
-}
-
-/* `prefix` is the path of `map`, as used in the keys of the child's reasons. */
-static void write_fields(GString *yaml, const struct draft *child, const cJSON *map,
-                         const char *prefix, int indent)
-{
-    JSON_EACH (item, map) {
-        g_autofree char *field = g_strconcat(prefix, item->string, NULL);
-        g_autofree char *below = g_strconcat(field, ".", NULL);
-        g_autofree char *reason = g_strndup(json_string(child->reasons, field), COMMENT_BYTES);
-        bool is_map = cJSON_IsObject(item) && item->child != NULL;
-        bool is_list = cJSON_IsArray(item) && cJSON_IsObject(item->child);
-        g_string_append_printf(yaml, "%*s", indent, strcmp(field, "name") == 0 ? "- " : "");
-        write_text(yaml, item->string);
-        g_string_append_c(yaml, ':');
-        if (!is_map && !is_list) write_flow(g_string_append_c(yaml, ' '), item);
-        if (reason != NULL)
-            g_string_append_printf(yaml, "  # %s", printable(child->import, reason));
-        g_string_append_c(yaml, '\n');
-        if (is_map) write_fields(yaml, child, item, below, indent + 2);
-        for (const cJSON *entry = is_list ? item->child : NULL; entry; entry = entry->next) {
-            g_string_append_printf(yaml, "%*s  - ", indent, "");
-            write_flow(yaml, entry);
-            g_string_append_c(yaml, '\n');
-        }
-    }
-}
-
 const char *import_yaml(struct import *import)
 {
-    GString *yaml = g_string_new("---\nchildren:");
+    g_autoptr(GHashTable) comments = g_hash_table_new(NULL, NULL);
+    cJSON *manifest = map_new(import), *children = cJSON_AddArrayToObject(manifest, "children");
     EACH_POINTER (const struct draft, child, import->children) {
-        write_fields(g_string_append_c(yaml, '\n'), child, child->spec, "", 4);
+        cJSON *spec = cJSON_Duplicate(child->spec, true);
+        cJSON_AddItemToArray(children, spec);
+        JSON_EACH (reason, child->reasons) {
+            g_autofree char *text = g_strndup(reason->valuestring, COMMENT_BYTES);
+            g_hash_table_insert(comments, json_member_at(spec, reason->string),
+                                (char *)printable(import, text));
+        }
     }
-    return text_keep(import, g_string_free(yaml, FALSE));
+    readable_units(manifest);
+    return text_keep(import, yaml_write_commented(manifest, comments));
 }
 
 const char *import_json(struct import *import)

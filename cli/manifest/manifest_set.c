@@ -10,7 +10,7 @@
 #include <string.h>
 
 static struct {
-    char **files, **vars;
+    char **files, **vars, **var_files;
     bool rollback, force;
     int64_t stable_ms;             /* -1: not given */
     cJSON *of_manifest, *of_child; /* fields to set in each; may be NULL */
@@ -21,6 +21,8 @@ const struct cli_option manifest_set_options[] = {
      "JSON or YAML manifest, directory of manifests, or - for standard input"},
     {"var", 0, OPTION_TEXTS(&options.vars, "NAME=VALUE"),
      "Value of a variable that is declared under 'vars' (repeatable)"},
+    {"var-file", 0, OPTION_TEXTS(&options.var_files, "FILE"),
+     "YAML or JSON map of variables to values; --var overrides it (repeatable)"},
     {"meta", 0, OPTION_FIELD(&options.of_child, field_pairs, "meta", "KEY=VALUE"),
      "Metadata entry for every child (repeatable)"},
     {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
@@ -149,6 +151,14 @@ static int fill_in(const struct manifest_set *set, GArray *mistakes)
         if (manifest_vars_declare(vars, manifest, &fault)) continue;
         mistakes_add(mistakes, manifest, &fault);
         return refuse_here(set, mistakes);
+    }
+    for (char **file = options.var_files; file != NULL && *file != NULL; file++) {
+        g_autoptr(GError) error = NULL;
+        g_autofree char *text = NULL;
+        size_t size = 0;
+        if (!g_file_get_contents(*file, &text, &size, &error) ||
+            !manifest_vars_load(vars, text, size, &error))
+            return command_fail(EXIT_USAGE, "--var-file %s: %s", *file, error->message);
     }
     if (!manifest_vars_set(vars, options.vars, &fault))
         return command_fail(EXIT_USAGE, "%s", fault.detail);

@@ -18,7 +18,7 @@ ask() {
 
 manifest=$(jq -n --arg build "$build" --arg commit "$commit" '[{blob: $build, unpack: true}] as $artifacts | {
     supervisor: "shop", owner: "git:shop", prune: true, git_sha: $commit,
-    update: {max_parallel: 1, stable_ms: 5000, on_failure: "rollback"},
+    update: {max_parallel: 1, stable: "5s", on_failure: "rollback"},
     children: [
         {name: "migrate", restart: "temporary", user: "www-data", $artifacts,
          command: ["python3", "${BROOD_ARTIFACTS}/shop.py", "migrate"]},

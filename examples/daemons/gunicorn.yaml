@@ -9,4 +9,4 @@ ready: {type: http, port: http}  # gunicorn sends READY=1 before a worker has lo
 reload:
   commands: [{command: [/usr/bin/gunicorn, --check-config, "app:app"]}]  # gunicorn exits if a worker cannot load the application
   signal: SIGHUP
-shutdown_ms: 30000  # more than --graceful-timeout
+shutdown: 30s  # more than --graceful-timeout

@@ -8,4 +8,4 @@ reload:
   signal: SIGUSR2
 # SIGTERM drops the requests in progress. SIGUSR1 waits for all connections: set `hard-stop-after 10s` under `global`.
 stop_signal: SIGUSR1
-shutdown_ms: 30000
+shutdown: 30s

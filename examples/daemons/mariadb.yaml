@@ -9,7 +9,7 @@ directories:
   - {type: state, path: mysql}  # binds the child to its data
 process: {rlimits: {nofile: "32768"}}
 ports: {sql: 3306}
-ready: {type: notify, timeout_ms: 900000}
+ready: {type: notify, timeout: 15m}
 reload:  # MariaDB reads its option files only at startup
   commands: [{command: [/usr/bin/mariadb-admin, flush-logs, flush-privileges]}]
-shutdown_ms: 900000
+shutdown: 15m

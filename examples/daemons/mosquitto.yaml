@@ -11,4 +11,4 @@ sandbox: {no_new_privileges: true, read_only: [/]}
 ports: {mqtt: 1883}
 ready: {type: notify}
 reload: {signal: SIGHUP}
-shutdown_ms: 30000  # allows time to save the data
+shutdown: 30s  # allows time to save the data

@@ -8,4 +8,4 @@ reload:
   commands: [{command: [/usr/sbin/nginx, -t, -q]}]  # otherwise a configuration error appears only in nginx's log
   signal: SIGHUP
 stop_signal: SIGQUIT  # SIGTERM drops the requests in progress
-shutdown_ms: 30000
+shutdown: 30s

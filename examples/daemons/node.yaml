@@ -7,6 +7,6 @@ cwd: /srv/app
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
 ports: {http: 3000}
 ready: {type: http, port: http}
-health: {type: http, port: http, timeout_ms: 5000}  # notices a blocked event loop
+health: {type: http, port: http, timeout: 5s}  # notices a blocked event loop
 reload: {signal: SIGHUP}  # terminates a service that has no SIGHUP handler
-shutdown_ms: 30000
+shutdown: 30s

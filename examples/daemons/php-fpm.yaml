@@ -8,4 +8,4 @@ reload:
   signal: SIGUSR2
 # A stop and a reload wait for requests only if php-fpm.conf sets a timeout: set `process_control_timeout = 10s`.
 stop_signal: SIGQUIT
-shutdown_ms: 30000
+shutdown: 30s

@@ -8,7 +8,7 @@ directories:
   - {type: runtime, path: postgresql, mode: "2775", preserve: true}  # other clusters share it
   - {type: state, path: "postgresql/${version}/main", mode: "0700"}  # binds the child to its data
 ports: {sql: 5432}
-ready: {type: notify, timeout_ms: 3600000}  # crash recovery must not be interrupted
+ready: {type: notify, timeout: 1h}  # crash recovery must not be interrupted
 reload: {signal: SIGHUP}
 stop_signal: SIGINT  # SIGTERM waits until every client has disconnected
-shutdown_ms: 600000
+shutdown: 10m

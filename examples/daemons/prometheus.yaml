@@ -8,9 +8,9 @@ placement: {require: [prometheus-data]}  # a label of the node that has the data
 directories: [{type: state, path: prometheus}]
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}
 ports: {http: 9090}
-ready: {type: http, port: http, path: /-/ready, timeout_ms: 1800000}  # its port is open while it replays its log
-health: {type: http, port: http, path: /-/healthy, timeout_ms: 5000}
+ready: {type: http, port: http, path: /-/ready, timeout: 30m}  # its port is open while it replays its log
+health: {type: http, port: http, path: /-/healthy, timeout: 5s}
 reload:
   commands: [{command: [/usr/bin/promtool, check, config, /etc/prometheus/prometheus.yml]}]
   signal: SIGHUP
-shutdown_ms: 600000
+shutdown: 10m

@@ -8,5 +8,5 @@ placement: {require: [rabbitmq-data]}  # a label of the node that has the data, 
 directories: [{type: state, path: rabbitmq}]  # binds the child to its data
 process: {rlimits: {nofile: "65536"}}
 ports: {amqp: 5672}
-ready: {type: notify, timeout_ms: 600000}
-shutdown_ms: 120000
+ready: {type: notify, timeout: 10m}
+shutdown: 2m

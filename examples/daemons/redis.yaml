@@ -9,5 +9,5 @@ directories:
   - {type: state, path: redis, mode: "0750"}
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/], writable: [/etc/redis]}  # for CONFIG REWRITE
 ports: {redis: 6379}
-ready: {type: notify, timeout_ms: 600000}  # its port is open while it still loads
-shutdown_ms: 600000  # allows time to save the data
+ready: {type: notify, timeout: 10m}  # its port is open while it still loads
+shutdown: 10m  # allows time to save the data

@@ -12,6 +12,6 @@ sandbox:
   read_only: [/]
   writable: [/etc/tomcat10/Catalina, /var/lib/tomcat10/webapps, /var/log/tomcat10]
 ports: {http: 8080}
-ready: {type: http, port: http, path: /, timeout_ms: 300000}  # its port is open before the applications are deployed
+ready: {type: http, port: http, path: /, timeout: 5m}  # its port is open before the applications are deployed
 success_exit_codes: [143]  # a JVM's exit code after SIGTERM
-shutdown_ms: 60000
+shutdown: 1m

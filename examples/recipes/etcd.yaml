@@ -20,6 +20,6 @@ user: etcd
 directories: [{type: state, path: etcd/brood, mode: "0700"}]  # binds each member to a node of its own
 ports: {client: 2379, peer: 2380}
 # /health needs a quorum, which a restart would not bring back.
-ready: {type: http, port: client, path: /health, timeout_ms: 86400000}
-health: {type: http, port: client, path: /health, interval_ms: 2000, on_failure: unready}
-shutdown_ms: 30000
+ready: {type: http, port: client, path: /health, timeout: 1d}
+health: {type: http, port: client, path: /health, interval: 2s, on_failure: unready}
+shutdown: 30s

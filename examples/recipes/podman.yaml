@@ -20,4 +20,4 @@ command:
 ports: {http: 0}
 ready: {type: http, port: http, path: /}
 health: {type: http, port: http, path: /}
-shutdown_ms: 30000
+shutdown: 30s

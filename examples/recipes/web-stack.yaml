@@ -4,7 +4,7 @@ vars:
   build: null    # what `brood push guestbook.py` prints
   version: "15"  # of PostgreSQL; Debian 13 has 17
   dns: "127.0.0.1:53"
-update: {stable_ms: 2000}
+update: {stable: 2s}
 children:
   - name: db
     user: postgres
@@ -27,9 +27,9 @@ children:
               mv new data
               sync -f data
     ports: {sql: 5432}
-    ready: {type: notify, timeout_ms: 3600000}  # crash recovery must not be interrupted
+    ready: {type: notify, timeout: 1h}  # crash recovery must not be interrupted
     stop_signal: SIGINT  # SIGTERM waits until every client has disconnected
-    shutdown_ms: 600000
+    shutdown: 10m
 
   - name: migrate
     restart: temporary
@@ -50,8 +50,8 @@ children:
     secrets: *password
     ports: {http: 0}
     ready: {type: http, port: http}
-    stop_delay_ms: 5000  # until HAProxy has noticed
-    shutdown_ms: 45000   # gunicorn gives a request 30 s
+    stop_delay: 5s  # until HAProxy has noticed
+    shutdown: 45s   # gunicorn gives a request 30 s
 
   - name: lb
     count: per_node
@@ -79,5 +79,5 @@ children:
     ports: {http: 80}
     ready: {type: notify}
     stop_signal: SIGUSR1  # finishes the open requests
-    shutdown_ms: 45000
+    shutdown: 45s
     stop_before: [dns]

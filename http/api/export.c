@@ -9,6 +9,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/readable.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/rollout/trial.h"
 #include "raft_fsm/store/runs.h"
@@ -189,11 +190,13 @@ static void add_initial_state(cJSON *object, const struct entry *entry)
 }
 
 /* Returns JSON text as a raw item, which takes a fraction of the memory of a tree. */
-static cJSON *encode_entry(const struct entry *entry)
+static cJSON *encode_entry(const struct entry *entry, const struct section *section)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(entry->spec);
     g_clear_pointer(&spec->service, g_free);
     g_autoptr(cJSON) object = json_encode_set_fields(&spec->base);
+    if (section->supervisor != NULL) cJSON_DeleteItemFromObject(object, "supervisor");
+    if (spec->schedule != NULL) cJSON_DeleteItemFromObject(object, "restart");
     if (entry->service != NULL && entry->service->count == COUNT_PER_NODE)
         cJSON_AddStringToObject(object, "count", COUNT_PER_NODE_TEXT);
     else if (entry->service != NULL && entry->service->count == COUNT_ON_DEMAND)
@@ -225,6 +228,9 @@ static cJSON *add_manifest(cJSON *manifests, const struct supervisor_record *sup
         supervisor != NULL ? json_encode_set_fields(&supervisor->spec->base) : cJSON_CreateObject();
     if (supervisor != NULL)
         json_put(manifest, "supervisor", cJSON_DetachItemFromObjectCaseSensitive(manifest, "name"));
+    /* A default `strategy` stays: a manifest without any setting would not restore the defaults. */
+    if (json_is(manifest, "on_limit", "stop_child"))
+        cJSON_DeleteItemFromObject(manifest, "on_limit");
     cJSON_AddItemToArray(manifests, manifest);
     return cJSON_AddArrayToObject(manifest, "children");
 }
@@ -242,11 +248,11 @@ static void encode_section(cJSON *manifests, const struct section *section)
             children = add_manifest(manifests, section->supervisor);
             total = size;
         }
-        cJSON_AddItemToArray(children, encode_entry(entry));
+        cJSON_AddItemToArray(children, encode_entry(entry, section));
     }
 }
 
-static void respond(struct request *request, const GArray *sections)
+static void respond(struct request *request, const GArray *sections, bool as_yaml)
 {
     g_autoptr(cJSON) document = cJSON_CreateObject();
     cJSON *manifests = cJSON_AddArrayToObject(document, "manifests");
@@ -254,13 +260,23 @@ static void respond(struct request *request, const GArray *sections)
         if (section->supervisor != NULL || section->entries->len > 0)
             encode_section(manifests, section);
     }
-    char *text = cJSON_PrintUnformatted(document);
-    response_json(request, MHD_HTTP_OK, text);
+    if (!as_yaml) {
+        response_json(request, MHD_HTTP_OK, cJSON_PrintUnformatted(document));
+        return;
+    }
+    GString *yaml = g_string_new(NULL);
+    JSON_EACH (manifest, manifests) {
+        g_autofree char *text = readable_yaml(manifest);
+        g_string_append(yaml, text);
+    }
+    response_text(request, MHD_HTTP_OK, "application/yaml", g_string_free(yaml, FALSE));
 }
 
 void export_get(struct request *request)
 {
     const char *name = request_parameter(request, "name");
+    const char *format = request_parameter(request, "format");
+    bool as_yaml = g_strcmp0(format, "yaml") == 0;
     struct export export = {.token = request->caller.rules,
                             .supervisor = request_parameter(request, "supervisor")};
     struct fault fault = {.code = FAULT_NONE};
@@ -272,7 +288,10 @@ void export_get(struct request *request)
         g_array_new(FALSE, FALSE, sizeof(struct section));
     g_array_set_clear_func(sections, section_clear);
     export.state = request_read_lock(request);
-    if (name != NULL && export.supervisor != NULL)
+    if (format != NULL && !as_yaml && strcmp(format, "json") != 0)
+        fault_set(&fault, FAULT_INVALID, "/format",
+                  "query parameter 'format' must be json or yaml");
+    else if (name != NULL && export.supervisor != NULL)
         fault_set(&fault, FAULT_INVALID, "/supervisor",
                   "query parameters 'name' and 'supervisor' cannot be used together");
     else if (name != NULL) collect_one(&export, name, revision, &fault);
@@ -280,6 +299,6 @@ void export_get(struct request *request)
         fault_set(&fault, FAULT_INVALID, "/revision", "query parameter 'revision' requires 'name'");
     else collect_all(&export);
     request_read_unlock(request);
-    if (fault.code == FAULT_NONE) respond(request, sections);
+    if (fault.code == FAULT_NONE) respond(request, sections, as_yaml);
     else response_fault(request, &fault);
 }

@@ -28,12 +28,14 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/json/json_time.c \
 	lib/model/json/json_tree.c lib/model/json/json_tree.h \
 	lib/model/json/yaml.c lib/model/json/yaml.h \
+	lib/model/json/yaml_write.c \
 	lib/model/manifest/documents.c lib/model/manifest/documents.h \
 	lib/model/manifest/foreign_terms.c lib/model/manifest/foreign_terms.h \
 	lib/model/manifest/manifest.c lib/model/manifest/manifest.h \
 	lib/model/manifest/manifest_rollout.c lib/model/manifest/manifest_rollout.h \
 	lib/model/manifest/manifest_vars.c lib/model/manifest/manifest_vars.h \
 	lib/model/manifest/mistakes.c lib/model/manifest/mistakes.h \
+	lib/model/manifest/readable.c lib/model/manifest/readable.h \
 	lib/model/manifest/reader.c lib/model/manifest/reader.h \
 	lib/model/manifest/replica.c lib/model/manifest/replica.h \
 	lib/model/schedule/cron.c lib/model/schedule/cron.h \

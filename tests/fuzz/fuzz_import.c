@@ -4,6 +4,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/manifest/manifest.h"
+#include "lib/model/manifest/reader.h"
 #include "tests/fuzz/fuzz.h"
 #include <glob.h>
 #include <string.h>
@@ -44,6 +45,9 @@ static void check_results(struct import *import)
     g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
     g_autoptr(cJSON) json = cJSON_Parse(import_json(import));
     g_assert(documents != NULL);
+    g_autoptr(GArray) mistakes = mistakes_new();
+    reader_convert(documents->child, &reader_manifest, mistakes);
+    g_assert(mistakes->len == 0);
     g_assert(cJSON_Compare(documents->child, json, true));
     struct manifest manifest;
     struct fault fault;

@@ -19,8 +19,9 @@ from tests.lint import tree
 CONTEXT = {
     "health.": {"health": {"port": 80}},
     "on_demand.": {"count": "on_demand", "channel": True},
+    "schedule.every": {},
     "schedule.": {"schedule": {"every_ms": 1000}},
-    "time_limit_ms": {"restart": "temporary"},
+    "time_limit": {"restart": "temporary"},
     "hooks.": {"hooks": {"stop": [{"command": ["/bin/true"]}]}},
     "max_": {"supervisor": "s", "max_restarts": 1},
 }
@@ -32,7 +33,20 @@ SAMPLES = {
     "{spec: {SPEC}, state: running}": True,
     "{items: [{spec: {SPEC}}]}": True,
     "{SPEC, user: null, health: null, restart: null, env: null}": True,
-    "{SPEC, umask: 0022}": False,
+    "{SPEC, umask: 0022, user: 0, stop_signal: TERM, schedule: '0 3 * * *'}": True,
+    "{name: 1.10, command: [sleep, 9, true], vars: {v: 1.10}, secrets: {PIN: 0123}}": True,
+    "{x-all: &all {SPEC}, children: [{<<: *all, x-a: 1, backoff: {x-b: []}}]}": True,
+    "{SPEC, shutdown: 1d2h3m4.5s6ms, stop_delay: 0, retain: null, update: {stable: '0'}}": True,
+    "{SPEC, limits: {memory: 1.5GiB}, logs: {max: 4096}}": True,
+    "{SPEC, vars: {n: 5}, shutdown: '${n}s', limits: {memory: '${n}MB'}}": True,
+    "{SPEC, ready: {command: [x]}, health: {type: command, command: [x]}}": True,
+    "{SPEC, shutdown: 1s1m}": False,
+    "{SPEC, shutdown: ''}": False,
+    "{SPEC, shutdown: 5M}": False,
+    "{SPEC, limits: {memory: 5s}}": False,
+    "{SPEC, ports: {x-a: b}}": False,
+    "{SPEC, secrets: {A: true}}": False,
+    "{SPEC, env: {A: [1]}}": False,
     "{SPEC, count: per_node, ready: {type: tcp, port: 80}}": True,
     "{SPEC, secrets: {A: x, B: null, C: {from_env: X}, D: {from_file: x}, E: {set: true}}}": True,
     "{SPEC, vars: {n: 2, r: transient}, count: '${n}', restart: '${r}', ports: {p: '${n}'}}": True,
@@ -49,7 +63,7 @@ SAMPLES = {
     "{SPEC, secrets: {A: {from_vault: x}}}": False,
     "{SPEC, shutdown_ms: 5s}": False,
     "{SPEC, restart: always}": False,
-    "{SPEC, env: {A: 1}}": False,
+    "{SPEC, env: {A: 1}}": True,
     "{SPEC, count: all}": False,
     "{updates: {}, children: [{SPEC}]}": False,
     "{children: [{SPEC, replicas: 2}]}": False,
@@ -147,6 +161,9 @@ def test_brood_enforces_the_ranges_of_the_json_schema(options, validator, defini
     for path, low, high in fields:
         for value in (low - 1, low, high, high + 1):
             expect_verdict(options, validator, file_with(base, path, value), low <= value <= high)
+        name, _, suffix = path.rpartition("_")
+        if unit := {"ms": "ms", "bytes": "B"}.get(suffix):
+            expect_verdict(options, validator, file_with(base, name, f"{high}{unit}"), True)
 
 
 def test_the_example_manifests_conform_to_the_json_schema(validator):

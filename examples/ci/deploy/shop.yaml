@@ -2,7 +2,7 @@ supervisor: shop
 owner: git:shop
 prune: true
 vars: [build]  # the checksum that `brood push` prints
-update: {max_parallel: 1, stable_ms: 5000, on_failure: rollback}
+update: {max_parallel: 1, stable: 5s, on_failure: rollback}
 children:
   - name: migrate
     restart: temporary

@@ -23,10 +23,14 @@ cJSON *yaml_parse_source(const char *text, size_t size, int first_line, GError *
 typedef cJSON *yaml_plain_function(const char *text, void *data);
 cJSON *yaml_parse_foreign(const char *text, yaml_plain_function *plain, void *data, GError **error);
 
-/* Whether every YAML parser reads `text` as a string if it is unquoted. */
-bool yaml_is_plain(const char *text);
-
 /* One document, beginning with "---", that yaml_parse reads back unchanged. Newly allocated. */
 char *yaml_write(const cJSON *value);
+
+/* The same with comments at the ends of lines. `comments` maps members of objects within `value` to
+ * texts, which must consist of printable characters. */
+char *yaml_write_commented(const cJSON *value, GHashTable *comments);
+
+/* Whether a character can neither end a line of YAML nor control a terminal. */
+bool yaml_is_printable(gunichar c);
 
 #endif

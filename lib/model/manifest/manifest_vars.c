@@ -1,4 +1,6 @@
 #include "lib/model/manifest/manifest_vars.h"
+#include "lib/base/error.h"
+#include "lib/model/json/yaml.h"
 #include "lib/model/json/json_path.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
@@ -77,25 +79,44 @@ static char *suggestion(const cJSON *vars, const char *name)
                                  : g_strdup_printf("; did you mean '%s'?", nearest.known);
 }
 
-static bool set_one(cJSON *vars, const char *assignment, struct fault *fault)
+static bool set_one(cJSON *vars, const char *name, const char *value, struct fault *fault)
 {
-    g_autofree char *name = g_strndup(assignment, strcspn(assignment, "="));
-    const char *equals = assignment + strlen(name);
-    if (*equals != '=') return fault_set(fault, FAULT_INVALID, "", "--var requires NAME=VALUE");
     if (json_member(vars, name) == NULL) {
         g_autofree char *hint = suggestion(vars, name);
         return fault_set(fault, FAULT_INVALID, "", "no manifest declares '%s' under 'vars'%s", name,
                          hint);
     }
     /* --var release=$UNSET must not count as a value. */
-    if (equals[1] == '\0' && json_string(vars, name) == NULL) return true;
-    return cJSON_ReplaceItemInObjectCaseSensitive(vars, name, cJSON_CreateString(equals + 1));
+    if (*value == '\0' && json_string(vars, name) == NULL) return true;
+    return cJSON_ReplaceItemInObjectCaseSensitive(vars, name, cJSON_CreateString(value));
+}
+
+bool manifest_vars_load(cJSON *vars, const char *text, size_t size, GError **error)
+{
+    g_autoptr(cJSON) documents = yaml_parse_source(text, size, 1, error);
+    if (documents == NULL) return false;
+    const cJSON *map = documents->child;
+    if (map != NULL && (!cJSON_IsObject(map) || map->next != NULL))
+        return error_set(error, ERROR_INVALID, "expected one map, with lines such as 'NAME: VALUE'");
+    JSON_EACH (item, map) {
+        struct fault fault;
+        if (json_source_text(item) == NULL)
+            return error_set(error, ERROR_INVALID, "line %d: the value of '%s' must be a string",
+                             json_line(item), item->string);
+        if (!set_one(vars, item->string, item->valuestring, &fault))
+            return error_set(error, ERROR_INVALID, "line %d: %s", json_line(item), fault.detail);
+    }
+    return true;
 }
 
 bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *fault)
 {
-    for (; assignments != NULL && *assignments != NULL; assignments++)
-        if (!set_one(vars, *assignments, fault)) return false;
+    for (; assignments != NULL && *assignments != NULL; assignments++) {
+        g_autofree char *name = g_strndup(*assignments, strcspn(*assignments, "="));
+        const char *equals = *assignments + strlen(name);
+        if (*equals != '=') return fault_set(fault, FAULT_INVALID, "", "--var requires NAME=VALUE");
+        if (!set_one(vars, name, equals + 1, fault)) return false;
+    }
     JSON_EACH (variable, vars) {
         if (!cJSON_IsNull(variable)) continue;
         return fault_set(fault, FAULT_INVALID, "",

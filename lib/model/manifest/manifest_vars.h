@@ -11,6 +11,10 @@
  * its default as a string, or null. */
 bool manifest_vars_declare(cJSON *vars, cJSON *manifest, struct fault *fault);
 
+/* Sets declared variables from `size` bytes of YAML or JSON that map names to values. Returns false
+ * with an error if the text has another form, or a name is not declared. */
+bool manifest_vars_load(cJSON *vars, const char *text, size_t size, GError **error);
+
 /* Takes "NAME=VALUE"s (NULL: none). Refuses a name that is not declared, and a variable that has no
  * value afterwards. */
 bool manifest_vars_set(cJSON *vars, char *const *assignments, struct fault *fault);

@@ -1,4 +1,5 @@
 /* Reading and writing YAML. */
+#include "lib/model/json/json_tree.h"
 #include "lib/model/json/yaml.h"
 #include "tests/unit/cli/suites.h"
 #include <stdbool.h>
@@ -49,6 +50,46 @@ START_TEST(yaml_output_round_trips)
     ck_assert_msg(cJSON_Compare(cJSON_GetArrayItem(documents, 0), value, true), "%s", yaml);
     cJSON_Delete(documents);
     cJSON_Delete(value);
+}
+END_TEST
+
+static char *random_text(GRand *random)
+{
+    static const char *const pieces[] = {
+        "a", "a", "\n", "\n", " ",  "\t", "\r", "#",    ": ", "-",      "---",    "\"",
+        "\\", "0", "1",  "s",  "e", ",",  "<<", "null", "\033", "\u2028", "\ufeff", "\u00e9"};
+    GString *text = g_string_new(NULL);
+    int count = g_rand_int_range(random, 0, 100) == 0 ? 1000 : g_rand_int_range(random, 0, 6);
+    while (count-- > 0)
+        g_string_append(text, pieces[g_rand_int_range(random, 0, G_N_ELEMENTS(pieces))]);
+    return g_string_free(text, FALSE);
+}
+
+static cJSON *random_value(GRand *random, int depth)
+{
+    if (depth == 0 || g_rand_int_range(random, 0, 3) == 0) {
+        g_autofree char *text = random_text(random);
+        return cJSON_CreateString(text);
+    }
+    cJSON *value = g_rand_boolean(random) ? cJSON_CreateArray() : cJSON_CreateObject();
+    for (int count = g_rand_int_range(random, 0, 4); count > 0; count--) {
+        g_autofree char *key = random_text(random);
+        cJSON *item = random_value(random, depth - 1);
+        if (cJSON_IsArray(value)) cJSON_AddItemToArray(value, item);
+        else json_put(value, key, item);
+    }
+    return value;
+}
+
+START_TEST(any_tree_of_texts_round_trips)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed(1);
+    for (int i = 0; i < 3000; i++) {
+        g_autoptr(cJSON) value = random_value(random, 3);
+        g_autofree char *yaml = yaml_write(value);
+        g_autoptr(cJSON) documents = yaml_parse(yaml, strlen(yaml), NULL);
+        ck_assert_msg(cJSON_Compare(cJSON_GetArrayItem(documents, 0), value, true), "%.999s", yaml);
+    }
 }
 END_TEST
 
@@ -120,6 +161,7 @@ Suite *yaml_suite(void)
     tcase_add_test(all, plain_scalars_are_read_as_yaml_1_2_does);
     tcase_add_test(all, quoted_scalars_are_texts);
     tcase_add_test(all, yaml_output_round_trips);
+    tcase_add_test(all, any_tree_of_texts_round_trips);
     tcase_add_test(all, documents_are_kept_apart_and_empty_ones_left_out);
     tcase_add_test(all, unsupported_yaml_is_rejected_with_its_line_number);
     tcase_add_test(all, deep_nesting_and_aliases_of_aliases_are_bounded);

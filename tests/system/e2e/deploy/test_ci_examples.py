@@ -1,5 +1,5 @@
 """The commands of docs/tutorials/deploying.md and the shell parts of examples/ci, as they are
-written. Only stable_ms and the user differ."""
+written. Only update.stable and the user differ."""
 
 import getpass
 import hashlib
@@ -17,7 +17,7 @@ from tests.lib.programs import fetch
 
 
 def hurried(text):
-    return re.sub(r"(stable_ms:|--stable) \d+s?", r"\1 0", text)
+    return re.sub(r'(stable:|stable_ms:|--stable) "?\d+s?"?', r"\1 0", text)
 
 
 def shell(cluster, folder, script, code=0, **variables):

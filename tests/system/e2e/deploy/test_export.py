@@ -1,11 +1,13 @@
 """An export recreates the workloads, and starts nothing that was stopped, paused or finished."""
 
 import pathlib
+import random
 
 import pytest
+import yaml
 
 from tests.lib.harness import expect, expect_equal, wait_until
-from tests.system.e2e.cli.test_commands import DONE, check
+from tests.system.e2e.cli.test_commands import DONE, USAGE, check
 
 
 @pytest.mark.parametrize("client", ["cli", "http"])
@@ -93,3 +95,60 @@ def test_the_export_of_a_large_supervisor_stays_within_the_limit_of_a_manifest(c
     plan = cluster.api("POST", "/v1/apply?dry_run", cluster.api("GET", "/v1/export"))
     expect_equal([step["action"] for step in plan["plan"]], ["none"] * 2, "the plan")
     check(cluster, DONE, "diff", "-f", "-", stdin=check(cluster, DONE, "export"))
+
+
+def random_entry(name, choose):
+    def ms():
+        return choose.randint(1, 24) * choose.choice([1, 999, 1000, 61000, 3600000])
+
+    texts = ["1.10", "022", "no", "null", "", "30s", "a\n b\n", "${X}", "$${X}", "${BROOD_NAME}"]
+    return {
+        "name": name,
+        "command": ["/bin/true", *choose.sample(texts, 3)],
+        "env": {"delay_ms": choose.choice(texts)},
+        "meta": {"<<": choose.choice(texts), "x-a": "b"},
+        "ports": {"port_ms": 1000},
+        "shutdown_ms": choose.choice([-1, 0, ms()]),
+        "limits": {"memory_bytes": choose.randint(2**20, 2**21) << choose.randint(0, 29)},
+        "hooks": {"stop": [{"command": ["/bin/true"], "timeout_ms": ms()}]},
+        "update": {"deadline_ms": ms(), "stable_ms": 0},
+        "initial_state": "stopped",
+    } | choose.choice([{"count": 1}, {"schedule": {"every_ms": 1000 + ms()}}])
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_the_yaml_of_an_export_means_the_same_as_its_json(cluster):
+    choose = random.Random(1)
+    cluster.apply([random_entry(f"w{i}", choose) for i in range(30)], supervisor="shop")
+    exported, text = cluster.api("GET", "/v1/export"), check(cluster, DONE, "export")
+    expect_equal(cluster.get("/v1/export?format=yaml").text, text, "the server's YAML")
+    cluster.api("GET", "/v1/export?format=xml", status=(400,))
+    expect("timeout_ms" not in text and "deadline_ms" not in text, text)
+    check(cluster, DONE, "diff", "-f", "-", stdin=text)
+    cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
+    wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
+    cluster.api("POST", "/v1/apply", text.encode(), headers={"Content-Type": "application/yaml"})
+    expect_equal(cluster.api("GET", "/v1/export"), exported, "the second export")
+
+
+@pytest.mark.cluster(servers=1, agents=0)
+def test_an_export_shows_what_was_written_with_variables_from_files(cluster):
+    entry = {
+        "name": "a",
+        "command": ["/bin/echo", "${a} ${b} ${c} ${d}"],
+        "shutdown": "1m30s",
+        "limits": {"memory": "512M"},
+        "schedule": {"every": "300d"},
+        "initial_state": "paused",
+    }
+    text = yaml.safe_dump(entry | {"vars": dict.fromkeys("abcd", "default"), "keep_runs": 10})
+    first, second = (pathlib.Path(cluster.directory, name) for name in ("1.yaml", "2.json"))
+    first.write_text("a: 1.10\nb: first\nc: first\n")
+    apply = ["apply", "-f", "-", "--var=c=option", f"--var-file={first}", f"--var-file={second}"]
+    for wrong in ("b=1", "b: [1]", "b:", "e: 1", "b=c: 1", "b: 1\n---\nb: 2"):
+        second.write_text(wrong)
+        check(cluster, USAGE, *apply, stdin=text)
+    second.write_text('{"b": "second"}')
+    check(cluster, DONE, *apply, stdin=text)
+    entry["command"][1] = "1.10 second option default"
+    expect_equal(yaml.safe_load(check(cluster, DONE, "export", "a")), {"children": [entry]}, "it")
