@@ -1,6 +1,8 @@
 #include "cli/command.h"
 #include "cli/options/config_file.h"
 #include "lib/base/error.h"
+#include "lib/model/human.h"
+#include "lib/model/json/json.h"
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,6 +144,23 @@ int command_finish(int exit_code)
 }
 
 /* ---------------------------------------------------------------- input and output */
+
+char *command_since_time(const char *text)
+{
+    int64_t ms;
+    char time[25];
+    if (human_parse_time(text, &ms)) return g_strdup(text);
+    if (!human_parse_duration(text, &ms)) {
+        command_fail(
+            EXIT_USAGE,
+            "--since: '%s' is not a duration such as 10m or a time such as 2026-01-31T12:00:00Z",
+            text);
+        return NULL;
+    }
+    int64_t at_ms = api_server_time_ms() - ms;
+    json_format_time((uint64_t)MAX(at_ms, 0), time);
+    return g_strdup(time);
+}
 
 bool output_is_for_people(void)
 {

@@ -1,6 +1,27 @@
 #include "cli/resource.h"
 #include "cli/command.h"
 #include "lib/model/advice.h"
+#include <string.h>
+
+int resource_identify(struct api *api, const char *text, bool stale, cJSON **meaning)
+{
+    g_auto(api_response) response = {0};
+    if (api_read(api, stale ? "/v1/resolve?stale&about={}" : "/v1/resolve?about={}", text,
+                 &response)) {
+        *meaning = g_steal_pointer(&response.json);
+        return EXIT_DONE;
+    }
+    if (response.status != 404 || strchr(text, '/') != NULL) return api_fail(&response);
+    *meaning = cJSON_CreateObject();
+    cJSON_AddStringToObject(*meaning, "kind", "child");
+    cJSON_AddStringToObject(*meaning, "name", text);
+    return EXIT_DONE;
+}
+
+bool resource_is_workload(const cJSON *meaning)
+{
+    return json_is(meaning, "kind", "service") || json_is(meaning, "kind", "child");
+}
 
 void resource_clear(struct resource *resource)
 {
@@ -8,19 +29,11 @@ void resource_clear(struct resource *resource)
     g_clear_pointer(&resource->single, cJSON_Delete);
 }
 
-static bool get_service(struct api *api, const struct resource *resource,
-                        struct api_response *response)
-{
-    g_autofree char *path =
-        api_path("/v1/services/", resource->name, resource->stale ? "?stale" : "");
-    return api_get(api, path, response);
-}
-
 int resource_resolve(struct api *api, struct resource *resource)
 {
     g_auto(api_response) response = {0};
     resource_clear(resource);
-    if (!get_service(api, resource, &response))
+    if (!api_read(api, "/v1/services/{}", resource->name, &response))
         return response.status == 404 ? EXIT_DONE : api_fail(&response);
     if (json_true(response.json, "single")) resource->single = g_steal_pointer(&response.json);
     else resource->service = g_steal_pointer(&response.json);
@@ -41,7 +54,7 @@ char *resource_path(const struct resource *resource, const char *suffix)
 int resource_get(struct api *api, struct resource *resource, struct api_response *response)
 {
     resource_clear(resource);
-    if (!get_service(api, resource, response)) {
+    if (!api_read(api, "/v1/services/{}", resource->name, response)) {
         if (response->status != 404) return api_fail(response);
     } else if (!json_true(response->json, "single")) {
         resource->service = cJSON_Duplicate(response->json, true);
@@ -53,7 +66,7 @@ int resource_get(struct api *api, struct resource *resource, struct api_response
 
 char *resource_replicas_path(const struct resource *resource)
 {
-    return api_path("/v1/children?service=", resource->name, resource->stale ? "&stale" : "");
+    return api_path("/v1/children?service=", resource->name, "");
 }
 
 const char *replica_service(const cJSON *child)

@@ -1,16 +1,30 @@
-/* resource.h — what a name on the command line means: a service, or else a child. Both have the
- * same operations under different paths, so a command resolves the name once and then uses
- * resource_path. */
+/* resource.h — what a name on the command line means. A command that only reads passes the name to
+ * the server as ?about, and one that depends on its kind calls resource_identify.
+ *
+ * Services and children have the same operations under different paths, so a command for those
+ * calls resource_resolve once and then uses resource_path. */
 #ifndef BROOD_CLI_RESOURCE_H
 #define BROOD_CLI_RESOURCE_H
 
 #include "cli/api.h"
 
+/* For the description of a command that accepts any name. */
+#define ANY_NAME_HELP                                                                              \
+    "\n\nNAME is a service, child, rollout, supervisor or node, looked up in that order.\n"        \
+    "Write KIND/NAME, such as node/db, to select one kind."
+
+/* Asks the server what `text` means, and sets `*meaning` to the response of GET /v1/resolve, for
+ * cJSON_Delete. An unknown name is taken as a child's, because a removed child can still have
+ * output or be restored. With `stale`, no leader is needed. Returns the exit code; an error has
+ * been printed. */
+int resource_identify(struct api *api, const char *text, bool stale, cJSON **meaning);
+/* Pure. Whether that response describes a service or a child. */
+bool resource_is_workload(const cJSON *meaning);
+
 struct resource {
     const char *name; /* borrowed */
     cJSON *service;   /* as it was when the name was resolved; NULL: the name is not a service's */
     cJSON *single;    /* the same for a workload without a count */
-    bool stale;       /* set by the caller: any server may answer, even without a leader */
 };
 void resource_clear(struct resource *resource);
 #define resource_autoclear __attribute__((cleanup(resource_clear)))

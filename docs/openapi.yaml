@@ -709,6 +709,7 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - name: failed_run
@@ -1135,6 +1136,8 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/since_time"}
+        - {"$ref": "#/components/parameters/previous"}
         - name: stream
           in: query
           description: "Which output stream to read"
@@ -1411,6 +1414,8 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/since_time"}
+        - {"$ref": "#/components/parameters/previous"}
         - {"name": "stream", "in": "query", "description": "Which output stream to read", "schema": {"type": "string", "enum": ["stdout", "stderr", "both"]}}
         - {"name": "tail", "in": "query", "description": "Start this many lines before the end of each replica’s output", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
         - {"name": "follow", "in": "query", "description": "Stream new output", "schema": {"type": "boolean"}}
@@ -2107,6 +2112,7 @@ paths:
         - {"$ref": "#/components/parameters/wait_ms"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - {"name": "owner", "in": "query", "description": "Only deployments of this owner", "schema": {"type": "string"}}
@@ -2501,6 +2507,57 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "503": {"$ref": "#/components/responses/Unavailable"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/logs:
+    get:
+      operationId: getMergedLogs
+      tags: ["children"]
+      summary: "Read the merged output of any name"
+      description: "Like the merged output of a service, but also for the children of a supervisor, node or rollout."
+      x-try-query: "about=api"
+      parameters:
+        - {"name": "about", "in": "query", "required": true, "description": "NAME or KIND/NAME", "schema": {"type": "string", "example": "api"}}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/since_time"}
+        - {"$ref": "#/components/parameters/previous"}
+        - {"name": "stream", "in": "query", "description": "Which output stream to read", "schema": {"type": "string", "enum": ["stdout", "stderr", "both"]}}
+        - {"name": "tail", "in": "query", "description": "Start this many lines before the end of each replica’s output", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
+        - {"name": "follow", "in": "query", "description": "Stream new output", "schema": {"type": "boolean"}}
+        - {"name": "until_end", "in": "query", "description": "With `follow`: also end once every replica has completed or failed", "schema": {"type": "boolean"}}
+        - {"name": "timestamps", "in": "query", "description": "Put the time at which a line’s first byte arrived after the name", "schema": {"type": "boolean"}}
+        - {"name": "positions", "in": "query", "description": "Prefix each line with its position, as in `web-0:812.1732304929123`", "schema": {"type": "boolean"}}
+        - {"name": "from", "in": "query", "description": "Resume an interrupted response: the last position of each replica, separated by commas. Lines at these positions may be repeated", "schema": {"type": "string"}}
+        - {"name": "X-Brood-Keep-Alive", "in": "header", "description": "If set to any value: send an empty line every 15 s, so that a proxy keeps the stream open", "schema": {"type": "string"}}
+      responses:
+        "200":
+          description: "Text"
+          content: {"text/plain": {"schema": {"type": "string"}}, "text/event-stream": {"schema": {"type": "string"}}}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/resolve:
+    get:
+      operationId: resolveName
+      tags: ["cluster"]
+      summary: "Find out what a name means"
+      description: "A name means the first of these that exists: a service, a child, a rollout, a supervisor, a node. `KIND/NAME`, such as `node/db`, selects one kind."
+      x-try-query: "about=api"
+      parameters:
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"name": "about", "in": "query", "required": true, "description": "NAME or KIND/NAME", "schema": {"type": "string", "example": "api"}}
+      responses:
+        "200":
+          description: "Its kind"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Selection"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/usage:
     get:
       operationId: getUsage
@@ -2514,6 +2571,7 @@ paths:
         - {"name": "history", "in": "query", "description": "Add the last 60 samples", "schema": {"type": "boolean"}}
         - {"name": "timeout_ms", "in": "query", "description": "How long to wait for the agents", "schema": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "default": 500}}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/about"}
       responses:
         "200":
           description: "The usage, even if some agents have not responded"
@@ -2521,6 +2579,7 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         "429":
           description: "Too many usage requests are in progress"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
@@ -3441,6 +3500,7 @@ paths:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/about"}
       responses:
         "200":
           description: "The worst problems first"
@@ -3449,6 +3509,7 @@ paths:
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/problems:
     get:
@@ -3521,6 +3582,8 @@ paths:
       x-try-query: "follow=false"
       parameters:
         - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/about"}
+        - {"$ref": "#/components/parameters/since_time"}
         - name: after
           in: query
           description: "Only events after this index (default: all retained events). 409 `ahead` if it is above the current index; 503 `unavailable` from a follower that has not reached it"
@@ -3704,6 +3767,21 @@ components:
       name: redirect
       in: query
       description: "Redirect to the leader with 307 instead of forwarding the request. Ignored for a request through a trusted proxy"
+      schema: {"type": "boolean"}
+    about:
+      name: about
+      in: query
+      description: "Only what belongs to this service, child, rollout, supervisor or node; see `/v1/resolve`"
+      schema: {"type": "string", "example": "api"}
+    since_time:
+      name: since_time
+      in: query
+      description: "Leave out what is older than this time. For output, `tail` then defaults to its maximum"
+      schema: {"type": "string", "format": "date-time", "example": "2026-01-31T12:00:00Z"}
+    previous:
+      name: previous
+      in: query
+      description: "Only the last process that has ended or, if it belongs to an earlier epoch, that epoch; not with `follow`. 404 if there is none"
       schema: {"type": "boolean"}
     pretty:
       name: pretty
@@ -5246,6 +5324,23 @@ components:
         secrets: {"type": "integer", "format": "int64", "description": "Distinct pairs of a variable and a value."}
         names: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that have them, in any revision or deployment."}
         name_count: {"type": "integer", "format": "int64", "description": "The total number of those services and children."}
+    Selection:
+      type: "object"
+      description: "What a name means."
+      required: ["kind", "name", "workloads"]
+      properties:
+        kind: {"type": "string", "enum": ["service", "child", "rollout", "supervisor", "node"]}
+        name: {"type": "string"}
+        workloads:
+          type: "array"
+          items:
+            type: "object"
+            required: ["name", "job", "finished"]
+            properties:
+              name: {"type": "string"}
+              job: {"type": "boolean", "description": "It runs to completion, once or on a schedule."}
+              finished: {"type": "boolean", "description": "It is a job without a schedule that has completed or failed."}
+          description: "The services and single children of a supervisor. Empty for other kinds."
     Self:
       type: "object"
       description: "A server's identity: stored in server.json, and sent to the other initial servers of its cluster."

@@ -14,6 +14,7 @@ http_libhttp_a_SOURCES = \
 	http/routes.c http/routes.h \
 	http/target.c http/target.h \
 	http/waiting.c http/waiting.h \
+	http/api/about.c http/api/about.h \
 	http/api/agents.c \
 	http/api/authority.c http/api/authority.h \
 	http/api/blobs.c \

@@ -11,10 +11,12 @@
 #include "lib/httpd/connections.h"
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/human.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/sealed_secrets.h"
+#include "raft_fsm/store/selection.h"
 
 #include <string.h>
 
@@ -343,6 +345,20 @@ bool request_number(struct request *request, const char *name, uint64_t min, uin
     struct fault fault;
     return target_number(&request->target, name, min, max, value, &fault) ||
            response_fault(request, &fault);
+}
+
+bool request_time(struct request *request, const char *name, uint64_t *at_ms)
+{
+    const char *text = request_parameter(request, name);
+    int64_t parsed_ms;
+    if (text == NULL) return true;
+    g_autofree char *field = g_strconcat("/", name, NULL);
+    if (!human_parse_time(text, &parsed_ms))
+        return response_problem(request, FAULT_INVALID, field,
+                                "query parameter '%s' must be a time such as 2026-01-31T12:00:00Z",
+                                name);
+    *at_ms = (uint64_t)MAX(parsed_ms, 0);
+    return true;
 }
 
 void request_set_data(struct request *request, void *data, GDestroyNotify data_free)
@@ -788,6 +804,7 @@ void request_completed(void *cls, struct MHD_Connection *connection, void **stat
     if (request->body != NULL) g_string_free(request->body, TRUE);
     gate_leave(request);
     g_free(request->owned_name);
+    selection_free(request->about);
     if (request->next != NULL) request->next->previous = request->previous;
     if (request->previous != NULL) request->previous->next = request->next;
     else thread->requests = request->next;

@@ -92,6 +92,7 @@ struct request {
     GDestroyNotify data_free;
 
     Brood__Condition condition; /* see request_condition */
+    struct selection *about;    /* see about_read; may be NULL */
     char *owned_name;           /* see request_set_name */
     char *raw;                  /* the target as it came, for forwarding */
     char parsed[];
@@ -113,6 +114,9 @@ void request_dispatch(struct request *request);
 const char *request_header(const struct request *request, const char *name);
 const char *request_parameter(const struct request *request, const char *name);
 
+/* Reads an RFC 3339 time as milliseconds since 1970; `*at_ms` is unchanged if the parameter is
+ * absent. Returns false after responding with a problem. */
+bool request_time(struct request *request, const char *name, uint64_t *at_ms);
 /* As target_flag and target_number; false after responding with a problem. */
 bool request_flag(struct request *request, const char *name, bool *value);
 bool request_number(struct request *request, const char *name, uint64_t min, uint64_t max,

@@ -30,6 +30,9 @@
 #define ON_DEPLOYMENT(KIND) deployments_act, .action = BROOD__DEPLOYMENT_REQUEST__KIND__##KIND
 #define ON_NODE(KIND) nodes_act, .action = BROOD__NODE_CHANGE__KIND__##KIND
 #define PAGES "limit", "cursor"
+#define LOGS                                                                                       \
+    "stream", "tail", "follow", "timestamps", "positions", "until_end", "from", "since_time",      \
+        "previous"
 
 #define ROW(place, verb, path, ...)                                                                \
     {.where = (place), .method = (verb), .pattern = path, __VA_ARGS__}
@@ -62,7 +65,7 @@ const struct route routes[] = {
 
     ROUTE(GET, "/v1/children", READ, EACH, children_list, .interest = children_interest,
           .parameters = {"supervisor", "service", "group", "node", "state", "prefix", "failed_run",
-                         PAGES}),
+                         "about", PAGES}),
     ROUTE(GET, CHILD, READ, CHILD, children_get, WATCHES(CHILD), .parameters = {"explain"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, children_put, .goal = GOAL_RUNNING,
           .parameters = {"replace", "adopt", WAIT, "stable_ms"}, .takes_yaml = true),
@@ -83,8 +86,7 @@ const struct route routes[] = {
     ROUTE(GET, CHILD "/runs", READ, CHILD, runs_get, WATCHES(CHILD), .parameters = {"run"}),
     ROUTE(POST, CHILD "/dismiss", OPERATE, CHILD, ON_CHILD(DISMISS)),
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
-             .parameters = {"stream", "tail", "follow", "epoch", "timestamps", "positions",
-                            "incarnations", "until_end", "from", "node"}),
+             .parameters = {LOGS, "epoch", "incarnations", "node"}),
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 
@@ -98,9 +100,7 @@ const struct route routes[] = {
           .parameters = {WAIT, "purge"}),
     ROUTE(GET, SERVICE "/revisions", READ, CHILD, revisions_get, .interest = service_interest,
           .parameters = {"revision"}),
-    ROUTE_AT(
-        HERE, GET, SERVICE "/logs", READ, CHILD, logs_get_merged,
-        .parameters = {"stream", "tail", "follow", "timestamps", "positions", "until_end", "from"}),
+    ROUTE_AT(HERE, GET, SERVICE "/logs", READ, CHILD, logs_get_merged, .parameters = {LOGS}),
     ROUTE(POST, SERVICE "/start", OPERATE, CHILD, ON_SERVICE(START), WAITS_STABLE(RUNNING)),
     ROUTE(POST, SERVICE "/stop", OPERATE, CHILD, ON_SERVICE(STOP), WAITS(STOPPED)),
     ROUTE(POST, SERVICE "/restart", OPERATE, CHILD, services_restart, WAITS(DEPLOYED)),
@@ -142,7 +142,7 @@ const struct route routes[] = {
     ROUTE_AT(HERE_CAUGHT_UP, GET, "/v1/export", READ, EACH, export_get,
              .parameters = {"supervisor", "name", "revision", "format"}),
     ROUTE(GET, "/v1/deployments", READ, EACH, deployments_list, WATCHES_TOPIC(DEPLOYMENT),
-          .parameters = {PAGES, "owner", "supervisor", "state"}),
+          .parameters = {PAGES, "owner", "supervisor", "state", "about"}),
     ROUTE(GET, "/v1/deployments/{id}", READ, DEPLOYMENT, deployments_get,
           WATCHES_TOPIC(DEPLOYMENT)),
     ROUTE(GET, "/v1/deployments/{id}/outcome", READ, DEPLOYMENT, outcome_of_deployment,
@@ -158,7 +158,9 @@ const struct route routes[] = {
     ROUTE(POST, "/v1/rollback", DEPLOY, EACH, deployments_rollback_release, WAITS(ROLLED_BACK)),
 
     ROUTE_AT(HERE, GET, "/v1/usage", READ, EACH, usage_get,
-             .parameters = {"node", "name", "service", "history", "timeout_ms"}),
+             .parameters = {"node", "name", "service", "about", "history", "timeout_ms"}),
+    ROUTE_AT(HERE, GET, "/v1/logs", READ, EACH, logs_get_merged, .parameters = {LOGS, "about"}),
+    ROUTE(GET, "/v1/resolve", READ, EACH, about_resolve, .parameters = {"about"}),
 
     ROUTE(GET, "/v1/nodes", READ, ANY, nodes_list, .leader_knows_more = true, WATCHES(NODES),
           .parameters = {PAGES}),
@@ -213,13 +215,13 @@ const struct route routes[] = {
     ROUTE(GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,
           .leader_knows_more = true, .parameters = {"severity"}),
     ROUTE(GET, "/v1/status", READ, EACH, problems_status, .describes_server = true,
-          .leader_knows_more = true),
+          .parameters = {"about"}, .leader_knows_more = true),
     ROUTE(GET, "/v1/targets/children", METRICS, EACH, targets_children,
           .parameters = {"supervisor", "service", "group", "port"}),
     ROUTE(GET, "/v1/targets/agents", METRICS, ANY, targets_agents),
 
     ROUTE_AT(HERE, GET, "/v1/events", READ, EACH, events_get,
-             .parameters = {"after", "topic", "name", "follow"}),
+             .parameters = {"after", "topic", "name", "follow", "about", "since_time"}),
 
     ROUTE_AT(HERE, GET, "/v1/tokens/self", KNOWN, NONE, tokens_self),
     ROUTE(POST, "/v1/tokens/bootstrap", BOOTSTRAP, NONE, tokens_bootstrap),

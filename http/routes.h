@@ -83,7 +83,7 @@ struct route {
     bool (*receive)(struct request *request, struct fault *fault);
     enum goal goal;  /* what ?wait means (waiting.h); GOAL_NONE: the route has no ?wait */
     size_t body_max; /* 0: LIMIT_BODY_BYTES */
-    const char *parameters[11]; /* besides routes_common_parameters; ends with NULL */
+    const char *parameters[13]; /* besides routes_common_parameters; ends with NULL */
 };
 
 extern const struct route routes[];

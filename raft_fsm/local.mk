@@ -97,6 +97,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/runs.c raft_fsm/store/runs.h \
 	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \
 	raft_fsm/store/sealed_secrets.c raft_fsm/store/sealed_secrets.h \
+	raft_fsm/store/selection.c raft_fsm/store/selection.h \
 	raft_fsm/store/services.c raft_fsm/store/services.h \
 	raft_fsm/store/services_internal.h \
 	raft_fsm/store/state.c raft_fsm/store/state.h \

@@ -64,6 +64,7 @@ bool log_request_parse(struct MHD_Connection *connection, struct log_request_que
         uint64_t *value;
     } numbers[] = {{"/tail", &query->tail},
                    {"/epoch", &filter->epoch},
+                   {"/incarnation", &filter->incarnation},
                    {"/since", &filter->since},
                    {"/until", &filter->until},
                    {"/from_ms", &query->options.from_ms}};

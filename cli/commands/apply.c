@@ -136,7 +136,7 @@ static void print_checked(const struct manifest_set *set)
 
 static int run_apply(const struct invocation *call)
 {
-    (void)call;
+    manifest_set_add_files(call->arguments);
     if (options.detach && (options.wait != UNTIL_NOT_GIVEN || options.dry_run))
         return command_fail(EXIT_USAGE,
                             "--detach cannot be used together with --wait or --dry-run");
@@ -155,7 +155,7 @@ static int run_apply(const struct invocation *call)
 const struct command apply_command = {
     .name = "apply",
     .summary = "Create and update services and children from manifests",
-    .usage = "-f FILE|DIR [OPTION...]",
+    .usage = "[-f] FILE|DIR... [OPTION...]",
     .description = "Creates and updates children from manifests. A manifest is a child spec, a\n"
                    "list of specs, or {\"supervisor\": NAME, \"children\": [...]}. All files form\n"
                    "one release, which is checked, rolled out and, after a failure, rolled back\n"
@@ -165,7 +165,8 @@ const struct command apply_command = {
                    "release superseded it, 5 if a child cannot be placed on any node, 6 if the\n"
                    "rollout failed, 7 if --timeout expired, 10 if the release was rolled back,\n"
                    "and 12 if its canaries are waiting for 'brood promote'.",
-    .options = {manifest_set_options, apply_options},
+    .arguments = {0, UNLIMITED},
+    .options = {manifest_file_options, manifest_set_options, apply_options},
     .api = API_ON_DEMAND,
     .run = run_apply,
 };

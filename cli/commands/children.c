@@ -1,9 +1,11 @@
 /* start, stop, restart, move, rm, signal, reload: operations on services and children by name. */
 #include "cli/command.h"
+#include "cli/manifest/manifest_set.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
+#include "lib/model/manifest/manifest.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -109,6 +111,8 @@ static void show_result(struct api *api, const struct pending *pending, const st
     else if (wait_options.no_wait) printf("%s: %s\n", name, action->accepted);
     else if (action->goal == GOAL_REMOVED || action->goal == GOAL_RELOADED)
         printf("%s: %s\n", name, goal_name(action->goal));
+    else if (json_number(pending->resource.service, "replicas") > WAIT_LISTED_MAX)
+        show_service_line(object);
     else if (pending->resource.service != NULL) show_replicas(api, &pending->resource);
     else if (action->goal == GOAL_MOVED && json_is(object, "desired", "stopped"))
         show_next_start(name, json_member(object, "binding"));
@@ -154,17 +158,60 @@ static int send_and_await(struct api *api, char **names, int count, const struct
     return worst;
 }
 
+/* Appends the services and children that the arguments mean to `names`, for g_free. A supervisor
+ * means its workloads, except those that have the flag `except` in the response of /v1/resolve.
+ * Without `except`, the purpose is a removal. Returns the exit code. */
+static int expand_names(const struct invocation *call, const char *except, GPtrArray *names)
+{
+    for (char **text = call->arguments; *text != NULL; text++) {
+        g_autoptr(cJSON) meaning = NULL;
+        int exit_code = resource_identify(call->api, *text, false, &meaning);
+        if (exit_code != EXIT_DONE) return exit_code;
+        const char *kind = json_string_or_empty(meaning, "kind");
+        /* --purge also applies to a workload that has been removed. */
+        if (resource_is_workload(meaning) || (options.purge && strchr(*text, '/') == NULL)) {
+            g_ptr_array_add(names, g_strdup(name_of(meaning)));
+            continue;
+        }
+        if (strcmp(kind, "supervisor") != 0)
+            return command_fail(
+                EXIT_NOT_FOUND,
+                "'%s' is the name of a %s, not of a service or child; see 'brood %s --help'", *text,
+                kind, kind);
+        /* Otherwise, repeating the removal of the service "shop" would empty the supervisor "shop".
+         */
+        if (except == NULL && strchr(*text, '/') == NULL)
+            return command_fail(EXIT_NOT_FOUND,
+                                "'%s' is the name of a supervisor; to remove all of its workloads, "
+                                "run 'brood rm supervisor/%s'",
+                                *text, *text);
+        JSON_EACH (workload, json_member(meaning, "workloads")) {
+            if (except == NULL || !json_true(workload, except))
+                g_ptr_array_add(names, g_strdup(name_of(workload)));
+            else if (output_is_for_people()) printf("%s: job skipped\n", name_of(workload));
+        }
+    }
+    return EXIT_DONE;
+}
+
+/* Stopping and starting a supervisor must not run its migrations again. */
 static int run_action(const struct invocation *call)
 {
-    return send_and_await(call->api, call->arguments, call->count, call->command->data, NULL);
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    int exit_code = expand_names(call, "finished", names);
+    if (exit_code != EXIT_DONE) return exit_code;
+    return send_and_await(call->api, (char **)names->pdata, (int)names->len, call->command->data,
+                          NULL);
 }
+
+#define SUPERVISOR_HELP "\n\nThe name of a supervisor means all of its workloads, except "
 
 const struct command start_command = {
     .name = "start",
     .summary = "Start stopped services or children",
     .usage = "NAME... [OPTION...]",
-    .description =
-        "Starts children that were stopped or have exited, or all replicas of a service.",
+    .description = "Starts children that were stopped or have exited, or all replicas of a "
+                   "service." SUPERVISOR_HELP "finished jobs.",
     .arguments = {1, UNLIMITED},
     .options = {action_options},
     .run = run_action,
@@ -183,7 +230,7 @@ const struct command stop_command = {
     .usage = "NAME... [OPTION...]",
     .description =
         "Stops children, or all replicas of a service at once. They keep their specs and\n"
-        "stay stopped until 'brood start'.",
+        "stay stopped until 'brood start'." SUPERVISOR_HELP "finished jobs.",
     .arguments = {1, UNLIMITED},
     .options = {stop_options, action_options},
     .run = run_action,
@@ -203,17 +250,19 @@ static int run_restart(const struct invocation *call)
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
     if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
-    for (int i = 0; i < call->count && exit_code_is_reached(exit_code); i++) {
-        resource_autoclear struct resource resource = {.name = call->arguments[i]};
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    if (exit_code == EXIT_DONE) exit_code = expand_names(call, "job", names);
+    for (guint i = 0; i < names->len && exit_code_is_reached(exit_code); i++) {
+        resource_autoclear struct resource resource = {.name = names->pdata[i]};
         int own = resource_resolve(call->api, &resource);
         if (own != EXIT_DONE) return own;
         if (!json_true(resource_workload(&resource), "deployed"))
-            g_ptr_array_add(children, call->arguments[i]);
+            g_ptr_array_add(children, names->pdata[i]);
         else own = rollout_change(call->api, &resource, "POST", "/restart", body);
         exit_code = exit_code_worse(exit_code, own);
     }
     if (!exit_code_is_reached(exit_code)) return exit_code;
-    if (pace_is_given() && (int)children->len == call->count)
+    if (pace_is_given() && children->len == names->len)
         return command_fail(EXIT_USAGE, "--rolling and --stable need a workload from a manifest");
     options.force = pace_is_forced();
     return exit_code_worse(exit_code, restart_children(call->api, children));
@@ -229,9 +278,10 @@ const struct command restart_command = {
     .name = "restart",
     .summary = "Restart services or children",
     .usage = "NAME... [OPTION...]",
-    .description = "Restarts services and other manifest entries according to their update\n"
-                   "policies, one after the other, and stops at the first failure. Other children\n"
-                   "and individual replicas are restarted last, all at the same time.",
+    .description =
+        "Restarts services and other manifest entries according to their update\n"
+        "policies, one after the other, and stops at the first failure. Other children\n"
+        "and individual replicas are restarted last, all at the same time." SUPERVISOR_HELP "jobs.",
     .arguments = {1, UNLIMITED},
     .options = {restart_options, pace_options, action_options},
     .run = run_restart,
@@ -269,17 +319,64 @@ static const struct cli_option remove_options[] = {
     {0},
 };
 
+/* Refuses an entry of a manifest if the workload of its name belongs to another application. */
+static int check_entry(struct api *api, const Brood__ChildSpec *entry)
+{
+    resource_autoclear struct resource resource = {.name = entry->name};
+    int exit_code = resource_resolve(api, &resource);
+    const cJSON *spec = json_member(resource_workload(&resource), "spec");
+    const char *supervisor = entry->supervisor != NULL ? entry->supervisor : "default";
+    if (spec == NULL || (json_is(spec, "supervisor", supervisor) &&
+                         g_strcmp0(json_string(spec, "owner"), entry->owner) == 0))
+        return exit_code;
+    return command_fail(EXIT_CONFLICT,
+                        "'%s' has a different supervisor or owner than in the manifest, so nothing "
+                        "was removed; see 'brood show %s'",
+                        entry->name, entry->name);
+}
+
+/* As expand_names, for the entries of the manifests that -f names. */
+static int read_names(struct api *api, GPtrArray *names)
+{
+    manifest_set_autoclear struct manifest_set set = {0};
+    int exit_code = manifest_set_read(&set, true);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autoptr(cJSON) body = manifest_set_body(&set);
+    struct manifest manifest;
+    struct fault fault;
+    if (!manifest_from_json(body, &manifest, &fault))
+        return command_fail(EXIT_USAGE, "%s", fault.detail);
+    for (size_t i = 0; i < manifest.count && exit_code == EXIT_DONE; i++) {
+        exit_code = check_entry(api, manifest.children[i]);
+        g_ptr_array_add(names, g_strdup(manifest.children[i]->name));
+    }
+    manifest_clear(&manifest);
+    return exit_code;
+}
+
+static int run_remove(const struct invocation *call)
+{
+    static const struct action action = {"DELETE", "", "removal requested", GOAL_REMOVED};
+    if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
+    g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
+    int exit_code =
+        call->count > 0 ? expand_names(call, NULL, names) : read_names(call->api, names);
+    if (exit_code != EXIT_DONE) return exit_code;
+    return send_and_await(call->api, (char **)names->pdata, (int)names->len, &action, NULL);
+}
+
 const struct command remove_command = {
     .name = "rm",
     .summary = "Stop and remove services or children",
-    .usage = "NAME... [OPTION...]",
+    .usage = "NAME... | -f FILE|DIR [OPTION...]",
     .description =
         "Stops children, or all replicas of a service, then removes them. If a manifest\n"
-        "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.",
-    .arguments = {1, UNLIMITED},
-    .options = {remove_options, action_options},
-    .run = run_action,
-    .data = &(const struct action){"DELETE", "", "removal requested", GOAL_REMOVED},
+        "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n\n"
+        "supervisor/NAME means all workloads of that supervisor. With -f, removes the\n"
+        "workloads that the manifests list. Supervisors themselves are kept.",
+    .arguments = {0, UNLIMITED},
+    .options = {remove_options, manifest_file_options, action_options},
+    .run = run_remove,
 };
 
 static int run_signal(const struct invocation *call)

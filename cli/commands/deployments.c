@@ -1,6 +1,7 @@
 /* deployments: list, show, watch, pause, resume, abort; promote. */
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/rollout_wait.h"
 #include "cli/wait/wait.h"
@@ -23,6 +24,38 @@ static const struct cli_option watch_options[] = {
 };
 
 /* ---------------------------------------------------------------- reading */
+
+/* Appends the ids of the rollouts in progress that concern `name`. If there is none and `or_latest`
+ * is set, appends the id of the latest one. Returns the exit code. */
+static int add_rollouts(struct api *api, const char *name, bool or_latest, GPtrArray *ids)
+{
+    g_autofree char *path = api_path("/v1/deployments?about=", name, "");
+    g_auto(api_response) list = {0};
+    if (!pages_get(api, path, 0, 0, &list)) return api_fail(&list);
+    const cJSON *latest = cJSON_GetArrayItem(pages_items(&list), 0);
+    guint before = ids->len;
+    JSON_EACH (item, pages_items(&list))
+        if (json_is(item, "state", "running") || json_is(item, "state", "paused"))
+            g_ptr_array_add(ids, g_strdup(name_of(item)));
+    if (ids->len == before && or_latest && latest != NULL)
+        g_ptr_array_add(ids, g_strdup(name_of(latest)));
+    if (ids->len > before) return EXIT_DONE;
+    if (!api_read(api, "/v1/resolve?about={}", name, &list)) return api_fail(&list);
+    return command_fail(EXIT_CONFLICT, "'%s' has no rollout in progress", name);
+}
+
+/* Sets `*ids`, for g_strfreev, to the rollouts that the arguments mean. Returns the exit code. */
+static int find_rollouts(const struct invocation *call, bool or_latest, char ***ids)
+{
+    GPtrArray *found = g_ptr_array_new();
+    int exit_code = EXIT_DONE;
+    for (char **name = call->arguments; *name != NULL && exit_code == EXIT_DONE; name++)
+        if (is_deployment_id(*name)) g_ptr_array_add(found, g_strdup(*name));
+        else exit_code = add_rollouts(call->api, *name, or_latest, found);
+    g_ptr_array_add(found, NULL);
+    *ids = (char **)g_ptr_array_free(found, FALSE);
+    return exit_code;
+}
 
 static void cell_rollout_state(struct table *table, const cJSON *deployment)
 {
@@ -74,12 +107,14 @@ static int run_deployments(const struct invocation *call)
 {
     const struct api_filter filters[] = {
         {"owner", options.owner}, {"supervisor", options.supervisor}, {0}};
-    g_autofree char *path = call->count == 0 ? api_list_path("/v1/deployments", filters)
-                                             : api_path("/v1/deployments/", call->arguments[0], "");
+    g_autofree char *path = api_list_path("/v1/deployments", filters);
     if (call->count == 0)
         return show_list(call->api, &(struct listing){.path = path, .columns = deployment_columns});
     g_auto(api_response) response = {0};
-    if (!api_get(call->api, path, &response)) return api_fail(&response);
+    g_auto(GStrv) ids = NULL;
+    int exit_code = find_rollouts(call, true, &ids);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (!api_read(call->api, "/v1/deployments/{}", ids[0], &response)) return api_fail(&response);
     if (output_is_for_people()) print_details(response.json);
     rollout_print_for_scripts(response.json);
     return EXIT_DONE;
@@ -100,15 +135,18 @@ const struct command deployments_command = {
 
 static int run_deployments_watch(const struct invocation *call)
 {
-    return rollout_watch(call->api, call->arguments);
+    g_auto(GStrv) ids = NULL;
+    int exit_code = find_rollouts(call, true, &ids);
+    return exit_code == EXIT_DONE ? rollout_watch(call->api, ids) : exit_code;
 }
 
 const struct command deployments_watch_command = {
     .name = "deployments watch",
     .summary = "Follow a rollout until it finishes",
-    .usage = "DEPLOYMENT... [OPTION...]",
+    .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Follows a rollout until it finishes, with the same exit codes as\n"
-                   "'brood apply'.",
+                   "'brood apply'. The NAME of a workload or supervisor means its rollouts in\n"
+                   "progress, or else its latest one.",
     .arguments = {1, UNLIMITED},
     .options = {watch_options},
     .run = run_deployments_watch,
@@ -117,14 +155,18 @@ const struct command deployments_watch_command = {
 /* `data` is the end of the path. Only a rollout that continues can be waited for. */
 static int run_steer(const struct invocation *call)
 {
-    bool waits = call->command == &deployments_resume_command && !wait_options.no_wait;
-    return rollout_steer(call->api, call->arguments, call->command->data, NULL, waits);
+    bool continues = call->command->options[0] == rollout_wait_options;
+    g_auto(GStrv) ids = NULL;
+    int exit_code = find_rollouts(call, false, &ids);
+    if (exit_code != EXIT_DONE) return exit_code;
+    return rollout_steer(call->api, ids, call->command->data, NULL,
+                         continues && !wait_options.no_wait);
 }
 
 const struct command deployments_pause_command = {
     .name = "deployments pause",
     .summary = "Pause a rollout",
-    .usage = "DEPLOYMENT... [OPTION...]",
+    .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Pauses a rollout. No more children are replaced until the rollout is\n"
                    "resumed.",
     .arguments = {1, UNLIMITED},
@@ -135,7 +177,7 @@ const struct command deployments_pause_command = {
 const struct command deployments_resume_command = {
     .name = "deployments resume",
     .summary = "Resume a paused rollout",
-    .usage = "DEPLOYMENT... [OPTION...]",
+    .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Resumes a paused rollout and waits for it, with the same exit codes as\n"
                    "'brood apply'.",
     .arguments = {1, UNLIMITED},
@@ -147,29 +189,12 @@ const struct command deployments_resume_command = {
 const struct command deployments_abort_command = {
     .name = "deployments abort",
     .summary = "Abort a rollout without rolling it back",
-    .usage = "DEPLOYMENT... [OPTION...]",
+    .usage = "DEPLOYMENT|NAME... [OPTION...]",
     .description = "Aborts a rollout without rolling it back. Each child keeps its current spec.",
     .arguments = {1, UNLIMITED},
     .run = run_steer,
     .data = "/abort",
 };
-
-/* ---------------------------------------------------------------- promote */
-
-static int run_promote(const struct invocation *call)
-{
-    char *ids[] = {call->arguments[0], NULL};
-    resource_autoclear struct resource resource = {.name = call->arguments[0]};
-    if (!is_deployment_id(resource.name)) {
-        g_auto(api_response) response = {0};
-        int exit_code = resource_get(call->api, &resource, &response);
-        if (exit_code != EXIT_DONE) return exit_code;
-        ids[0] = (char *)json_string(resource.service, "deployment");
-    }
-    if (ids[0] == NULL)
-        return command_fail(EXIT_CONFLICT, "'%s' has no rollout in progress", resource.name);
-    return rollout_steer(call->api, ids, "/promote", NULL, !wait_options.no_wait);
-}
 
 const struct command promote_command = {
     .name = "promote",
@@ -183,5 +208,6 @@ const struct command promote_command = {
                    "  brood promote web",
     .arguments = {1, 1},
     .options = {rollout_wait_options},
-    .run = run_promote,
+    .run = run_steer,
+    .data = "/promote",
 };

@@ -1,6 +1,7 @@
 /* events: what happened in the cluster, line by line. */
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/resource.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -10,15 +11,17 @@
 
 static struct {
     bool follow;
-    char *after, *topic, *name;
+    char *after, *topic, *name, *since;
 } options;
 
 static const struct cli_option events_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow), "Keep printing new events"},
+    {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
     {"after", 0, OPTION_TEXT(&options.after, "INDEX"), "Show only events after this index"},
     {"topic", 0, OPTION_TEXT(&options.topic, "TOPIC[,TOPIC]"),
      "Filter by topic: child, service, node, cluster, supervisor, deployment, name, token or blob"},
-    {"name", 0, OPTION_TEXT(&options.name, "NAME"), "Filter by child or node name"},
+    {"name", 0, OPTION_TEXT(&options.name, "NAME"),
+     "Filter by the exact name of the event's subject"},
     {0},
 };
 
@@ -31,6 +34,7 @@ struct events {
     bool has_id;     /* the next event completes its command */
     guint64 after;   /* the index of the last command printed */
     bool has_after;
+    const char *about, *since_time; /* the query parameters; each may be NULL */
 };
 
 static void read_event(struct events *events, const char *json)
@@ -74,6 +78,8 @@ static char *events_path(const struct events *events)
     const struct api_filter filters[] = {{"after", events->has_after ? after : NULL},
                                          {"topic", options.topic},
                                          {"name", options.name},
+                                         {"about", events->about},
+                                         {"since_time", events->since_time},
                                          {"follow", options.follow ? "true" : "false"},
                                          {0}};
     return api_list_path("/v1/events", filters);
@@ -85,7 +91,6 @@ static int read_events(struct api *api, struct events *events)
 {
     static const char *const headers[] = {"Accept: text/event-stream", NULL};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
-    if (options.follow) api_learn_servers(api);
     for (;;) {
         g_autofree char *path = events_path(events);
         struct api_request request = {.method = "GET", .path = path, .headers = headers};
@@ -114,14 +119,22 @@ static int run_events(const struct invocation *call)
     if (events.has_after &&
         !g_ascii_string_to_unsigned(options.after, 10, 0, G_MAXUINT64, &events.after, NULL))
         return command_fail(EXIT_USAGE, "--after: invalid index '%s'", options.after);
+    /* The response also provides the server's time. */
+    if (options.follow || options.since != NULL) api_learn_servers(call->api);
+    g_autofree char *since_time = options.since != NULL ? command_since_time(options.since) : NULL;
+    if (options.since != NULL && since_time == NULL) return EXIT_USAGE;
+    events.since_time = since_time;
+    events.about = call->arguments[0];
     return read_events(call->api, &events);
 }
 
 const struct command events_command = {
     .name = "events",
     .summary = "Print cluster events",
-    .usage = "[OPTION...]",
-    .description = "Prints cluster events, oldest first.",
+    .usage = "[NAME] [OPTION...]",
+    .description = "Prints the events of the cluster, or of NAME and its children, oldest "
+                   "first." ANY_NAME_HELP,
+    .arguments = {0, 1},
     .options = {events_options},
     .run = run_events,
 };

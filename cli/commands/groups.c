@@ -11,11 +11,6 @@ static const struct column group_columns[] = {
     {0},
 };
 
-static const struct column member_columns[] = {
-    {"NAME", "name", cell_text},       {"STATE", "state", cell_state}, {"NODE", "node", cell_text},
-    {"ADDRESS", "address", cell_text}, {"PORTS", "ports", cell_pairs}, {0},
-};
-
 static void print_change(bool joins, const char *group, const char *name)
 {
     g_autoptr(cJSON) json = cJSON_CreateObject();
@@ -54,7 +49,7 @@ static int run_groups(const struct invocation *call)
                          &(struct listing){.path = "/v1/groups", .columns = group_columns});
     g_autofree char *path = api_path("/v1/groups/", word, "");
     return show_list(call->api,
-                     &(struct listing){.path = path, .columns = member_columns, .key = "members"});
+                     &(struct listing){.path = path, .columns = place_columns, .key = "members"});
 }
 
 const struct command groups_command = {

@@ -299,7 +299,7 @@ const struct command diff_command = {
                    "As with diff(1), the exit code is 0 if nothing differs, 1 if something does,\n"
                    "and higher after an error.",
     .arguments = {0, 3},
-    .options = {manifest_set_options},
+    .options = {manifest_file_options, manifest_set_options},
     .api = API_ON_DEMAND,
     .has_markdown = true,
     .run = run_diff,

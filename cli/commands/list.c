@@ -1,4 +1,4 @@
-/* ps: the children, problems first; show: one of them, or a service. */
+/* ps: the children, problems first; show: whatever a name means. */
 #include "cli/api.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
@@ -17,6 +17,7 @@ static struct {
     bool watch;
     char *service, *supervisor, *group, *node, *state, *prefix;
     char **meta;
+    const char *about; /* the argument; may be NULL */
 } options;
 
 static const struct cli_option ps_options[] = {
@@ -34,13 +35,11 @@ static const struct cli_option ps_options[] = {
 
 static char *list_path(void)
 {
-    const struct api_filter filters[] = {{"service", options.service},
-                                         {"supervisor", options.supervisor},
-                                         {"group", options.group},
-                                         {"node", options.node},
-                                         {"state", options.state},
-                                         {"prefix", options.prefix},
-                                         {0}};
+    const struct api_filter filters[] = {
+        {"service", options.service}, {"supervisor", options.supervisor},
+        {"group", options.group},     {"node", options.node},
+        {"state", options.state},     {"prefix", options.prefix},
+        {"about", options.about},     {0}};
     return api_list_path("/v1/children", filters);
 }
 
@@ -179,7 +178,8 @@ static void print_children(struct api *api, struct api_response *response)
         break;
     case OUTPUT_TABLE:
     case OUTPUT_WIDE: {
-        struct usage_query query = {.node = options.node, .service = options.service};
+        struct usage_query query = {
+            .node = options.node, .service = options.service, .about = options.about};
         if (global_options.output == OUTPUT_WIDE) usage_add_to_children(api, &query, items);
         fold_workers(api, items);
         g_autofree char *text = children_table(items, global_options.output == OUTPUT_WIDE);
@@ -196,10 +196,13 @@ static void print_children(struct api *api, struct api_response *response)
 static int watch_children(struct api *api, const char *path)
 {
     uint64_t index = 0;
+    g_autofree char *shown = NULL;
     for (;;) {
         g_auto(api_response) response = {0};
         if (!pages_get(api, path, index, WATCH_QUERY_MS, &response)) return api_fail(&response);
-        bool changed = response.index != index;
+        bool changed = g_strcmp0(response.body, shown) != 0;
+        g_free(shown);
+        shown = g_strdup(response.body);
         index = MAX(response.index, 1);
         bool many = cJSON_GetArraySize(pages_items(&response)) > 1000;
         if (changed) print_children(api, &response);
@@ -211,6 +214,7 @@ static int watch_children(struct api *api, const char *path)
 
 static int run_ps(const struct invocation *call)
 {
+    options.about = call->arguments[0];
     g_autofree char *path = list_path();
     if (options.watch) return watch_children(call->api, path);
     g_auto(api_response) response = {0};
@@ -222,9 +226,10 @@ static int run_ps(const struct invocation *call)
 const struct command ps_command = {
     .name = "ps",
     .summary = "List the children, problems first",
-    .usage = "[OPTION...]",
+    .usage = "[NAME] [OPTION...]",
     .description = "Lists the children, problems first. An on-demand service has one line;\n"
-                   "--service lists its workers.",
+                   "specify its name to list its workers." ANY_NAME_HELP,
+    .arguments = {0, 1},
     .options = {ps_options},
     .run = run_ps,
 };
@@ -260,11 +265,33 @@ static int print_service(struct api *api, const struct resource *resource)
     return EXIT_DONE;
 }
 
+/* Prints the row that a node or supervisor has in its list, and then its children. */
+static int show_with_children(const struct invocation *call, const struct listing *listing,
+                              const char *name)
+{
+    g_autofree char *pattern = g_strconcat(listing->path, "/{}", NULL);
+    g_auto(api_response) response = {0};
+    if (!api_read(call->api, pattern, name, &response)) return api_fail(&response);
+    if (!output_is_for_people()) return show_outcome(name, response.body, "");
+    g_autoptr(cJSON) one = cJSON_CreateArrayReference(response.json);
+    show_table(columns_table(listing->columns, one));
+    putchar('\n');
+    return run_ps(call);
+}
+
 static int run_show(const struct invocation *call)
 {
-    resource_autoclear struct resource resource = {.name = call->arguments[0]};
+    g_autoptr(cJSON) meaning = NULL;
+    int exit_code = resource_identify(call->api, call->arguments[0], false, &meaning);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (json_is(meaning, "kind", "rollout")) return deployments_command.run(call);
+    if (json_is(meaning, "kind", "node"))
+        return show_with_children(call, nodes_command.data, name_of(meaning));
+    if (json_is(meaning, "kind", "supervisor"))
+        return show_with_children(call, supervisors_command.data, name_of(meaning));
+    resource_autoclear struct resource resource = {.name = name_of(meaning)};
     g_auto(api_response) response = {0}, events = {0};
-    int exit_code = resource_get(call->api, &resource, &response);
+    exit_code = resource_get(call->api, &resource, &response);
     if (exit_code != EXIT_DONE) return exit_code;
     if (global_options.output == OUTPUT_JSON) {
         printf("%s\n", response.body);
@@ -285,11 +312,10 @@ static int run_show(const struct invocation *call)
 
 const struct command show_command = {
     .name = "show",
-    .summary = "Show a service or a child",
+    .summary = "Show a service, child, rollout, supervisor or node",
     .usage = "NAME",
-    .description =
-        "Shows a child's status, resource usage, spec and recent events; or a service's\n"
-        "status, template and replicas.",
+    .description = "Shows a child's status, resource usage, spec and recent events. For any other\n"
+                   "name, shows its status and its children." ANY_NAME_HELP,
     .arguments = {1, 1},
     .run = run_show,
 };

@@ -1,5 +1,6 @@
-/* logs: prints or follows the output of a child or service. */
+/* logs: prints or follows the output of a child, or the merged output of several. */
 #include "cli/command.h"
+#include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
 #include "cli/wait/log_follower.h"
@@ -12,14 +13,15 @@
 static struct {
     bool follow, timestamps, previous;
     uint64_t tail, epoch, run;
-    char *stream, *node;
+    char *stream, *node, *since;
 } options = {.tail = TAIL_NOT_GIVEN, .epoch = ANY_EPOCH, .run = ANY_RUN};
 
 static const struct cli_option logs_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow),
      "Keep printing, across restarts and moves, until the child completes, fails or is removed"},
     {"tail", 'n', OPTION_NUMBER(&options.tail, "N"),
-     "Number of most recent lines to show per replica (default: 100; with --run, all)"},
+     "Number of most recent lines to show per child (default: 100; with --run or --since, all)"},
+    {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
     {"timestamps", 't', OPTION_FLAG(&options.timestamps), "Prefix each line with a timestamp"},
     {"stream", 0, OPTION_TEXT(&options.stream, "STREAM"), "Stream to show: stdout, stderr or both"},
     {"epoch", 0, OPTION_NUMBER(&options.epoch, "N"),
@@ -29,7 +31,7 @@ static const struct cli_option logs_options[] = {
     {"run", 0, OPTION_NUMBER(&options.run, "N"),
      "Show only the output of run N of a job (the last attempt, if the run was retried)"},
     {"previous", 'p', OPTION_FLAG(&options.previous),
-     "Show the output of the previous epoch, for example to see why a release was rolled back"},
+     "Show the output of the last process that has ended, for example after a crash or a rollback"},
     {0},
 };
 
@@ -74,31 +76,28 @@ static bool confirm_epoch_end(struct api *api, const char *name)
            json_number(response.json, "pid") <= 0;
 }
 
-/* The same for a service. The next request for the output finds out whether it was removed. */
-static bool confirm_service_end(struct api *api, const struct resource *service)
+/* The same for merged output. The next request for the output finds out whether it was removed. */
+static bool confirm_merged_end(struct api *api, const char *name)
 {
-    g_autofree char *path = resource_replicas_path(service);
+    g_autofree char *path = api_path("/v1/children?stale&about=", name, "");
     g_auto(api_response) list = {0};
     if (!pages_get(api, path, 0, 0, &list) || cJSON_GetArraySize(pages_items(&list)) == 0)
         return false;
     JSON_EACH (replica, pages_items(&list))
         if (!has_finished(replica)) return false;
-    fprintf(stderr, "brood: '%s' has ended: every replica has completed or failed\n",
-            service->name);
+    fprintf(stderr, "brood: '%s' has ended: every replica has completed or failed\n", name);
     return true;
 }
 
 /* Follows until the resource has finished or is removed, and reconnects when a server fails. */
-static int follow(struct api *api, const struct resource *resource, const char *path)
+static int follow(struct api *api, const char *name, bool merged, const char *path)
 {
-    const char *name = resource->name;
     log_follower_autoclear struct log_follower follower = {0};
     int64_t contact_ms = INT64_MIN / 2; /* never: a failure of the first request is final */
     uint64_t index = 0;                 /* the highest index seen from any server */
     api_learn_servers(api);
     for (;;) {
-        bool resumes =
-            log_follower_has_begun(&follower) || (resource->service != NULL && index > 0);
+        bool resumes = log_follower_has_begun(&follower) || (merged && index > 0);
         g_autofree char *query = log_follower_path(&follower, path);
         struct api_request request = {
             .method = "GET", .path = query, .headers = log_follower_headers};
@@ -116,7 +115,7 @@ static int follow(struct api *api, const struct resource *resource, const char *
             if (options.epoch == ANY_EPOCH) fprintf(stderr, "brood: '%s' was removed\n", name);
             return EXIT_DONE;
         }
-        if (ended && (resource->service != NULL    ? confirm_service_end(api, resource)
+        if (ended && (merged                       ? confirm_merged_end(api, name)
                       : options.epoch == ANY_EPOCH ? confirm_end(api, name)
                                                    : confirm_epoch_end(api, name)))
             return EXIT_DONE;
@@ -143,16 +142,16 @@ static int read_once(struct api *api, const char *path)
     return response.exit_code == EXIT_DONE ? EXIT_DONE : report_failure(&response);
 }
 
-/* The newest event of a run whose `field` differs from that of the latest run, or NULL. */
-static const cJSON *find_earlier_run(const cJSON *events, const char *field)
+/* The newest event of a run whose node differs from that of the latest run, or NULL. */
+static const cJSON *find_earlier_run(const cJSON *events)
 {
-    const cJSON *latest = NULL;
+    const char *latest = NULL;
     for (int i = cJSON_GetArraySize(events) - 1; i >= 0; i--) {
         const cJSON *event = cJSON_GetArrayItem(events, i);
         const char *node = json_string(event, "node");
         if (node == NULL || json_number(event, "incarnation") == 0) continue; /* it did not run */
-        if (latest == NULL) latest = json_member(event, field);
-        if (!cJSON_Compare(json_member(event, field), latest, true)) return event;
+        if (latest == NULL) latest = node;
+        if (!g_str_equal(node, latest)) return event;
     }
     return NULL;
 }
@@ -162,23 +161,10 @@ static void mention_earlier_run(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
     if (!api_read(api, "/v1/children/{}/events", name, &response)) return;
-    const cJSON *event = find_earlier_run(json_member(response.json, "items"), "node");
+    const cJSON *event = find_earlier_run(json_member(response.json, "items"));
     if (event == NULL) return;
     fprintf(stderr, "brood: earlier output is on node %s; run 'brood logs %s --epoch %.0f'\n",
             json_string(event, "node"), name, json_number(event, "epoch"));
-}
-
-/* Turns --previous into --epoch. */
-static int find_previous_epoch(struct api *api, const char *name)
-{
-    g_auto(api_response) response = {0};
-    if (!api_read(api, "/v1/children/{}/events", name, &response)) return api_fail(&response);
-    const cJSON *event = find_earlier_run(json_member(response.json, "items"), "epoch");
-    if (event == NULL)
-        return command_fail(EXIT_NOT_FOUND, "the recent events show no earlier epoch of '%s'",
-                            name);
-    options.epoch = (uint64_t)json_number(event, "epoch");
-    return EXIT_DONE;
 }
 
 /* Turns --run into --epoch. */
@@ -195,23 +181,31 @@ static int find_run_epoch(struct api *api, const char *name)
                         options.run, name, json_string_or_empty(run.json, "state"));
 }
 
-static int print_output(struct api *api, const struct resource *resource, const char *query)
+/* `name` is a child's, unless the output is `merged`. */
+static int print_output(struct api *api, const char *name, bool merged, bool can_end)
 {
-    g_autofree char *logs = resource_path(resource, "/logs");
-    g_autoptr(GString) path = g_string_new(NULL);
-    g_string_printf(path, "%s?%s&tail=%" G_GUINT64_FORMAT, logs, query, options.tail);
-    g_autofree char *node = options.node != NULL ? url_encode(options.node) : NULL;
-    if (node != NULL) g_string_append_printf(path, "&node=%s", node);
-    if (options.follow) g_string_append(path, "&until_end");
-    int exit_code = options.previous         ? find_previous_epoch(api, resource->name)
-                    : options.run != ANY_RUN ? find_run_epoch(api, resource->name)
-                                             : EXIT_DONE;
+    g_autofree char *since_time = options.since != NULL ? command_since_time(options.since) : NULL;
+    if (options.since != NULL && since_time == NULL) return EXIT_USAGE;
+    int exit_code = options.run != ANY_RUN ? find_run_epoch(api, name) : EXIT_DONE;
     if (exit_code != EXIT_DONE) return exit_code;
-    if (options.epoch != ANY_EPOCH)
-        g_string_append_printf(path, "&epoch=%" G_GUINT64_FORMAT, options.epoch);
-    if (!options.follow && options.epoch == ANY_EPOCH && node == NULL && resource->service == NULL)
-        mention_earlier_run(api, resource->name);
-    return options.follow ? follow(api, resource, path->str) : read_once(api, path->str);
+    g_autofree char *tail = g_strdup_printf("%" G_GUINT64_FORMAT, options.tail);
+    g_autofree char *epoch = g_strdup_printf("%" G_GUINT64_FORMAT, options.epoch);
+    const struct api_filter filters[] = {{"about", merged ? name : NULL},
+                                         {"stream", options.stream},
+                                         {"tail", tail},
+                                         {"node", options.node},
+                                         {"since_time", since_time},
+                                         {"epoch", options.epoch != ANY_EPOCH ? epoch : NULL},
+                                         {"timestamps", options.timestamps ? "true" : NULL},
+                                         {"previous", options.previous ? "true" : NULL},
+                                         {"until_end", options.follow && can_end ? "true" : NULL},
+                                         {0}};
+    g_autofree char *own = api_path("/v1/children/", name, "/logs");
+    g_autofree char *path = api_list_path(merged ? "/v1/logs" : own, filters);
+    if (options.follow && !options.previous) return follow(api, name, merged, path);
+    if (!merged && !options.previous && options.epoch == ANY_EPOCH && options.node == NULL)
+        mention_earlier_run(api, name);
+    return read_once(api, path);
 }
 
 static int run_logs(const struct invocation *call)
@@ -222,29 +216,34 @@ static int run_logs(const struct invocation *call)
     int selections = options.previous + (options.epoch != ANY_EPOCH) + (options.run != ANY_RUN);
     if (selections > 1)
         return command_fail(EXIT_USAGE, "--previous, --epoch and --run cannot be used together");
-    if (options.tail == TAIL_NOT_GIVEN) options.tail = options.run != ANY_RUN ? LOG_TAIL_ALL : 100;
+    if (options.tail == TAIL_NOT_GIVEN)
+        options.tail = options.run != ANY_RUN || options.since != NULL ? LOG_TAIL_ALL : 100;
     /* Output can be read while the cluster has no leader. */
-    resource_autoclear struct resource resource = {.name = call->arguments[0], .stale = true};
-    int exit_code = resource_resolve(call->api, &resource);
+    g_autoptr(cJSON) meaning = NULL;
+    const char *text = call->arguments[0];
+    int exit_code = resource_identify(call->api, text, true, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (resource.service != NULL && (selections > 0 || options.node != NULL)) {
+    bool of_one = options.epoch != ANY_EPOCH || options.run != ANY_RUN || options.node != NULL;
+    if (of_one && json_is(meaning, "kind", "service"))
         return command_fail(EXIT_USAGE,
-                            "--previous, --epoch, --run and --node require the name of one "
-                            "replica; run 'brood ps --service %s' to list the replicas",
-                            resource.name);
-    }
-    g_autofree char *stream = url_encode(options.stream == NULL ? "both" : options.stream);
-    g_autofree char *query =
-        g_strconcat("stream=", stream, options.timestamps ? "&timestamps" : "", NULL);
-    return print_output(call->api, &resource, query);
+                            "--epoch, --run and --node require the name of one replica; run 'brood "
+                            "ps %s' to list the replicas",
+                            text);
+    if (of_one || json_is(meaning, "kind", "child"))
+        return print_output(call->api, name_of(meaning), false, true);
+    /* If a service is removed, a resumed request must not find a supervisor of the same name. */
+    g_autofree char *exact =
+        g_strconcat(json_string_or_empty(meaning, "kind"), "/", name_of(meaning), NULL);
+    return print_output(call->api, exact, true, !json_is(meaning, "kind", "node"));
 }
 
 const struct command logs_command = {
     .name = "logs",
     .summary = "Print the output of a service or child",
     .usage = "NAME [OPTION...]",
-    .description = "Prints a child's output. For a service, prints the output of all replicas,\n"
-                   "and prefixes each line with the replica's name.",
+    .description =
+        "Prints a child's output. For any other name, merges the output of its children,\n"
+        "and prefixes each line with the child's name." ANY_NAME_HELP,
     .arguments = {1, 1},
     .options = {logs_options},
     .run = run_logs,

@@ -102,8 +102,12 @@ const struct command unregister_command = {
 static int run_whereis(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
-    if (!api_read(call->api, "/v1/names/{}", call->arguments[0], &response))
-        return api_fail(&response);
+    if (!api_read(call->api, "/v1/names/{}", call->arguments[0], &response)) {
+        if (response.status != 404) return api_fail(&response);
+        g_autofree char *path = api_path("/v1/names/", call->arguments[0], "/members");
+        return show_list(call->api, &(struct listing){
+                                        .path = path, .columns = place_columns, .key = "members"});
+    }
     if (global_options.output == OUTPUT_JSON) puts(response.body);
     else if (output_is_for_people()) show_place(response.json);
     else puts(json_string_or_empty(response.json, "node"));
@@ -114,7 +118,8 @@ const struct command whereis_command = {
     .name = "whereis",
     .summary = "Look up the node, address and ports of a name",
     .usage = "NAME",
-    .description = "Shows the node, address and ports of a name.",
+    .description = "Shows the node, address and ports of a name. For a service or group, lists\n"
+                   "those of its members.",
     .arguments = {1, 1},
     .run = run_whereis,
 };

@@ -1,5 +1,7 @@
 /* rollback: a service, a child, a deployment or a whole release. */
 #include "cli/command.h"
+#include "cli/output/show.h"
+#include "cli/pages.h"
 #include "cli/rollout_request.h"
 #include "cli/wait/wait.h"
 
@@ -45,6 +47,22 @@ static int roll_back_release(struct api *api, cJSON *body)
     return rollout_roll_back_release(api, body);
 }
 
+/* A removed workload can be restored, so it still hides a supervisor of the same name. */
+static int roll_back_any(struct api *api, const char *text, cJSON *body)
+{
+    g_autoptr(cJSON) meaning = NULL;
+    g_auto(api_response) history = {0};
+    int exit_code = resource_identify(api, text, false, &meaning);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (resource_is_workload(meaning)) return roll_back_name(api, name_of(meaning), body);
+    if (!api_read(api, "/v1/deployments?limit=1&about=service/{}", text, &history))
+        return api_fail(&history);
+    if (!json_is(meaning, "kind", "supervisor") || cJSON_GetArraySize(pages_items(&history)) > 0)
+        return roll_back_name(api, text, body);
+    options.supervisor = g_strdup(name_of(meaning));
+    return roll_back_release(api, body);
+}
+
 static int run_rollback(const struct invocation *call)
 {
     if ((call->count > 0) == (options.owner != NULL || options.supervisor != NULL))
@@ -55,7 +73,7 @@ static int run_rollback(const struct invocation *call)
     if (options.discard_state) cJSON_AddTrueToObject(body, "discard_state");
     if (call->count == 0) return roll_back_release(call->api, body);
     if (!is_deployment_id(call->arguments[0]))
-        return roll_back_name(call->api, call->arguments[0], body);
+        return roll_back_any(call->api, call->arguments[0], body);
     if (options.to != NULL) return command_fail_usage(call);
     return rollout_steer(call->api, call->arguments, "/rollback", body, !wait_options.no_wait);
 }
@@ -72,7 +90,8 @@ const struct command rollback_command = {
                    "  brood rollback web --to 3 --rolling 2 --stable 0\n\n"
                    "With DEPLOYMENT, undoes that deployment, even if it is still in progress.\n"
                    "With --owner or --supervisor, undoes the latest release of that owner or\n"
-                   "supervisor. Add --to to undo all releases after the given deployment.\n\n"
+                   "supervisor. Add --to to undo all releases after the given deployment.\n"
+                   "The NAME of a supervisor has the same effect as --supervisor.\n\n"
                    "  brood rollback d-46\n"
                    "  brood rollback --owner git:shop --to d-31",
     .arguments = {0, 1},

@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/table.h"
+#include "cli/resource.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include <stdio.h>
@@ -81,7 +82,7 @@ static unsigned describe(GString *out, const Brood__ClusterStatus *status,
     return total;
 }
 
-static void print_status(const Brood__ClusterStatus *status)
+static void print_status(const Brood__ClusterStatus *status, bool of_cluster)
 {
     g_autoptr(GString) top = g_string_new(NULL), rest = g_string_new(NULL);
     unsigned errors = describe(top, status, BROOD__CLUSTER_PROBLEM__SEVERITY__ERROR, "  ");
@@ -91,9 +92,9 @@ static void print_status(const Brood__ClusterStatus *status)
     if (status->ok) printf("%s: ", warnings > 0 ? "no errors" : "all is well");
     else printf("%u %s found:\n%s", errors, errors == 1 ? "problem" : "problems", top->str);
     puts(status->summary);
-    if (status->tolerance != NULL) puts(status->tolerance->detail);
+    if (of_cluster && status->tolerance != NULL) puts(status->tolerance->detail);
     if (status->cluster_name != NULL) printf("cluster name: %s\n", status->cluster_name);
-    if (status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
+    if (of_cluster && status->cluster_id != NULL) printf("cluster id: %s\n", status->cluster_id);
     fputs(rest->str, stdout);
 }
 
@@ -101,7 +102,10 @@ static int run_status(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     api_limit(call->api, options.timeout_ms);
-    api_get(call->api, "/v1/status", &response);
+    const struct api_filter filters[] = {{"about", call->arguments[0]}, {0}};
+    g_autofree char *path = api_list_path("/v1/status", filters);
+    api_get(call->api, path, &response);
+    if (call->count > 0 && response.exit_code == EXIT_NOT_FOUND) return api_fail(&response);
     message_autofree Brood__ClusterStatus *status =
         api_decode(&response, &brood__cluster_status__descriptor);
     int exit_code = response.exit_code == EXIT_DENIED ? EXIT_DENIED : EXIT_NO_SERVER;
@@ -111,7 +115,7 @@ static int run_status(const struct invocation *call)
         g_autofree char *text = json_encode_text(&status->base, NULL);
         puts(text);
     } else {
-        print_status(status);
+        print_status(status, call->count == 0);
     }
     fflush(stdout);
     return exit_code;
@@ -120,12 +124,14 @@ static int run_status(const struct invocation *call)
 const struct command status_command = {
     .name = "status",
     .summary = "Check the cluster's health",
-    .usage = "[OPTION...]",
-    .description = "Checks the cluster's health, and lists problems with advice for each. Exits\n"
-                   "with code 0 if the cluster is healthy, 1 if there are problems, 8 if there\n"
-                   "is no leader or no brood server responds in time, and 9 if access is denied.\n"
-                   "It also shows which failures the cluster can tolerate. Warnings do not\n"
-                   "change the exit code.",
+    .usage = "[NAME] [OPTION...]",
+    .description =
+        "Checks the cluster's health, and lists problems with advice for each. Exits\n"
+        "with code 0 if the cluster is healthy, 1 if there are problems, 8 if there\n"
+        "is no leader or no brood server responds in time, and 9 if access is denied.\n"
+        "It also shows which failures the cluster can tolerate. Warnings do not\n"
+        "change the exit code. With NAME, only the problems that concern it count." ANY_NAME_HELP,
+    .arguments = {0, 1},
     .options = {status_options},
     .run = run_status,
 };

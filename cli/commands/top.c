@@ -2,6 +2,7 @@
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
+#include "cli/resource.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -85,8 +86,10 @@ static int run_top(const struct invocation *call)
 {
     const struct order *order = find_order(options.sort != NULL ? options.sort : "cpu");
     if (order == NULL) return command_fail(EXIT_USAGE, "--sort must be cpu, memory or name");
-    struct usage_query query = {
-        .node = options.node, .service = options.service, .timeout_ms = options.timeout_ms};
+    struct usage_query query = {.node = options.node,
+                                .service = options.service,
+                                .about = call->arguments[0],
+                                .timeout_ms = options.timeout_ms};
     g_auto(api_response) response = {0};
     if (!usage_get_report(call->api, &query, &response)) return api_fail(&response);
     cJSON *children = json_member(response.json, "children");
@@ -115,12 +118,13 @@ static int run_top(const struct invocation *call)
 const struct command top_command = {
     .name = "top",
     .summary = "Show the CPU and memory usage of nodes and children",
-    .usage = "[OPTION...]",
+    .usage = "[NAME] [OPTION...]",
     .description = "Shows the resource usage of each node and child, the busiest child first. A\n"
                    "CPU usage of 100% is one processor. READ, WRITTEN and THROTTLED are totals\n"
                    "since the child's last start. Agents take a sample every 5 seconds, so a new\n"
                    "child has no values at first. A node that does not respond in time is listed\n"
-                   "with an error, without its children.",
+                   "with an error, without its children." ANY_NAME_HELP,
+    .arguments = {0, 1},
     .options = {top_options},
     .run = run_top,
 };

@@ -16,17 +16,21 @@ static struct {
     cJSON *of_manifest, *of_child; /* fields to set in each; may be NULL */
 } options = {.stable_ms = -1};
 
-const struct cli_option manifest_set_options[] = {
+const struct cli_option manifest_file_options[] = {
     {"file", 'f', OPTION_TEXTS(&options.files, "FILE|DIR"),
      "JSON or YAML manifest, directory of manifests, or - for standard input"},
     {"var", 0, OPTION_TEXTS(&options.vars, "NAME=VALUE"),
      "Value of a variable that is declared under 'vars' (repeatable)"},
     {"var-file", 0, OPTION_TEXTS(&options.var_files, "FILE"),
      "YAML or JSON map of variables to values; --var overrides it (repeatable)"},
+    {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
+     "Owner of the children, such as git:shop"},
+    {0},
+};
+
+const struct cli_option manifest_set_options[] = {
     {"meta", 0, OPTION_FIELD(&options.of_child, field_pairs, "meta", "KEY=VALUE"),
      "Metadata entry for every child (repeatable)"},
-    {"owner", 0, OPTION_FIELD(&options.of_manifest, field_text, "owner", "OWNER"),
-     "Owner to record on the children, such as git:shop"},
     {"prune", 0, OPTION_FIELD(&options.of_manifest, field_flag, "prune", NULL),
      "Remove unlisted children that belong to a manifest's owner (or to its supervisor, if the "
      "manifest has no owner)"},
@@ -59,6 +63,12 @@ const struct cli_option manifest_set_options[] = {
     {"rollback", 0, OPTION_FLAG(&options.rollback), "The same as --on-failure rollback"},
     {0},
 };
+
+void manifest_set_add_files(char *const *paths)
+{
+    for (; *paths != NULL; paths++)
+        option_parse_texts(options_find(manifest_file_options, "--file"), *paths, NULL);
+}
 
 bool manifest_set_is_given(void)
 {

@@ -7,6 +7,11 @@
 #include "cli/options/options.h"
 
 extern const struct cli_option manifest_set_options[];
+/* The options that select the files, their variables and their owner. The table above omits them.
+ */
+extern const struct cli_option manifest_file_options[];
+/* Adds each of the NULL-terminated `paths`, as -f does. */
+void manifest_set_add_files(char *const *paths);
 /* Was -f given? */
 bool manifest_set_is_given(void);
 

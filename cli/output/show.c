@@ -374,6 +374,11 @@ void show_child(const cJSON *child)
     show_spec(spec);
 }
 
+const struct column place_columns[] = {
+    {"NAME", "name", cell_text},       {"STATE", "state", cell_state}, {"NODE", "node", cell_text},
+    {"ADDRESS", "address", cell_text}, {"PORTS", "ports", cell_pairs}, {0},
+};
+
 void show_place(const cJSON *place)
 {
     field("name", "%s", json_string_or(place, "name", ""));
@@ -436,22 +441,12 @@ void show_service(const cJSON *service)
 
 /* ---------------------------------------------------------------- events */
 
-/* "12:00:00.000" of an API time, or the whole of it when it is not of that form. */
-static char *clock_part(const char *time)
-{
-    const char *start = time == NULL ? NULL : strchr(time, 'T');
-    if (start == NULL) return g_strdup(time == NULL ? "-" : time);
-    size_t length = strcspn(start + 1, "Z");
-    return g_strndup(start + 1, length);
-}
-
 char *event_line(const cJSON *event)
 {
-    g_autofree char *clock = clock_part(json_string(event, "at"));
     GString *text = g_string_new(NULL);
-    g_string_append_printf(text, "%s %8.0f  %-10s %-20s %s", clock, json_number(event, "index"),
-                           json_string_or(event, "topic", "-"), json_string_or(event, "name", "-"),
-                           json_string_or(event, "type", "-"));
+    g_string_append_printf(text, "%s %8.0f  %-10s %-20s %s", json_string_or(event, "at", "-"),
+                           json_number(event, "index"), json_string_or(event, "topic", "-"),
+                           json_string_or(event, "name", "-"), json_string_or(event, "type", "-"));
     const char *state = json_string_or(event, "state", NULL),
                *before = json_string_or(event, "previous_state", NULL);
     if (state != NULL && before != NULL && strcmp(state, before) != 0)

@@ -40,6 +40,8 @@ const char *name_of(const cJSON *object);
 
 /* "web: running on n2, pid 4711". */
 void show_state_line(const char *name, const cJSON *child);
+/* For the members of a group or service. */
+extern const struct column place_columns[];
 /* Prints the response to GET /v1/names/{name}. */
 void show_place(const cJSON *place);
 /* Prints all details of a child, with the "usage" that usage_add_to_children may have added. */

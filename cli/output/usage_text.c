@@ -9,11 +9,9 @@ bool usage_get_report(struct api *api, const struct usage_query *query,
 {
     int64_t timeout_ms = query->timeout_ms != 0 ? query->timeout_ms : USAGE_TIMEOUT_MS;
     g_autofree char *timeout = g_strdup_printf("%" PRId64, timeout_ms);
-    const struct api_filter filters[] = {{"node", query->node},
-                                         {"name", query->name},
-                                         {"service", query->service},
-                                         {"timeout_ms", timeout},
-                                         {0}};
+    const struct api_filter filters[] = {{"node", query->node},       {"name", query->name},
+                                         {"service", query->service}, {"about", query->about},
+                                         {"timeout_ms", timeout},     {0}};
     g_autofree char *path = api_list_path("/v1/usage", filters);
     struct api_request request = {.method = "GET", .path = path, .wait_ms = (uint64_t)timeout_ms};
     return api_send(api, &request, response);

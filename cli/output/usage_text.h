@@ -9,8 +9,8 @@
 #define USAGE_TIMEOUT_MS 120
 
 struct usage_query {
-    const char *node, *name, *service; /* each may be NULL */
-    int64_t timeout_ms;                /* 0: USAGE_TIMEOUT_MS */
+    const char *node, *name, *service, *about; /* each may be NULL */
+    int64_t timeout_ms;                        /* 0: USAGE_TIMEOUT_MS */
 };
 /* As api_get. */
 bool usage_get_report(struct api *api, const struct usage_query *query,

@@ -10,8 +10,11 @@
 #include <unistd.h>
 
 #define BAR_WIDTH 20
-#define POLL_MS 1000 /* a child's reason may change while its deployment does not */
-#define NAMED_MAX 10 /* children that a timeout explains */
+#define POLL_MS 1000    /* a child's reason may change while its deployment does not */
+#define NAMED_MAX 10    /* children that a timeout or a summarized rollout explains */
+#define SUMMARY_PARTS 5 /* a summarized rollout gets a line for each such part of its steps */
+#define SILENCE_MS                                                                                 \
+    60000 /* after which the state is repeated, so that a CI job is seen to be alive */
 
 /* ---------------------------------------------------------------- text */
 
@@ -123,7 +126,8 @@ static void draw_bar(const char *id, const cJSON *deployment, const char *curren
 struct progress {
     GHashTable *states, *reasons; /* by name, as last printed */
     GHashTable *sampled;          /* the reasons at `sampled_ms` */
-    int64_t sampled_ms;
+    int64_t sampled_ms, head_ms;  /* `head_ms`: when the deployment's state was last printed */
+    unsigned explained;           /* the number of lines with a child's reason */
 };
 
 static GHashTable *texts_new(void)
@@ -157,18 +161,38 @@ static const char *step_word(const cJSON *deployment, const cJSON *child)
     return json_string_or_empty(child, "state");
 }
 
+static bool is_summarized(const cJSON *deployment)
+{
+    return cJSON_GetArraySize(json_member(deployment, "children")) > WAIT_LISTED_MAX;
+}
+
+/* The reason of a summarized rollout may change with each child, so that causes no new line. */
+static void show_head(struct progress *progress, const char *id, const cJSON *deployment)
+{
+    double share = json_number(deployment, "done") / MAX(json_number(deployment, "total"), 1);
+    g_autofree char *head = describe(id, rollout_state(deployment), deployment);
+    g_autofree char *stage = g_strdup_printf("%s %d", rollout_state(deployment),
+                                             has_bar() ? 0 : (int)(share * SUMMARY_PARTS));
+    if (!store_if_changed(progress->states, "", is_summarized(deployment) ? stage : head) &&
+        (has_bar() || monotonic_ms() < progress->head_ms + SILENCE_MS))
+        return;
+    print_line(deployment, head);
+    progress->head_ms = monotonic_ms();
+}
+
 /* An ordinary start passes through several reasons. Only one that lasts gets a line. */
 static void show_progress(struct progress *progress, const char *id, const cJSON *deployment,
                           bool goes_on)
 {
-    g_autofree char *head = describe(id, rollout_state(deployment), deployment), *current = NULL;
+    g_autofree char *current = NULL;
+    bool lists = !is_summarized(deployment);
     bool bar = has_bar(), samples = monotonic_ms() >= progress->sampled_ms + POLL_MS;
     if (bar) fputs("\r\033[K", stdout);
     if (progress->sampled_ms == 0 && json_string(deployment, "supersedes") != NULL)
         printf("%s supersedes %s, which had not finished\n", id,
                json_string(deployment, "supersedes"));
     if (samples) progress->sampled_ms = monotonic_ms();
-    if (goes_on && store_if_changed(progress->states, "", head)) print_line(deployment, head);
+    if (goes_on) show_head(progress, id, deployment);
     JSON_EACH (child, json_member(deployment, "children")) {
         const char *name = step_subject(child);
         if (json_is(child, "state", "waiting") || json_is(child, "state", "skipped")) continue;
@@ -179,9 +203,10 @@ static void show_progress(struct progress *progress, const char *id, const cJSON
             if (current == NULL) current = g_strdup(has_reason ? reason : state);
             continue;
         }
-        if (store_if_changed(progress->states, name, state)) print_line(deployment, state);
+        if (lists && store_if_changed(progress->states, name, state)) print_line(deployment, state);
         bool lasts = samples && !store_if_changed(progress->sampled, name, reason);
-        if (has_reason && lasts && store_if_changed(progress->reasons, name, reason))
+        if (has_reason && lasts && store_if_changed(progress->reasons, name, reason) &&
+            (lists || progress->explained++ < NAMED_MAX))
             print_line(deployment, reason);
     }
     if (bar) draw_bar(id, deployment, current);
@@ -263,7 +288,7 @@ static void watch(struct api *api, struct wait *wait, struct api_response *respo
 {
     g_autofree char *path = api_path("/v1/deployments/", wait->deployment, "");
     g_autoptr(GHashTable) states = texts_new(), reasons = texts_new(), sampled = texts_new();
-    struct progress progress = {states, reasons, sampled, 0};
+    struct progress progress = {.states = states, .reasons = reasons, .sampled = sampled};
     for (int64_t end_ms = wait->deadline_ms;;) {
         int64_t left_ms = end_ms - monotonic_ms();
         struct api_request request = {.method = "GET",

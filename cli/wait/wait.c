@@ -2,10 +2,16 @@
 #include "cli/command.h"
 #include "cli/output/table.h"
 #include "lib/base/message.h"
+#include "lib/model/human.h"
 #include <stdio.h>
+#include <unistd.h>
 
 /* Of one request. A server that hangs is noticed after this long. */
 #define QUERY_MS (2 * OUTCOME_GRACE_MS)
+/* Outside a terminal, the pauses between progress lines double from the first to the last value.
+ * CI systems end a job that is silent for ten minutes. */
+#define FIRST_PAUSE_MS 30000
+#define LAST_PAUSE_MS 300000
 
 struct wait_options wait_options = {.timeout_ms = -1};
 
@@ -52,6 +58,31 @@ static void print_new_notes(const Brood__Verdict *verdict, GHashTable *printed)
     }
 }
 
+struct status_line {
+    int64_t begun_ms, next_ms; /* `next_ms` counts from `begun_ms` */
+    bool is_drawn;             /* on a terminal, without a newline */
+};
+
+static void erase_status(struct status_line *line)
+{
+    if (line->is_drawn) fputs("\r\033[K", stderr);
+    line->is_drawn = false;
+}
+
+static void show_status(struct status_line *line, const Brood__Verdict *verdict)
+{
+    int64_t waited_ms = monotonic_ms() - line->begun_ms;
+    g_autofree char *detail = text_for_terminal(verdict->detail),
+                    *time = human_format_duration(waited_ms);
+    line->is_drawn = terminal_has_colours() && isatty(STDERR_FILENO);
+    if (line->is_drawn) {
+        fprintf(stderr, "\033[?7lwaiting (%s): %s\033[?7h", time, detail); /* without wrapping */
+    } else if (waited_ms >= line->next_ms) {
+        fprintf(stderr, "waiting (%s): %s\n", time, detail);
+        line->next_ms = waited_ms + MIN(waited_ms, LAST_PAUSE_MS);
+    }
+}
+
 Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
                              struct api_response *response)
 {
@@ -60,10 +91,14 @@ Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
     int64_t default_ms = (int64_t)goal_timeout_ms(wait->goal);
     int64_t end_ms = is_strict ? wait->deadline_ms : monotonic_ms() + default_ms;
     uint64_t epoch = 0;
-    for (int64_t longest_ms = shows_notes ? 0 : QUERY_MS;; longest_ms = QUERY_MS) {
+    struct status_line status = {.begun_ms = monotonic_ms(), .next_ms = FIRST_PAUSE_MS};
+    bool shows_status = output_is_for_people() && wait->on_attempt == NULL;
+    int64_t first_ms = shows_notes ? 0 : shows_status && terminal_has_colours() ? 1000 : QUERY_MS;
+    for (int64_t longest_ms = first_ms;; longest_ms = QUERY_MS) {
         int64_t left_ms = end_ms - monotonic_ms();
         message_autofree Brood__Verdict *verdict =
             query(api, wait, (uint64_t)CLAMP(left_ms, 0, longest_ms), epoch, response);
+        erase_status(&status);
         if (verdict == NULL) return NULL;
         if (shows_notes) print_new_notes(verdict, printed);
         bool has_new_attempt = wait->on_attempt != NULL && verdict->epoch > epoch;
@@ -71,7 +106,10 @@ Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
         if (has_new_attempt) wait->on_attempt(api, wait, epoch);
         if (verdict->bounded && !is_strict) end_ms = monotonic_ms() + default_ms;
         if (verdict->outcome == OUTCOME(PENDING)) {
-            if (has_new_attempt || monotonic_ms() < end_ms) continue;
+            if (has_new_attempt || monotonic_ms() < end_ms) {
+                if (shows_status) show_status(&status, verdict);
+                continue;
+            }
             verdict->outcome = verdict->on_timeout;
         }
         return g_steal_pointer(&verdict);

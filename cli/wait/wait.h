@@ -8,6 +8,9 @@
 #include "cli/api.h"
 #include "lib/model/outcome.h"
 
+/* An operation on more children than this is summarized, instead of listing each child. */
+#define WAIT_LISTED_MAX 20
+
 /* What --wait, --no-wait and --timeout say, for the commands whose default is to wait. */
 struct wait_options {
     bool wait, no_wait;
@@ -31,7 +34,8 @@ struct wait {
 int64_t wait_deadline(int64_t timeout_ms);
 
 /* Returns the verdict, which is never `pending`, for message_free. Returns NULL if none could be
- * read; `response` then has the error. The notes of a drain go to stderr as they appear. */
+ * read; `response` then has the error. The notes of a drain go to stderr as they appear, and so
+ * does the cause of a long wait. */
 Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
                              struct api_response *response);
 /* Returns the exit code for a verdict, and explains it on stderr unless it is 0. */

@@ -2,7 +2,7 @@
 
 #include "lib/base/message.h"
 #include "lib/model/auth/token_rules.h"
-#include "raft_fsm/store/access.h"
+#include "raft_fsm/store/selection.h"
 
 #define DETAILS_MAX 3 /* that one item joins */
 
@@ -32,6 +32,7 @@ struct entry {
 
 struct problem_list {
     const Brood__Token *token;
+    const struct selection *selection; /* may be NULL */
     GPtrArray *entries;
     GHashTable *by_id;                   /* borrows from `entries` */
     uint32_t counts[PROBLEM_CODE_COUNT]; /* including problems without an entry */
@@ -44,6 +45,16 @@ struct problem_list *problem_list_new(const Brood__Token *token)
     list->entries = g_ptr_array_new_with_free_func(g_free);
     list->by_id = g_hash_table_new(g_str_hash, g_str_equal);
     return list;
+}
+
+void problem_list_select(struct problem_list *list, const struct selection *selection)
+{
+    list->selection = selection;
+}
+
+const struct selection *problem_list_selection(const struct problem_list *list)
+{
+    return list->selection;
 }
 
 static void insert(struct problem_list *list, size_t row, Brood__ClusterProblem *problem)
@@ -126,7 +137,9 @@ Brood__ClusterProblem *problem_raise_child(struct problem_list *list, enum probl
                                            const struct child_record *child, const char *format,
                                            ...)
 {
-    if (!access_child(list->token, BROOD__RULE__RIGHT__READ, child, NULL)) return NULL;
+    if (!access_child(list->token, BROOD__RULE__RIGHT__READ, child, NULL) ||
+        !selection_has_child(list->selection, child))
+        return NULL;
     g_autofree char *detail = NULL;
     FORMAT_ARGUMENTS(detail, format);
     if (child->spec->service == NULL) return add(list, code, child->name, NULL, detail);
@@ -166,6 +179,15 @@ static bool is_in_scope(const Brood__Token *token, const Brood__ClusterProblem *
            !g_strv_contains(shared, problem->subject_type);
 }
 
+/* Most subjects have been checked before their problems were raised. */
+static bool is_selected(const struct selection *selection, const Brood__ClusterProblem *problem)
+{
+    static const char *const checked[] = {"child", "service", "supervisor", "deployment", NULL};
+    if (g_str_equal(problem->subject_type, "node"))
+        return problem->child_count > 0 || selection_is(selection, SELECTS(NODE), problem->subject);
+    return selection == NULL || g_strv_contains(checked, problem->subject_type);
+}
+
 Brood__ClusterProblems *problem_list_finish(struct problem_list *list,
                                             Brood__ClusterProblem__Severity lowest)
 {
@@ -175,7 +197,8 @@ Brood__ClusterProblems *problem_list_finish(struct problem_list *list,
     g_ptr_array_sort(list->entries, compare_entries);
     EACH_POINTER (const struct entry, entry, list->entries) {
         Brood__ClusterProblem *problem = entry->problem;
-        if (problem->severity > lowest || !is_in_scope(list->token, problem)) {
+        if (problem->severity > lowest || !is_in_scope(list->token, problem) ||
+            !is_selected(list->selection, problem)) {
             message_free(problem);
             continue;
         }

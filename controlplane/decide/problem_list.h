@@ -20,6 +20,11 @@ enum problem_code {
  * limited scope gets no problems of the cluster or the servers, and those of a node only if they
  * name children. Except in problem_raise_child, the caller checks the scope of other subjects. */
 struct problem_list *problem_list_new(const Brood__Token *token);
+struct selection;
+/* Limits an empty list to `selection` (NULL: no limit), in the way that a token's scope does. The
+ * selection must outlive the list. */
+void problem_list_select(struct problem_list *list, const struct selection *selection);
+const struct selection *problem_list_selection(const struct problem_list *list);
 /* Frees the list. Returns the problems of at least the severity `lowest`, the worst first, for
  * message_free. */
 Brood__ClusterProblems *problem_list_finish(struct problem_list *list,

@@ -6,13 +6,13 @@
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/deployments.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
+#include "raft_fsm/store/selection.h"
 
 #define CHILD(state) BROOD__CHILD_STATE__##state
 #define FAILURE(name) BROOD__CHILD_STATUS__FAILURE__##name
@@ -24,6 +24,7 @@ enum phase { CHILDREN, NODES, SUPERVISORS, SERVICES, OTHERS, DONE };
 
 struct problem_search {
     const Brood__Token *token;
+    const struct selection *selection;
     uint64_t now_ms, wall_ms;
     struct problem_list *list;
     GHashTable *affected; /* node → GPtrArray of the names of the children that wait for it */
@@ -115,6 +116,7 @@ static void judge_deployment(const struct deployment *deployment, struct problem
 {
     const Brood__Deployment *head = deployment->head;
     if (head->state != DEPLOYMENT(PAUSED) ||
+        !selection_has_deployment(search->selection, deployment) ||
         !access_deployment(search->state, search->token, READ, head->create_index, NULL))
         return;
     enum problem_code code = is_stuck(search, deployment) ? PROBLEM_DEPLOYMENT_PAUSED
@@ -133,7 +135,8 @@ static bool judge_service(const struct service_record *record, struct problem_se
     /* Without a cached result, the replicas are examined. */
     size_t cost = g_atomic_int_get(&record->converged) ? 1 : PROBLEMS_STEP_RECORDS;
     enum service_difference difference = convergence_of_service(search->state, record);
-    if (difference == SERVICE_CONVERGED || !access_service(search->token, READ, record, NULL))
+    if (difference == SERVICE_CONVERGED || !selection_has_service(search->selection, record) ||
+        !access_service(search->token, READ, record, NULL))
         return may_continue(search, record->name, cost);
     message_autofree Brood__Service *service = service_describe(search->state, record);
     if (difference == SERVICE_MIXED) {
@@ -220,7 +223,8 @@ static const char *missing_node_of(const struct child_record *child)
 
 static bool judge_child(const struct child_record *child, struct problem_search *search)
 {
-    if (!access_child(search->token, READ, child, NULL))
+    if (!access_child(search->token, READ, child, NULL) ||
+        !selection_has_child(search->selection, child))
         return may_continue(search, child->name, 1);
     const char *node = missing_node_of(child);
     if (node != NULL) {
@@ -253,8 +257,11 @@ static bool judge_child(const struct child_record *child, struct problem_search 
 struct problem_search *problem_search_new(struct problem_list *list, const Brood__Token *token,
                                           uint64_t now_ms, uint64_t wall_ms)
 {
-    struct problem_search search = {
-        .token = token, .now_ms = now_ms, .wall_ms = wall_ms, .list = list};
+    struct problem_search search = {.token = token,
+                                    .now_ms = now_ms,
+                                    .wall_ms = wall_ms,
+                                    .list = list,
+                                    .selection = problem_list_selection(list)};
     search.affected =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
     return g_memdup2(&search, sizeof search);
@@ -278,6 +285,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
         case SUPERVISORS:
             EACH_SUPERVISOR (record, state, after) {
                 if (*record->reason != '\0' &&
+                    selection_has_supervisor(search->selection, state, record->name) &&
                     access_supervisor(search->token, READ, record->name, NULL))
                     problem_raise(search->list, PROBLEM_SUPERVISOR_FAILED, record->name, "%s",
                                   record->reason);

@@ -1,6 +1,7 @@
 /* children.c — children: read, list, write, remove; start, stop, restart, move, signal. */
 #include "http/api/children.h"
 #include "controlplane/decide/scheduler.h"
+#include "http/api/about.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
 #include "http/reading.h"
@@ -130,8 +131,12 @@ void children_list(struct request *request)
     uint64_t index = 0;
 
     if (!children_interest(request, &filter) || !children_check_supervisor(request) ||
-        !request_flag(request, "failed_run", &failed_run) || !list_open(&list, request))
+        !about_read(request, ABOUT_OPTIONAL) || !request_flag(request, "failed_run", &failed_run) ||
+        !list_open(&list, request))
         return;
+    if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
+        filter.service == NULL)
+        filter.service = request->about->name; /* uses the index, and includes sleeping workers */
     g_autofree char *resume = g_strdup(list.after);
     for (bool first = true; room && (first || resume != NULL); first = false) {
         g_autofree char *after = g_steal_pointer(&resume);
@@ -146,7 +151,8 @@ void children_list(struct request *request)
             if (filter.prefix != NULL &&
                 strncmp(child->name, filter.prefix, strlen(filter.prefix)) > 0)
                 break;
-            if (passes_filter(&filter, child) && (!failed_run || child->rare->failed_run != 0) &&
+            if (passes_filter(&filter, child) && selection_has_child(request->about, child) &&
+                (!failed_run || child->rare->failed_run != 0) &&
                 access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
                 struct child_view view = child_view_acquire(state, child);
                 g_array_append_val(found, view);

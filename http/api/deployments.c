@@ -1,6 +1,7 @@
 /* deployments.c — /v1/deployments: list, read, pause, resume, promote, abort, roll back. */
 #include "http/api/deployments.h"
 #include "controlplane/decide/verdict/verdict.h"
+#include "http/api/about.h"
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
 #include "http/http_thread.h"
@@ -188,7 +189,9 @@ static bool check_state_filter(struct request *request)
 void deployments_list(struct request *request)
 {
     struct list list;
-    if (!check_state_filter(request) || !list_open(&list, request)) return;
+    if (!check_state_filter(request) || !about_read(request, ABOUT_HISTORY) ||
+        !list_open(&list, request))
+        return;
     uint64_t below = list.after != NULL ? deployment_number(list.after) : UINT64_MAX;
     const struct state *state = request_read_lock(request);
     EACH_DEPLOYMENT (deployment, state, below) {
@@ -196,6 +199,7 @@ void deployments_list(struct request *request)
         const char *wanted = request_parameter(request, "state");
         if (!deployment_concerns(deployment, request_parameter(request, "owner"),
                                  request_parameter(request, "supervisor")) ||
+            !selection_has_deployment(request->about, deployment) ||
             (wanted != NULL && state_from_name(wanted) != (int)head->state))
             continue;
         if (!access_deployment(state, request->caller.rules, BROOD__RULE__RIGHT__READ,

@@ -3,6 +3,7 @@
  *
  * Each client reads from the event ring at its own pace, and is disconnected if its next event has
  * left the ring. */
+#include "http/api/about.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/http_thread.h"
@@ -30,31 +31,41 @@ struct stream {
     bool resumes;    /* the client has given `index`, or the stream has begun */
     unsigned topics;
     const char *name;
-    uint64_t index; /* everything up to it has been sent */
+    uint64_t since_ms; /* earlier events are left out */
+    uint64_t index;    /* everything up to it has been sent */
     GString *out;
     size_t sent; /* of `out` */
 };
 
 /* ------------------------------------------------------------------ filling */
 
+static bool is_wanted(const struct request *request, const struct state *state,
+                      const struct event *event)
+{
+    const struct stream *stream = request->data;
+    struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
+                                       .topics = stream->topics};
+    return event->at_ms >= stream->since_ms && waiter_interest_matches(&interest, event, NULL) &&
+           selection_has_event(request->about, state, event) &&
+           access_event(state, request->caller.rules, event);
+}
+
 /* Appends references to the next events that are requested, whole commands at a time. Returns false
  * if some left the ring before they were read. */
 static bool collect_events(struct request *request, struct stream *stream, GPtrArray *events)
 {
-    struct waiter_interest interest = {WAITER_EVENTS, .name = stream->name,
-                                       .topics = stream->topics};
     const struct state *state = shared_state_read(request->thread->plane->state);
     const struct events *ring = state_events(state);
     gate_watch(request, state);
     bool whole = request->caller.denial == NULL && events_reach_back_to(ring, stream->index);
     uint64_t end = events_end_position(ring);
 
+    const char *name = request->about != NULL ? request->about->name : stream->name;
     /* Not with `follow`: a client could not resume after an event that has left the ring. */
-    if (stream->name != NULL && !stream->resumes && !stream->follow) {
-        g_autoptr(GPtrArray) own = state_child_events(state, stream->name);
+    if (name != NULL && !stream->resumes && !stream->follow) {
+        g_autoptr(GPtrArray) own = state_child_events(state, name);
         EACH_POINTER (const struct event, event, own)
-            if (event->index <= stream->index && waiter_interest_matches(&interest, event, NULL) &&
-                access_event(state, request->caller.rules, event))
+            if (event->index <= stream->index && is_wanted(request, state, event))
                 g_ptr_array_add(events, event_ref(event));
     }
     stream->resumes = true;
@@ -63,9 +74,7 @@ static bool collect_events(struct request *request, struct stream *stream, GPtrA
         const struct event *event = events_at(ring, position);
         if (events->len >= EVENTS_AT_ONCE && event->index != stream->index) break;
         stream->index = event->index;
-        if (waiter_interest_matches(&interest, event, NULL) &&
-            access_event(state, request->caller.rules, event))
-            g_ptr_array_add(events, event_ref(event));
+        if (is_wanted(request, state, event)) g_ptr_array_add(events, event_ref(event));
     }
     shared_state_done(request->thread->plane->state);
     return whole;
@@ -226,6 +235,9 @@ static void open_stream(struct request *request)
     struct stream stream = {.topics = 0};
 
     parse(request, &stream, &fault); /* events_get has validated it */
+    if (!request_time(request, "since_time", &stream.since_ms) ||
+        !about_read(request, ABOUT_HISTORY))
+        return;
     const struct events *ring = state_events(request_read_lock(request));
     uint64_t oldest = events_oldest_index(ring);
     if (stream.resumes && !events_reach_back_to(ring, stream.index)) {

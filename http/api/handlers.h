@@ -57,6 +57,7 @@ void blobs_respond(struct request *request, unsigned status);
 /* problems.c */
 route_handler problems_list;
 route_handler problems_status;
+route_handler about_resolve;
 /* targets.c */
 route_handler targets_children, targets_agents;
 /* snapshot.c */

@@ -31,6 +31,25 @@ const char *log_place_of(const struct state *state, const char *name, uint64_t e
     return node_of_child(child);
 }
 
+struct log_process log_previous_process(const struct state *state, const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL && child->incarnation > 0) {
+        if (child->node == NULL || child->state == BROOD__CHILD_STATE__BACKOFF)
+            return (struct log_process){child->epoch, child->incarnation};
+        if (child->incarnation > 1)
+            return (struct log_process){child->epoch, child->incarnation - 1};
+    }
+    g_autoptr(GPtrArray) events = state_child_events(state, name);
+    for (guint end = events->len; end > 0; end--) {
+        const struct event *event = events->pdata[end - 1];
+        if (event->incarnation > 0 &&
+            (child == NULL || (event->epoch > child->create_index && event->epoch < child->epoch)))
+            return (struct log_process){event->epoch, 0};
+    }
+    return (struct log_process){0};
+}
+
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next)
 {

@@ -11,6 +11,14 @@
  * events show; otherwise the node where it last ran. NULL if that is not known. */
 const char *log_place_of(const struct state *state, const char *name, uint64_t epoch);
 
+struct log_process {
+    uint64_t epoch;       /* 0: there is none */
+    uint32_t incarnation; /* 0: all processes of the epoch */
+};
+/* The child's last process that has ended. An earlier epoch is selected as a whole: if a rollback
+ * has ended it, its last process may have been stopped before it could report the failure. */
+struct log_process log_previous_process(const struct state *state, const char *name);
+
 enum log_next {
     LOG_NEXT_NONE,    /* there is no later epoch yet */
     LOG_NEXT_EPOCH,   /* one has been started: its place is set */

@@ -150,7 +150,7 @@ static void request_output(struct log_source *source, const struct state *state)
 
 /* `range` holds the agent's parameters that select epochs. */
 static void read_node(struct log_source *source, const struct state *state, const char *node,
-                      uint64_t tail, const char *range)
+                      uint64_t tail, uint64_t from_ms, const char *range)
 {
     const struct log_query *query = source->query;
     end_line(source);
@@ -159,10 +159,11 @@ static void read_node(struct log_source *source, const struct state *state, cons
     g_free(source->path);
     source->node = g_strdup(node);
     source->path = g_strdup_printf(
-        "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT "&%s%s%s%s%s", source->name,
-        query->stream, tail, range, query->follow ? "&follow" : "",
-        query->timestamps ? "&timestamps" : "", query->positions ? "&positions" : "",
-        query->incarnations ? "&incarnations" : "");
+        "/v1/children/%s/logs?stream=%s&tail=%" G_GUINT64_FORMAT "&from_ms=%" G_GUINT64_FORMAT
+        "&%s%s%s%s%s",
+        source->name, query->stream, tail, MAX(from_ms, query->since_ms), range,
+        query->follow ? "&follow" : "", query->timestamps ? "&timestamps" : "",
+        query->positions ? "&positions" : "", query->incarnations ? "&incarnations" : "");
     request_output(source, state);
 }
 
@@ -172,7 +173,10 @@ bool log_source_seek(struct log_source *source, const struct state *state, struc
 {
     const struct log_query *query = source->query;
     const struct child_record *child = state_child(state, source->name);
-    uint64_t epoch = from.epoch > 0 ? from.epoch : query->epoch;
+    struct log_process process = {.epoch = query->epoch};
+    if (query->previous) process = log_previous_process(state, source->name);
+    if (query->previous && process.epoch == 0) return false;
+    uint64_t epoch = from.epoch > 0 ? from.epoch : process.epoch;
     const char *node = query->node != NULL ? query->node : log_place_of(state, source->name, epoch);
     if (child != NULL) {
         bool started = child->incarnation > 0 || child->node == NULL;
@@ -181,15 +185,17 @@ bool log_source_seek(struct log_source *source, const struct state *state, struc
         source->may_be_empty = query->epoch == 0 || (query->epoch == child->epoch &&
                                                      (!query->follow || child->node != NULL));
     }
+    source->may_be_empty |= query->since_ms > 0;
     if (node == NULL || !node_has_agent(state_node(state, node))) return false;
     source->begun = source->over = false;
     /* `since` leaves out the output of a removed child of the same name. */
     g_autoptr(GString) range = g_string_new(epoch > 0 ? "epoch=" : "since=");
     g_string_append_printf(range, "%" G_GUINT64_FORMAT, epoch > 0 ? epoch : source->created);
-    if (from.epoch > 0) g_string_append_printf(range, "&from_ms=%" G_GUINT64_FORMAT, from.ms);
+    if (process.incarnation > 0)
+        g_string_append_printf(range, "&incarnation=%u", process.incarnation);
     if (epoch == 0 && query->follow)
         g_string_append_printf(range, "&until=%" G_GUINT64_FORMAT, source->epoch);
-    read_node(source, state, node, from.epoch > 0 ? TAIL_ALL : query->tail, range->str);
+    read_node(source, state, node, from.epoch > 0 ? TAIL_ALL : query->tail, from.ms, range->str);
     return true;
 }
 
@@ -232,7 +238,7 @@ uint64_t log_source_advance(struct log_source *source, const struct state *state
         g_autofree char *range = g_strdup_printf("epoch=%" G_GUINT64_FORMAT, next.epoch);
         source->epoch = next.epoch;
         source->begun = true;
-        read_node(source, state, next.node, TAIL_ALL, range);
+        read_node(source, state, next.node, TAIL_ALL, 0, range);
         return log_source_advance(source, state); /* that epoch may have ended too */
     }
     if (source->lost) {

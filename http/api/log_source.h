@@ -21,6 +21,8 @@ struct log_query {
     uint64_t tail;      /* lines */
     uint64_t epoch;     /* only this one; 0: the current one, and with `follow` the later ones */
     const char *node;   /* only this one, without `follow`; may be NULL */
+    uint64_t since_ms;  /* only lines that ended then or later, on the clock of their node */
+    bool previous;      /* only log_previous_process, without `follow` */
     bool follow, timestamps, positions, incarnations;
     bool whole_lines; /* an unfinished last line gets a newline */
     /* Called from the loop when a source has begun, or has more output. */
@@ -61,7 +63,8 @@ struct log_source *log_source_new(const struct log_query *query, const char *nam
 void log_source_free(struct log_source *source);
 
 /* Requests the existing output: from the position if there is one, otherwise the query's tail.
- * Returns false if no known node has run the child. The caller holds the read lock. */
+ * Returns false if no known node has run the child, or its `previous` process. The caller holds the
+ * read lock. */
 bool log_source_seek(struct log_source *source, const struct state *state,
                      struct log_position from);
 /* Continues with the next epoch, reconnects, or gives up a silent agent. Call it with the read lock

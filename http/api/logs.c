@@ -1,7 +1,9 @@
-/* logs.c — the output of a child, or the merged output of a workload's children, at the client's
+/* logs.c — the output of a child, or the merged output of several children, at the client's
  * pace. */
+#include "http/api/about.h"
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/api/log_places.h"
 #include "http/api/log_source.h"
 #include "http/api/services.h"
 #include "http/http_thread.h"
@@ -18,6 +20,7 @@
 #define BLOCK_BYTES 16384
 #define KEEP_ALIVE_MS 15000 /* well within the 60 s after which proxies close a silent stream */
 #define TAIL_DEFAULT 100
+#define TAIL_MAX 1000000
 
 /* A child whose output is part of the response. */
 struct input {
@@ -174,15 +177,17 @@ static struct log_source *add_input(struct log_stream *log, const char *name, ui
     return input.source;
 }
 
-/* During a rollout, a replica may be in another scope than its service. */
+/* During a rollout, a replica may be in another scope than its service. A child may also leave
+ * the selection, for example by moving to another node. */
 static bool may_read(const struct log_stream *log, const struct child_record *child)
 {
-    return access_child(log->query.request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
+    return selection_has_child(log->query.request->about, child) &&
+           access_child(log->query.request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
 }
 
-/* Drops the inputs that are exhausted or out of scope, and adds the workload's new children. Too
+/* Drops the inputs that are exhausted or out of scope, and adds the selection's new children. Too
  * many of them break the stream. */
-static void update_inputs(struct log_stream *log, const struct state *state, const char *name)
+static void update_inputs(struct log_stream *log, const struct state *state)
 {
     g_autoptr(GHashTable) known = g_hash_table_new(NULL, NULL);
     for (guint i = log->inputs->len; i-- > 0;) {
@@ -195,13 +200,10 @@ static void update_inputs(struct log_stream *log, const struct state *state, con
                           : source->over && next_line(log, input_at(log, i)) == 0)
             g_array_remove_index(log->inputs, i);
     }
-    g_autoptr(GPtrArray) children = g_ptr_array_new();
-    if (state_child(state, name) != NULL)
-        g_ptr_array_add(children, (void *)state_child(state, name));
-    EACH_CHILD (child, walk_replicas(state, name, NULL))
-        g_ptr_array_add(children, (void *)child);
+    g_autoptr(GPtrArray) children = selection_children(log->query.request->about, state);
     EACH_POINTER (const struct child_record, child, children) {
         if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
+        if (log->query.previous && log_previous_process(state, child->name).epoch == 0) continue;
         log->broken |= log->inputs->len == LIMIT_MERGED_LOGS;
         if (log->broken) break;
         struct log_source *source = add_input(log, child->name, child->create_index);
@@ -225,13 +227,13 @@ static void warn_of_fault(struct log_stream *log, struct input *input)
 }
 
 /* Sets log->over. Returns when it must be called again. */
-static uint64_t advance_inputs(struct log_stream *log, const struct state *state, const char *name)
+static uint64_t advance_inputs(struct log_stream *log, const struct state *state)
 {
     uint64_t deadline_ms = UINT64_MAX;
     guint over = 0, idle = 0;
     bool may_grow =
-        log->merges && log->query.follow && state_workload(state, name, &(struct workload){0});
-    if (may_grow) update_inputs(log, state, name);
+        log->merges && log->query.follow && selection_exists(log->query.request->about, state);
+    if (may_grow) update_inputs(log, state);
     for (guint i = 0; i < log->inputs->len; i++) {
         struct input *input = input_at(log, i);
         uint64_t next_ms = log_source_advance(input->source, state);
@@ -242,6 +244,16 @@ static uint64_t advance_inputs(struct log_stream *log, const struct state *state
     }
     log->over = over + idle == log->inputs->len && (idle > 0 || !may_grow);
     return deadline_ms;
+}
+
+/* The changes that can add or end an input of merged output. */
+static struct waiter_interest interest_in(const struct selection *about)
+{
+    struct waiter_interest interest = {WAITER_SERVICES, .state = -1};
+    if (about->kind == SELECTS(SUPERVISOR)) interest.supervisor = about->name;
+    else if (about->kind == SELECTS(NODE)) interest.node = about->name;
+    else if (about->kind != SELECTS(ROLLOUT)) interest.service = about->name;
+    return interest;
 }
 
 /* A child has changed, an agent's response has ended, or a deadline has passed. */
@@ -255,7 +267,7 @@ static void review(struct request *request, enum wake_reason reason)
 
     waiters_remove(request->thread->waiters, waiter);
     const struct state *state = shared_state_read(request->thread->plane->state);
-    waiter->deadline_ms = advance_inputs(log, state, name);
+    waiter->deadline_ms = advance_inputs(log, state);
     waiter->after = state_revision(state);
     shared_state_done(request->thread->plane->state);
     const struct log_source *only = log->merges ? NULL : input_at(log, 0)->source;
@@ -270,8 +282,7 @@ static void review(struct request *request, enum wake_reason reason)
     }
     if (log->keep_alive != NULL) waiter->deadline_ms = MIN(waiter->deadline_ms, log->keep_alive_ms);
     waiter->interest = (struct waiter_interest){WAITER_CHILD, .name = name, .state = -1};
-    if (log->merges)
-        waiter->interest = (struct waiter_interest){WAITER_SERVICES, .service = name, .state = -1};
+    if (log->merges) waiter->interest = interest_in(request->about);
     if (!log->over) request_wait(request, review);
     send_output(request);
 }
@@ -334,7 +345,10 @@ static bool read_parameters(struct request *request, struct log_stream *log)
     if (!g_strv_contains(streams, query->stream))
         return response_problem(request, FAULT_INVALID, "/stream",
                                 "query parameter 'stream' must be 'stdout', 'stderr' or 'both'");
-    return request_number(request, "tail", 0, 1000000, &query->tail) &&
+    if (request_parameter(request, "since_time") != NULL) query->tail = TAIL_MAX;
+    return request_number(request, "tail", 0, TAIL_MAX, &query->tail) &&
+           request_time(request, "since_time", &query->since_ms) &&
+           request_flag(request, "previous", &query->previous) &&
            request_number(request, "epoch", 0, UINT64_MAX, &query->epoch) &&
            request_flag(request, "follow", &query->follow) &&
            request_flag(request, "until_end", &log->until_end) &&
@@ -359,6 +373,11 @@ static struct log_stream *open_stream(struct request *request, bool merges)
     g_array_set_clear_func(log->inputs, input_clear);
     request_set_data(request, log, free_log);
     if (!read_parameters(request, log)) return NULL;
+    if (log->query.previous && (log->query.follow || log->query.epoch > 0)) {
+        response_problem(request, FAULT_INVALID, "/previous",
+                         "'previous' cannot be used with 'follow' or 'epoch'");
+        return NULL;
+    }
     log->query.positions = merges || log->shows_positions;
     log->query.whole_lines = merges || log->sse;
     if (log->sse) log->keep_alive = ": still here\n\n";
@@ -367,6 +386,12 @@ static struct log_stream *open_stream(struct request *request, bool merges)
         log->keep_alive = "\n"; /* every line of output has a prefix */
     request->cancel = cancel_inputs;
     return log;
+}
+
+static void respond_no_previous(struct request *request, const char *name)
+{
+    response_problem(request, FAULT_NOT_FOUND, "/previous",
+                     "no process of '%s' is known to have ended", name);
 }
 
 void logs_get(struct request *request)
@@ -386,7 +411,8 @@ void logs_get(struct request *request)
     uint64_t created = child != NULL ? child->create_index : 0;
     /* ?from may point into the output of an earlier child of the same name. */
     bool known = child != NULL ? from.epoch == 0 || from.epoch > created
-                               : name_is_valid(name) && (query->epoch > 0 || query->node != NULL);
+                               : name_is_valid(name) &&
+                                     (query->epoch > 0 || query->node != NULL || query->previous);
     /* So may ?epoch, and a removed child may have been in another scope. */
     if (known && (child == NULL || (query->epoch > 0 && query->epoch <= created)))
         known = token_allows(request->caller.rules, BROOD__RULE__RIGHT__READ,
@@ -396,6 +422,7 @@ void logs_get(struct request *request)
     request_read_unlock(request);
     if (has_run) review_now(request);
     else if (!known) children_respond_not_found(request, name);
+    else if (query->previous) respond_no_previous(request, name);
     else if (query->node != NULL)
         response_problem(request, FAULT_NOT_FOUND, "/node", "node '%s' not found", query->node);
     else if (child == NULL)
@@ -407,20 +434,25 @@ void logs_get(struct request *request)
                          "'%s' has no output: it has not run on any known node", name);
 }
 
+/* For /v1/services/{name}/logs, and for /v1/logs?about=NAME. */
 void logs_get_merged(struct request *request)
 {
     const char *name = request->arguments[0];
     struct log_stream *log = open_stream(request, true);
-    if (log == NULL) return;
+    if (log == NULL || (name == NULL && !about_read(request, ABOUT_REQUIRED))) return;
     const struct state *state = request_read_lock(request);
-    bool known =
-        state_workload(state, name, &(struct workload){0}) && request->caller.denial == NULL;
-    if (known) update_inputs(log, state, name);
+    if (name != NULL && state_workload(state, name, &(struct workload){0}))
+        request->about = selection_new(state, name);
+    bool known = request->about != NULL && request->caller.denial == NULL;
+    if (known) update_inputs(log, state);
+    if (request->about != NULL) name = request->about->name;
     request_read_unlock(request);
     if (log->broken)
         response_problem(request, FAULT_LIMIT, "",
-                         "cannot merge the logs of more than %d replicas; specify one replica",
+                         "cannot merge the logs of more than %d children; specify one child",
                          LIMIT_MERGED_LOGS);
+    else if (known && log->query.previous && log->inputs->len == 0)
+        respond_no_previous(request, name);
     else if (known) review_now(request);
     else services_respond_not_found(request, name);
 }

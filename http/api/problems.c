@@ -4,6 +4,7 @@
 #include "controlplane/decide/cluster_problems.h"
 #include "controlplane/decide/convergence.h"
 #include "controlplane/decide/problems.h"
+#include "http/api/about.h"
 #include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/handlers.h"
@@ -122,6 +123,7 @@ Brood__ClusterProblems *problems_find(struct request *request, const Brood__Toke
                                       Brood__ClusterProblem__Severity lowest)
 {
     struct problem_list *list = problem_list_new(viewer);
+    problem_list_select(list, request->about);
     const struct state *state = request_read_lock(request);
     problems_add_own(list, request->thread, state);
     if (request->thread->status.leads) add_leader_view(list, request->thread, state, viewer);
@@ -168,12 +170,32 @@ static char *summarize(const struct state *state, const Brood__Token *viewer)
                            ready, ready == 1 ? "" : "s", rest);
 }
 
+/* Such as "service web, 2 of 3 running". */
+static char *summarize_selection(const struct state *state, const Brood__Token *viewer,
+                                 const struct selection *about)
+{
+    g_autoptr(GPtrArray) children = selection_children(about, state);
+    unsigned total = 0, running = 0;
+    EACH_POINTER (const struct child_record, child, children) {
+        if (!access_child(viewer, BROOD__RULE__RIGHT__READ, child, NULL)) continue;
+        total++;
+        running += child->state == BROOD__CHILD_STATE__RUNNING;
+    }
+    return g_strdup_printf(
+        "%s %s, %u of %u running%s",
+        json_enum_name(&brood__selection__kind__descriptor, (int)about->kind), about->name, running,
+        total, total < children->len ? "; this report covers only the token's scope" : "");
+}
+
 void problems_status(struct request *request)
 {
+    if (!about_read(request, ABOUT_OPTIONAL)) return;
     http_thread_status(request->thread);
     message_autofree Brood__ClusterStatus *status = message_new(&brood__cluster_status__descriptor);
     const struct state *state = request_read_lock(request);
-    status->summary = summarize(state, request->caller.rules);
+    status->summary = request->about != NULL
+                          ? summarize_selection(state, request->caller.rules, request->about)
+                          : summarize(state, request->caller.rules);
     status->cluster_id = g_strdup(state_settings(state).cluster_id);
     status->cluster_name = g_strdup(state_settings(state).name);
     status->tolerance = cluster_leases_tolerance(request->thread, state);

@@ -1,6 +1,7 @@
 /* usage.c — the resource usage of nodes and children. The servers store none of it: each request
  * asks the agents concerned, concurrently, and returns what has arrived by its deadline. */
 
+#include "http/api/about.h"
 #include "http/api/handlers.h"
 #include "http/api/log_source.h"
 #include "http/http_thread.h"
@@ -68,6 +69,7 @@ static void cancel(struct request *request)
 static bool is_wanted(const struct survey *survey, const struct child_record *child)
 {
     return child != NULL && child->node != NULL &&
+           selection_has_child(survey->request->about, child) &&
            (survey->name == NULL || strcmp(child->name, survey->name) == 0) &&
            (survey->service == NULL || g_strcmp0(child->spec->service, survey->service) == 0) &&
            access_child(survey->request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL);
@@ -87,6 +89,14 @@ static void select_nodes(struct survey *survey, const struct state *state)
     else if (survey->service != NULL)
         EACH_CHILD (child, walk_members_and_replicas(state, survey->service, NULL))
             add_host(survey, child, hosts);
+    const struct selection *about = survey->request->about;
+    if (about != NULL) {
+        g_autoptr(GPtrArray) children = selection_children(about, state);
+        EACH_POINTER (const struct child_record, child, children)
+            add_host(survey, child, hosts);
+        if (about->kind == SELECTS(NODE)) g_hash_table_add(hosts, about->name);
+        by_children = true;
+    }
     EACH_NODE (record, state, NULL) {
         if ((survey->node != NULL && strcmp(record->name, survey->node) != 0) ||
             (by_children && !g_hash_table_contains(hosts, record->name)))
@@ -222,7 +232,7 @@ void usage_get(struct request *request)
     uint64_t timeout_ms = TIMEOUT_DEFAULT_MS;
     if (!read_filter(request, "node", &wanted.node) ||
         !read_filter(request, "name", &wanted.name) ||
-        !read_filter(request, "service", &wanted.service) ||
+        !read_filter(request, "service", &wanted.service) || !about_read(request, ABOUT_OPTIONAL) ||
         !request_flag(request, "history", &wanted.with_history) ||
         !request_number(request, "timeout_ms", 1, TIMEOUT_MAX_MS, &timeout_ms))
         return;

@@ -89,5 +89,6 @@ bool log_filter_passes(const struct log_filter *filter, const struct log_line *l
     return (line->stream == LOG_BROOD || (line->stream == LOG_STDOUT && filter->standard_output) ||
             (line->stream == LOG_STDERR && filter->standard_error)) &&
            (filter->epoch == 0 || filter->epoch == line->epoch) && filter->since <= line->epoch &&
+           (filter->incarnation == 0 || filter->incarnation == line->incarnation) &&
            (filter->until == 0 || filter->until >= line->epoch);
 }

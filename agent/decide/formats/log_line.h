@@ -45,6 +45,7 @@ struct log_filter {
     bool standard_output, standard_error;
     uint64_t epoch;        /* 0: all */
     uint64_t since, until; /* the first and the last epoch; 0: none */
+    uint64_t incarnation;  /* 0: all */
 };
 /* brood's own lines pass as either stream. */
 bool log_filter_passes(const struct log_filter *filter, const struct log_line *line);

@@ -92,8 +92,9 @@ START_TEST(an_event_is_a_line)
                     "\"previous_state\":\"running\",\"node\":\"n1\",\"reason\":\"exit "
                     "code 1\\nboom\",\"pid\":null}");
     g_autofree char *line = event_line(event);
-    ck_assert_str_eq(line, "12:00:00.250       12  child      web                  state  "
-                           "running -> backoff on n1: exit code 1 boom");
+    ck_assert_str_eq(line,
+                     "2026-01-31T12:00:00.250Z       12  child      web                  state  "
+                     "running -> backoff on n1: exit code 1 boom");
     cJSON_Delete(event);
     cJSON *empty = cJSON_Parse("{}");
     g_autofree char *other = event_line(empty);

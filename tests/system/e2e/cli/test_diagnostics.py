@@ -154,8 +154,8 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
         "-",
         stdin="name: front\ncommand: [sleep, '1000']\ncount: 2",
     )
-    for command in ("show", "logs", "stop", "rm"):
-        says(NOT_FOUND, "it is the name of a node", command, "n1")
+    for command in ("stop", "rm"):
+        says(NOT_FOUND, "is the name of a node", command, "n1")
     says(NOT_FOUND, "service", "api", "GET", "/v1/children/front")
     cluster.run("drain", "n1", "--no-wait", "--force")
     cluster.wait_state("front-0", "pending")

@@ -191,11 +191,11 @@ def test_a_service_is_scaled_and_its_replicas_cannot_be_changed_individually(clu
         says(cluster, NOT_FOUND, "its service 'web'", "scale", "web-0", "2")
         says(cluster, CONFLICT, "is a service", "move", "web")
         says(cluster, NOT_FOUND, "its service 'web'", "history", "web-0")
-        check(cluster, USAGE, "logs", "web", "--previous")
+        check(cluster, USAGE, "logs", "web", "--epoch", "1")
 
         says(cluster, DONE, "web: removed", "rm", "web")
         expect_equal(cluster.children(), [], "after rm")
-        read_until(logs, "'web' was removed")
+        read_until(logs, "'service/web' was removed")
         expect_equal(logs.wait(), DONE, "the exit code of logs --follow")
 
 

@@ -38,6 +38,7 @@ ALLOWED = {
         GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
         GET deployments/{id}, GET names/{name}/members, GET services/{name}/logs,
         GET services/{name}, GET services/{name}/revisions, GET children/{name}/runs,
+        GET logs, GET resolve,
         GET groups/{group}, GET names/{name}/outcome, GET deployments/{id}/outcome""",
     "read operate admin": "GET blobs, GET nodes/{name}/outcome, GET rebalance/outcome, "
     "GET cluster/servers/{name}/outcome, GET nodes/{name}/data",

@@ -1,0 +1,185 @@
+#include "raft_fsm/store/selection.h"
+#include "lib/model/json/json.h"
+#include <string.h>
+
+static bool exists(const struct state *state, int kind, const char *name)
+{
+    switch (kind) {
+    case SELECTS(SERVICE): return state_service(state, name) != NULL;
+    case SELECTS(CHILD): return state_child(state, name) != NULL;
+    case SELECTS(ROLLOUT): return state_deployment(state, deployment_number(name)) != NULL;
+    case SELECTS(SUPERVISOR): return state_supervisor(state, name) != NULL;
+    default: return state_node(state, name) != NULL;
+    }
+}
+
+struct selection *selection_new(const struct state *state, const char *text)
+{
+    const char *slash = strchr(text, '/');
+    g_autofree char *prefix = g_strndup(text, slash != NULL ? (gsize)(slash - text) : 0);
+    int kind = json_enum_value(&brood__selection__kind__descriptor, prefix);
+    const char *name = slash != NULL && kind >= 0 ? slash + 1 : text;
+    for (int each = SELECTS(SERVICE); kind < 0 && each <= SELECTS(NODE); each++)
+        if (exists(state, each, name)) kind = each;
+    /* As in /v1/services, a workload without a count may be called a service. */
+    if (kind == SELECTS(SERVICE) && !exists(state, kind, name) && state_child(state, name) != NULL)
+        kind = SELECTS(CHILD);
+    struct selection found = {kind < 0 ? SELECTS(SERVICE) : (Brood__Selection__Kind)kind,
+                              g_strdup(name),
+                              g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
+    if (found.kind == SELECTS(SERVICE) || found.kind == SELECTS(CHILD))
+        g_hash_table_add(found.workloads, g_strdup(name));
+    const struct deployment *rollout =
+        kind == SELECTS(ROLLOUT) ? state_deployment(state, deployment_number(name)) : NULL;
+    for (size_t i = 0; rollout != NULL && i < rollout->change_count; i++)
+        g_hash_table_add(found.workloads, g_strdup(rollout->changes[i].name));
+    return g_memdup2(&found, sizeof found);
+}
+
+void selection_free(struct selection *selection)
+{
+    if (selection == NULL) return;
+    g_hash_table_unref(selection->workloads);
+    g_free(selection->name);
+    g_free(selection);
+}
+
+bool selection_exists(const struct selection *selection, const struct state *state)
+{
+    /* A workload continues to exist when it gains or loses its count. */
+    if (selection->kind == SELECTS(SERVICE) || selection->kind == SELECTS(CHILD))
+        return exists(state, SELECTS(SERVICE), selection->name) ||
+               exists(state, SELECTS(CHILD), selection->name);
+    return exists(state, (int)selection->kind, selection->name);
+}
+
+bool selection_is_readable(const struct selection *selection, const struct state *state,
+                           const Brood__Token *token, struct fault *fault)
+{
+    const Brood__Rule__Right right = BROOD__RULE__RIGHT__READ;
+    const char *name = selection->name;
+    switch (selection->kind) {
+    case SELECTS(NODE): return true;
+    case SELECTS(SUPERVISOR): return access_supervisor(token, right, name, fault);
+    case SELECTS(ROLLOUT):
+        return access_deployment(state, token, right, deployment_number(name), fault);
+    default: return access_name(state, token, right, name, fault);
+    }
+}
+
+static void add_children(GPtrArray *children, struct record_walk walk)
+{
+    EACH_CHILD (child, walk)
+        g_ptr_array_add(children, (void *)child);
+}
+
+GPtrArray *selection_children(const struct selection *selection, const struct state *state)
+{
+    GPtrArray *children = g_ptr_array_new();
+    if (selection->kind == SELECTS(NODE))
+        add_children(children, walk_assigned(state, selection->name, 0));
+    if (selection->kind == SELECTS(SUPERVISOR))
+        add_children(children, walk_supervised(state, selection->name));
+    GHashTableIter names;
+    g_hash_table_iter_init(&names, selection->workloads);
+    for (void *name; g_hash_table_iter_next(&names, &name, NULL);) {
+        if (state_child(state, name) != NULL)
+            g_ptr_array_add(children, (void *)state_child(state, name));
+        add_children(children, walk_replicas(state, name, NULL));
+    }
+    return children;
+}
+
+bool selection_is(const struct selection *selection, Brood__Selection__Kind kind, const char *name)
+{
+    return selection == NULL || (selection->kind == kind && g_strcmp0(selection->name, name) == 0);
+}
+
+static bool has_workload(const struct selection *selection, const char *name)
+{
+    return selection == NULL || (name != NULL && g_hash_table_contains(selection->workloads, name));
+}
+
+bool selection_has_child(const struct selection *selection, const struct child_record *child)
+{
+    return has_workload(selection, child->name) || has_workload(selection, child->spec->service) ||
+           selection_is(selection, SELECTS(SUPERVISOR), child->spec->supervisor) ||
+           selection_is(selection, SELECTS(NODE),
+                        child->node != NULL ? child->node : child->previous_node);
+}
+
+bool selection_has_service(const struct selection *selection, const struct service_record *service)
+{
+    return has_workload(selection, service->name) ||
+           selection_is(selection, SELECTS(SUPERVISOR), service->spec->supervisor);
+}
+
+bool selection_has_supervisor(const struct selection *selection, const struct state *state,
+                              const char *name)
+{
+    EACH_CHILD (child, walk_supervised(state, name))
+        if (selection_has_child(selection, child)) return true;
+    return selection_is(selection, SELECTS(SUPERVISOR), name);
+}
+
+bool selection_has_deployment(const struct selection *selection,
+                              const struct deployment *deployment)
+{
+    if (selection == NULL || selection->kind == SELECTS(ROLLOUT))
+        return selection_is(selection, SELECTS(ROLLOUT), deployment->head->id);
+    if (selection->kind == SELECTS(SUPERVISOR))
+        return deployment_concerns(deployment, NULL, selection->name);
+    /* A rollout must not be steered through the name of a workload that it leaves alone. */
+    const struct change *change = deployment_find_change(deployment, selection->name);
+    return change != NULL && has_workload(selection, change->name) &&
+           !(change->unchanged && deployment_is_active(deployment));
+}
+
+/* An event does not record its child's service. Once the child is gone, only its name shows it. */
+static bool has_replica(const struct selection *selection, const struct state *state,
+                        const char *name)
+{
+    const struct child_record *child = state_child(state, name);
+    if (child != NULL) return has_workload(selection, child->spec->service);
+    g_autofree char *own = g_strndup(
+        name, strlen(name) - (g_str_has_suffix(name, SURGE_SUFFIX) ? strlen(SURGE_SUFFIX) : 0));
+    for (const char *dash = strchr(own, '-'); dash != NULL; dash = strchr(dash + 1, '-')) {
+        g_autofree char *service = g_strndup(own, (gsize)(dash - own));
+        if (has_workload(selection, service) &&
+            (replica_index(service, own) >= 0 || state_node(state, dash + 1) != NULL))
+            return true;
+    }
+    g_autofree char *of_worker = worker_name_service(own);
+    return has_workload(selection, own) || has_workload(selection, of_worker);
+}
+
+bool selection_has_event(const struct selection *selection, const struct state *state,
+                         const struct event *event)
+{
+    if (selection == NULL) return true;
+    const struct deployment *rollout;
+    switch (event->topic) {
+    case BROOD__EVENT__TOPIC__NODE: return selection_is(selection, SELECTS(NODE), event->name);
+    case BROOD__EVENT__TOPIC__SUPERVISOR:
+        return selection_is(selection, SELECTS(SUPERVISOR), event->name);
+    case BROOD__EVENT__TOPIC__DEPLOYMENT:
+        rollout = state_deployment(state, deployment_number(event->name));
+        return rollout != NULL && selection_has_deployment(selection, rollout);
+    case BROOD__EVENT__TOPIC__CHILD:
+    case BROOD__EVENT__TOPIC__SERVICE:
+    case BROOD__EVENT__TOPIC__NAME: break;
+    default: return false;
+    }
+    if (selection->kind == SELECTS(ROLLOUT)) {
+        rollout = state_deployment(state, deployment_number(selection->name));
+        if (rollout == NULL || event->index < rollout->head->create_index ||
+            (!deployment_is_active(rollout) && event->index > rollout->head->modify_index))
+            return false;
+    }
+    return has_workload(selection, event->name) ||
+           selection_is(selection, SELECTS(SUPERVISOR), event->supervisor) ||
+           selection_is(selection, SELECTS(NODE), event->node) ||
+           selection_is(selection, SELECTS(NODE), event->previous_node) ||
+           (event->topic == BROOD__EVENT__TOPIC__CHILD &&
+            has_replica(selection, state, event->name));
+}

@@ -1,0 +1,146 @@
+"""Every command understands the names of services, children, rollouts, supervisors and nodes."""
+
+import json
+import os
+import signal
+
+import pytest
+
+from tests.lib.harness import expect, expect_equal, wait_until
+from tests.system.e2e.cli.test_commands import CONFLICT, DONE, FAILED, NOT_FOUND, USAGE
+from tests.system.e2e.cli.test_commands import check, write_json
+from tests.system.e2e.deploy.test_pipeline import begun, read_until
+
+pytestmark = pytest.mark.cluster(servers=1, agents=1)
+TALKS = {"command": ["/bin/sh", "-c", "echo pid $$; exec sleep 1000"]}
+
+
+def deploy(cluster, supervisor, *children):
+    """Returns the manifest's file and the rollout's id."""
+    manifest = {"supervisor": supervisor, "update": {"stable_ms": 0}, "children": children}
+    file = write_json(cluster, f"{supervisor}.json", manifest)
+    return file, json.loads(check(cluster, DONE, "apply", file, "-o", "json"))["deployment"]
+
+
+def names(cluster, *command):
+    return set(check(cluster, DONE, *command, "-o", "name").split())
+
+
+def events(cluster, *arguments):
+    lines = check(cluster, DONE, "events", *arguments, "-o", "json").splitlines()
+    return [json.loads(line) for line in lines]
+
+
+def test_a_name_selects_the_same_children_in_every_command(cluster):
+    _, rollout = deploy(cluster, "shop", dict(TALKS, name="web", count=2), dict(TALKS, name="db"))
+    deploy(cluster, "db", dict(TALKS, name="web-ui"))
+    web = {"web-0", "web-1"}
+    wait_until("all wrote", lambda: check(cluster, DONE, "logs", "n1").count("pid") == 4)
+    wait_until("all were measured", lambda: len(names(cluster, "top")) == 4)
+    for name, wanted in {
+        "web": web,
+        "web-1": {"web-1"},
+        "db": {"db"},
+        "supervisor/db": {"web-ui"},
+        "shop": web | {"db"},
+        rollout: web | {"db"},
+        "n1": web | {"db", "web-ui"},
+    }.items():
+        expect_equal(names(cluster, "ps", name), wanted, f"ps {name}")
+        expect_equal(names(cluster, "top", name, "--timeout", "10s"), wanted, f"top {name}")
+        subjects = {event["name"] for event in events(cluster, name, "--topic", "child")}
+        expect_equal(subjects, wanted, f"events {name}")
+        pids = {int(line.split()[-1]) for line in check(cluster, DONE, "logs", name).splitlines()}
+        expect_equal(pids, {cluster.child(child)["pid"] for child in wanted}, f"logs {name}")
+        shown = check(cluster, DONE, "show", name)
+        expect(all(child in shown for child in wanted), shown)
+    expect_equal(names(cluster, "whereis", "web"), web, "the addresses of a service")
+    for name in ("web", "shop"):
+        expect_equal(names(cluster, "deployments", "watch", name), {rollout}, name)
+        check(cluster, CONFLICT, "deployments", "abort", name)
+    for command in ("ps", "top", "logs", "show", "status", "stop", "promote"):
+        for name in ("nothing", "node/web"):
+            check(cluster, NOT_FOUND, command, name)
+
+    with begun(cluster, "logs", "shop", "--follow") as logs:
+        read_until(logs, "pid")
+        crashes = {"command": ["/bin/sh", "-c", "echo broken; exit 1"]}
+        cluster.api("PUT", "/v1/children/bad", dict(crashes, supervisor="shop"), 201)
+        read_until(logs, r"bad +\| broken")
+    wait_until("it is a problem", lambda: cluster.problems("error"))
+    for code, subjects in ((FAILED, "bad shop n1"), (DONE, f"web supervisor/db {rollout}")):
+        for name in subjects.split():
+            done = cluster.run("status", name)
+            expect_equal(done.returncode, code, f"status {name}: {done}")
+
+
+def test_operations_on_a_supervisor_or_file_affect_nothing_else(cluster):
+    job = {"name": "migrate", "command": ["/bin/true"], "restart": "temporary"}
+    deploy(cluster, "shop", dict(TALKS, name="shop", count=1), dict(TALKS, name="db"), job)
+    file, _ = deploy(cluster, "bank", dict(TALKS, name="vault", count=1))
+    cluster.wait_state("migrate", "completed")
+
+    def epochs(*children):
+        return [cluster.child(name)["epoch"] for name in children]
+
+    others = epochs("migrate", "vault-0")
+    check(cluster, DONE, "stop", "supervisor/shop")
+    expect_equal(names(cluster, "ps", "--state", "stopped"), {"shop-0", "db"}, "stopped")
+    for command in ("start", "restart"):
+        before = epochs("shop-0", "db")
+        check(cluster, DONE, command, "supervisor/shop")
+        expect(not set(before) & set(epochs("shop-0", "db")), f"{command} left a child out")
+    expect_equal(epochs("migrate", "vault-0"), others, "the job and the other supervisor")
+
+    check(cluster, DONE, "rm", "shop")
+    check(cluster, NOT_FOUND, "rm", "shop")  # the name now means the supervisor
+    check(cluster, DONE, "rollback", "shop")
+    deploy(cluster, "bank", dict(TALKS, name="vault", count=1, env={"A": "1"}))
+    check(cluster, DONE, "rollback", "bank")
+    expect(not cluster.child("vault-0")["spec"]["env"], "the release was not rolled back")
+    foreign = write_json(cluster, "foreign.json", dict(TALKS, name="db"))
+    check(cluster, CONFLICT, "rm", "-f", file, "-f", foreign)
+    check(cluster, DONE, "rm", "-f", file)
+    expect_equal(names(cluster, "ps"), {"shop-0", "db", "migrate"}, "after rm -f")
+    expect("vault-0" in {event["name"] for event in events(cluster, "vault")}, "removed replica")
+    check(cluster, DONE, "rm", "supervisor/shop")
+    expect_equal(names(cluster, "ps"), set(), "after the removal of the supervisor's workloads")
+
+
+def test_previous_and_since_select_a_part_of_the_history(cluster):
+    def logs(*options):
+        return check(cluster, DONE, "logs", "web-0", *options)
+
+    def next_line(count):
+        wait_until("it wrote", lambda: logs().count("\n") == count)
+        line = logs("--tail", "1")
+        wait_until("it is known", lambda: line == f"pid {cluster.child('web-0')['pid']}\n")
+        return line
+
+    deploy(cluster, "shop", dict(TALKS, name="web", count=1))
+    line = next_line(1)
+    for name in ("web", "web-0"):
+        check(cluster, NOT_FOUND, "logs", name, "--previous")
+    for count in (2, 3):
+        os.kill(int(line.split()[1]), signal.SIGKILL)
+        crashed, line = line, next_line(count)
+        expect_equal(logs("--previous"), crashed, "the process that crashed")
+    expect_equal(check(cluster, DONE, "logs", "web", "--previous"), f"web-0 | {crashed}", "merged")
+    expect_equal(logs("--since", logs("--timestamps").split()[-3]), line, "since a time")
+    expect_equal(logs("--since", "1h"), logs(), "since an hour ago")
+    check(cluster, DONE, "stop", "web")
+    expect_equal(logs("--previous"), line, "without a current process")
+
+    history = events(cluster, "web", "--since", "1h")
+    time = history[len(history) // 2]["at"]
+    later = [event for event in history if event["at"] >= time]
+    expect_equal(events(cluster, "web", "--since", time), later, "events since a time")
+    for command in ("logs", "events"):
+        check(cluster, USAGE, command, "web", "--since", "soon")
+
+
+def test_a_large_rollout_prints_few_lines(cluster):
+    file = write_json(cluster, "web.json", dict(TALKS, name="web", count=25))
+    output = check(cluster, DONE, "apply", file, "--stable", "0")
+    expect(output.count("\n") < 25 and "succeeded" in output, output)
+    expect_equal(check(cluster, DONE, "stop", "web").count("\n"), 1, "the lines of stop")
