@@ -61,7 +61,9 @@ static bool write_place(const struct identity *identity, const char *path, GErro
     if (!written) fail_errno(error, "write", new_path);
     close(file);
     if (!written) return false;
-    return rename(new_path, path) == 0 || fail_errno(error, "rename to", path);
+    g_autofree char *directory = g_path_get_dirname(path);
+    return rename(new_path, path) == 0 ? new_file_sync_folder(directory, error)
+                                       : fail_errno(error, "rename to", path);
 }
 
 static bool read_place(struct identity *identity, const char *path, struct place *place)
@@ -103,6 +105,8 @@ static bool read_instances(struct identity *identity, const char *directory, GEr
     return identity->instance != NULL;
 }
 
+/* The write is durable: if a power cut lost the latest instance, the servers would take the next
+ * one for a copy of this agent. */
 static bool write_instances(struct identity *identity, const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, "instances", NULL);
@@ -111,8 +115,8 @@ static bool write_instances(struct identity *identity, const char *directory, GE
         g_string_append_printf(text, "\n%s", (char *)g_ptr_array_index(identity->former, i));
     g_string_append_c(text, '\n');
     if (!identity->same_boot || identity->former->len == 0)
-        return small_file_replace(path, text->str, text->len, error);
-    if (small_file_replace(path, text->str, text->len, NULL)) return true;
+        return new_file_replace(path, text->str, text->len, error);
+    if (new_file_replace(path, text->str, text->len, NULL)) return true;
     /* The servers would refuse the successor of an instance that is not in the file. */
     g_free(identity->instance);
     identity->instance = g_ptr_array_steal_index(identity->former, 0);
