@@ -254,11 +254,17 @@ END_TEST
 START_TEST(a_start_that_cannot_be_recorded_continues_the_previous_instance)
 {
     g_autofree char *first = g_strdup(store_identity(store)->instance);
-    g_autofree char *obstacle = g_build_filename(directory, "instances.new", NULL);
-    ck_assert_int_eq(g_mkdir_with_parents(obstacle, 0700), 0);
-    open_again();
-    ck_assert_str_eq(store_identity(store)->instance, first);
-    ck_assert_int_eq(rmdir(obstacle), 0);
+    struct identity identity = {0};
+    struct rlimit before;
+    signal(SIGXFSZ, SIG_IGN);
+    ck_assert_int_eq(getrlimit(RLIMIT_FSIZE, &before), 0);
+    /* Check records each assertion in a file, so there is none while the limit applies. */
+    bool opened = setrlimit(RLIMIT_FSIZE, &(struct rlimit){0, before.rlim_max}) == 0 &&
+                  identity_open(&identity, directory, NULL);
+    ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &before), 0);
+    ck_assert(opened);
+    ck_assert_str_eq(identity.instance, first);
+    identity_close(&identity);
     open_again();
     ck_assert_str_ne(store_identity(store)->instance, first);
     ck_assert_str_eq(g_ptr_array_index(store_identity(store)->former, 0), first);
